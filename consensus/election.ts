@@ -150,6 +150,11 @@ export class Election {
     const free = request.term > state.term || state.vote === '' || state.vote === from;
     const granted =
       !sticky && free && request.term >= state.term && state.log.isCoveredBy(request.lastIndex, request.lastTerm);
+    if (!sticky && this.#isBlockedByLearner(request)) {
+      state.blocksCandidate = true;
+      // The voters get one more election timeout to elect one of their own.
+      this.#resetDeadline();
+    }
     if (request.pre) {
       const body = { term: granted ? request.term : state.term, pre: true, granted, ...this.#committedFor(from) };
       state.sendEarly(from, { type: 'voteReply', body });
@@ -158,6 +163,21 @@ export class Election {
     if (granted) this.#give(from);
     const body = { term: state.term, pre: false, granted, ...this.#committedFor(from) };
     state.sendLate(from, { type: 'voteReply', body });
+  }
+
+  /**
+   * Whether this node is a learner whose newer log may keep a candidate from ever winning. A candidate asks a learner
+   * when its own log promotes the learner, in an uncommitted entry that a later leader did not have. If that leader
+   * reached only the learner before it failed, the learner refuses the candidate, and the candidate refuses all other
+   * voters. The learner then has to campaign itself: it needs a majority of the voters in its own log, like any
+   * candidate, and hands over after its first commit. Granting the vote instead could elect a leader that lacks a
+   * committed entry.
+   */
+  #isBlockedByLearner({ lastIndex, lastTerm }: VoteRequest): boolean {
+    const { id, configuration, log, commitIndex, mayStand } = this.#state;
+    if (mayStand || this.#state.blocksCandidate || !configuration.learners.includes(id)) return false;
+    const hasDiverged = lastIndex > commitIndex && log.termAt(lastIndex) !== lastTerm;
+    return hasDiverged && !log.isCoveredBy(lastIndex, lastTerm);
   }
 
   /**
@@ -282,6 +302,7 @@ export class Election {
   #heardFromLeader(): void {
     this.#leaderLost = false;
     this.#failover = undefined;
+    this.#state.blocksCandidate = false;
   }
 
   #waitForLeader(): void {

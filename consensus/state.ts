@@ -65,6 +65,8 @@ export class State {
    */
   round = 0;
   readonly writes = new Writes();
+  /** Whether this learner has refused a candidate that may be unable to win without it, and has heard no leader since. */
+  blocksCandidate = false;
   /** An entry that is committed according to a voter, and not in this log. */
   #committedElsewhere: EntryName = noBase;
   /** The latest snapshot, created here or installed. */
@@ -158,12 +160,13 @@ export class State {
 
   /**
    * Whether the node may campaign. This includes a node whose own log removes it as a voter: until the removal is
-   * committed, it may be the only node with a log that a majority accepts (thesis, 4.2.2). A node whose log is known to
-   * lack committed entries cannot win.
+   * committed, it may be the only node with a log that a majority accepts (thesis, 4.2.2). The same holds for
+   * a learner that blocks a candidate. A node whose log is known to lack committed entries cannot win.
    */
   get mayStand(): boolean {
     const { index, term } = this.#committedElsewhere;
-    return this.log.isAtLeast(index, term) && this.configurations.mayCount(this.id, this.commitIndex);
+    if (!this.log.isAtLeast(index, term)) return false;
+    return this.blocksCandidate || this.configurations.mayCount(this.id, this.commitIndex);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeConfiguration, encodeConfiguration, membersMax } from '../../consensus/configuration.ts';
-import { entryKinds } from '../../consensus/raft.ts';
+import { entryKinds, Raft } from '../../consensus/raft.ts';
 import { Cluster } from './cluster.ts';
 import { append, elect, logOf, settle, single, success } from './single.ts';
 
@@ -198,5 +198,34 @@ describe('a leader that alone knows of its proposed removal', () => {
     const next = cluster.leader(20_000);
     cluster.commit('goes on', next, [near, far]);
     expect(cluster.node(next).configuration().voters).not.toContain(leader);
+  });
+});
+
+describe('a learner that is asked for its vote', () => {
+  /** The log of the learner x: 1/1 with the members, 2/2 and 3/4. */
+  function askedWith(lastIndex: number, lastTerm: number, learners = ['x']): Raft {
+    const entries = [...Raft.bootstrapEntries({ voters: abc, learners }), ...logOf(abc, [2, 4]).slice(1)];
+    const raft = single('x', entries);
+    raft.receive('a', { type: 'voteRequest', body: { term: 5, pre: true, lastIndex, lastTerm, transfer: false } }, 0);
+    return raft;
+  }
+
+  it('a learner campaigns after a candidate with an older, diverged log has asked, until it hears a leader', () => {
+    const raft = askedWith(4, 3);
+    raft.tick(raft.deadlineMs());
+    expect(raft.role).toBe('preCandidate');
+    raft.receive('b', append(5, raft.entry(3), []), 2_000);
+    expect([raft.role, raft.deadlineMs()]).toEqual(['follower', Number.POSITIVE_INFINITY]);
+  });
+
+  it.each([
+    ['is only behind', 2, 2],
+    ['has a newer log', 3, 5],
+  ])('a learner does not campaign against a candidate that %s', (_, lastIndex, lastTerm) => {
+    expect(askedWith(lastIndex, lastTerm).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
+  });
+
+  it('a node that is no member does not campaign, whoever asks for its vote', () => {
+    expect(askedWith(4, 3, []).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 });

@@ -42,6 +42,9 @@ const steps: Step[] = [
   step(`${name} reads`, (player, id) => player.read(id)),
   step(`${name} compacts and keeps (\\d+)`, (player, id, kept) => player.compact(id, Number(kept))),
   step(`${name} transfers leadership to ${name}`, (player, id, to) => player.transfer(id, to)),
+  step(`${name} changes to voters ${names}, learners ${names}`, (player, id, voters, learners) =>
+    player.change(id, split(voters), split(learners)),
+  ),
   step(`${name} changes to voters ${names}`, (player, id, voters) => player.change(id, split(voters), [])),
   step(`${name} loses the connection to ${name}`, (player, id, peer) => {
     player.stage.on(id, (raft, now) => raft.peerLost(peer, now));
