@@ -1,4 +1,5 @@
 import type { Context } from '../interface/context.ts';
+import type { ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /** A link counts as broken for this long after a recovery that could not use it, ms: longer than the next one may take. */
@@ -11,21 +12,26 @@ const linksMax = 1_024;
  */
 export class BrokenLinks {
   readonly #context: Pick<Context, 'nowMs'>;
+  readonly #state: Pick<ClusterState, 'members'>;
   /** By each end: the other ends, each with the time until which the link counts as broken, ms. */
   readonly #links = new Map<NodeId, Map<NodeId, number>>();
 
-  constructor(context: Pick<Context, 'nowMs'>) {
+  constructor(context: Pick<Context, 'nowMs'>, state: Pick<ClusterState, 'members'>) {
     this.#context = context;
+    this.#state = state;
   }
 
   reset(): void {
     this.#links.clear();
   }
 
-  add(node: NodeId, others: readonly NodeId[]): void {
-    for (const other of others) {
-      this.#set(node, other);
-      this.#set(other, node);
+  /** Records the holders that the host of a placement did not hear until the placement timed out. */
+  add({ host, epoch }: Pick<Placement, 'host' | 'epoch'>, unheard: readonly NodeId[]): void {
+    for (const holder of unheard) {
+      // A holder that came back during the recovery may have had no time to answer.
+      if ((this.#state.members.get(holder)?.since ?? 0) > epoch) continue;
+      this.#set(host, holder);
+      this.#set(holder, host);
     }
   }
 

@@ -105,7 +105,8 @@ export class HolderNeeds {
     // This happens when the agent's group was declared again with fewer holders.
     if (holders.length - draining.length > agent.holdersWanted) return 'it should have fewer holders';
     if (draining.length === 0 && holders.length >= Math.min(agent.holdersWanted, alive)) {
-      if (!this.#isUncertain) this.#content.add(agent);
+      // A link works again, or a node has room again, without an entry in the log.
+      if (!this.#isUncertain && this.steps.unfit(agent, host).size === 0) this.#content.add(agent);
       return undefined;
     }
     const kept = drainingKept(holders.length - draining.length, draining.length, agent.holdersWanted);
@@ -183,8 +184,13 @@ export class HolderSteps {
 
   /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
-    const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
+    const unfit = this.unfit(agent, host);
     return chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent: this.silentNodes });
+  }
+
+  /** Nodes that have no room for the agent's state, or that the host did not reach lately. */
+  unfit(agent: AgentRecord, host: NodeId): ReadonlySet<NodeId> {
+    return new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
   }
 
   #answers(node: NodeId): boolean {

@@ -167,7 +167,7 @@ export class Manager {
     this.health = health;
     this.holders = holders;
 
-    this.#links = new BrokenLinks(context);
+    this.#links = new BrokenLinks(context, state);
 
     // Which nodes vote, and which keep the states of agents.
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
@@ -396,7 +396,7 @@ export class Manager {
       if (pass.moves < this.#context.settings.drainMovesMax) this.#move(agent, step.reason, pass);
     } else if (step.type === 'place') {
       if (step.isLate && this.#isVersionLate(agent)) return;
-      if (step.isLate) this.#links.add(agent.placement?.host ?? '', this.holders.unheard(agent));
+      if (step.isLate && agent.placement) this.#links.add(agent.placement, this.holders.unheard(agent));
       this.migrations.abandon(agent, step.reason);
       this.#place(agent, step, pass);
     }

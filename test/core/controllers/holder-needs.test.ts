@@ -1,8 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { BrokenLinks } from '../../../node/core/controllers/broken-links.ts';
-import { HolderSteps, type HoldersTold, stepTo } from '../../../node/core/controllers/holder-needs.ts';
+import {
+  HolderNeeds,
+  type HolderSteps,
+  type HoldersTold,
+  stepTo,
+} from '../../../node/core/controllers/holder-needs.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
+import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { HoldersOfAgent } from '../../../node/core/wire/message.ts';
@@ -18,6 +24,8 @@ class Scene {
   readonly full = new Set<string>();
   isTold = true;
   agent: AgentRecord;
+  readonly links = new BrokenLinks(this.context, this.state);
+  readonly #needs: HolderNeeds;
   readonly #steps: HolderSteps;
 
   constructor(nodes: number, holders: string[], sites: Record<string, string> = {}) {
@@ -33,7 +41,21 @@ class Scene {
       turnedAwayBy: ({ placement }) => (placement?.holders ?? []).filter((node) => this.full.has(node)),
       withoutRoom: () => this.full,
     };
-    this.#steps = new HolderSteps(this.context, this.state, board, new BrokenLinks(this.context));
+    this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
+      deadForMs: () => 0,
+      isUncertain: () => false,
+      isSilent: () => false,
+      silentForMs: () => 0,
+      board,
+      links: this.links,
+    });
+    this.#steps = this.#needs.steps;
+  }
+
+  /** Why the agent needs other holders, after one more pass of the leader. */
+  need(): string | undefined {
+    this.#needs.look();
+    return this.#needs.of(this.agent, new Map());
   }
 
   join(node: string, site = 'a'): void {
@@ -115,6 +137,21 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.step()).toBe('n1 n2 n4');
     scene.having.add('n4');
     expect(scene.step()).toBe('n1 n4 n5');
+  });
+
+  test('a holder moves to another site once the link to that site works again, although the log is unchanged', () => {
+    const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
+    scene.links.add({ host: 'n1', epoch: 1 }, ['n4']);
+    expect(scene.need()).toBeUndefined();
+    expect(scene.pass(45_000).need()).toBe('its holders can be on more sites now');
+  });
+
+  test('a holder moves to another site once a node there has room again, although the log is unchanged', () => {
+    const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
+    scene.full.add('n4');
+    expect(scene.need()).toBeUndefined();
+    scene.full.clear();
+    expect(scene.need()).toBe('its holders can be on more sites now');
   });
 
   test('missing holders are added at once if there is no majority to preserve, and the remaining ones stay', () => {
