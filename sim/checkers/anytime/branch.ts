@@ -61,9 +61,7 @@ export class BranchAcknowledged implements Checker {
     const { term, leader } = event.message.body;
     if (leader !== '') return;
     this.#term = Math.max(this.#term, term);
-    // A node in a newer term rejects the request, whether others just elected that leader or the node was cut off for
-    // long.
-    if (term < (this.#terms.get(node) ?? 0)) return;
+    if (term < (this.#heardMs.get(node)?.term ?? 0)) return;
     this.#heardMs.set(node, { term, atMs: this.#clockMs(node) });
   }
 
@@ -103,7 +101,10 @@ export class BranchAcknowledged implements Checker {
     if (message.type !== 'taskAnswer' || message.body.branch === undefined || message.body.refusal !== '') return;
     const { agent, task, branch, number = 0 } = message.body;
     const heard = this.#heardMs.get(node);
-    const sinceMs = heard?.term === this.#term ? this.#clockMs(node) - heard.atMs : Number.POSITIVE_INFINITY;
+    // A node in a newer term rejects the request, whether others just elected that leader or the node was cut off for
+    // long. That term may have reached its disk only after the request.
+    const newestTerm = Math.max(this.#term, this.#terms.get(node) ?? 0);
+    const sinceMs = heard?.term === newestTerm ? this.#clockMs(node) - heard.atMs : Number.POSITIVE_INFINITY;
     // A request from the leader may be in the same batch as the answered task, but behind it.
     if (sinceMs > 0 && sinceMs < heardMs) {
       throw new Violation(this.name, `${node} answered ${task} of ${agent} provisionally, and hears a leader`);

@@ -94,8 +94,9 @@ test('a node in a newer term than its leader may answer provisionally', () => {
   keep('n1', 7, 'n1', ['n1']);
   step('n1', 7, 't');
   const inTerm = (term: number) => ({ key: keys.hardState, value: bytes(JSON.stringify({ term, vote: 'n1' })) });
-  checker.durable('n1', [inTerm(5)]);
   checker.happened('n1', received('n2', message('appendRequest', { term: 4 })));
+  // The node had begun term 5 when the request came, and its disk was still writing it.
+  checker.durable('n1', [inTerm(5)]);
   later(1);
   answer('n1', 7);
   checker.happened('n1', received('n2', message('appendRequest', { term: 5 })));
