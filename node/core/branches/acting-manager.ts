@@ -96,7 +96,7 @@ export class ActingManager {
       side.byHost.set(there.node, (side.byHost.get(there.node) ?? 0) + 1);
       if (this.#isGone(there)) this.#close(there);
     }
-    for (const agent of this.#state.agents.values()) if (agent.partition === 'autonomous') this.#look(agent, side);
+    for (const agent of this.#state.agents.autonomous()) this.#look(agent, side);
   }
 
   /** Whether the branch's agent was deleted; another agent may have its name by now. */

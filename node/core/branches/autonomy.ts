@@ -261,7 +261,7 @@ export class Autonomy {
 
   view(): AutonomyView | undefined {
     if (this.#since === undefined) return undefined;
-    const running = [...this.#decisions.state.agents.values()].filter(({ partition }) => partition === 'autonomous');
+    const running = this.#decisions.state.agents.autonomous();
     return {
       sinceMs: this.#since.wallMs,
       actingManager: this.board.actingManager() ?? this.#context.self,

@@ -12,6 +12,8 @@ export interface LeaderObservations {
   isAvoided(node: NodeId): boolean;
   /** Whether too many holders of the agent are missing for a recovery. */
   isStuck(agent: AgentRecord): boolean;
+  /** The agents that may need a decision, oldest first. All others run where they should. */
+  queuedAgents(): Iterable<AgentRecord>;
 }
 
 /** ClusterStability decides whether the cluster is stable enough to move agents that run well where they are. */
@@ -97,7 +99,8 @@ export class ClusterStability {
     if (ageMs < this.#context.settings.rebalanceCalmMs) return `${text} ${Math.floor(ageMs / 1_000)} s ago`;
     for (const { type, rollout } of state.types.values())
       if (rollout !== undefined) return `another version of ${type} is being rolled out`;
-    for (const agent of state.agents.values()) if (this.#isUnsettled(agent)) return `${agent.id} is being placed`;
+    for (const agent of this.#observations.queuedAgents())
+      if (this.#isUnsettled(agent)) return `${agent.id} is being placed`;
     return undefined;
   }
 

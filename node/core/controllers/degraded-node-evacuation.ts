@@ -48,11 +48,13 @@ export class DegradedNodeEvacuation {
    */
   tick(isBusy: (agent: string) => boolean, isHeldUp: (agent: AgentRecord) => boolean): void {
     const { nowMs, settings } = this.#context;
-    if (nowMs < this.#nextMs || !this.#state.alive().some(({ node }) => this.#health.isEmptied(node))) return;
+    if (nowMs < this.#nextMs) return;
+    const emptied = [...this.#state.members.keys()].filter((node) => this.#health.isEmptied(node));
+    if (!emptied.some((node) => this.#state.isAlive(node))) return;
     this.#nextMs = nowMs + settings.emptyPauseMs;
-    const there = [...this.#state.agents.values()].filter(
-      (agent) => this.#health.isEmptied(agent.active?.host ?? '') && this.#isForUs(agent) && !isHeldUp(agent),
-    );
+    const there = this.#state.agents
+      .on(emptied)
+      .filter((agent) => this.#health.isEmptied(agent.active?.host ?? '') && this.#isForUs(agent) && !isHeldUp(agent));
     const isMoving = ({ id, placement, active, migration }: AgentRecord): boolean =>
       placement?.epoch !== active?.epoch || migration !== undefined || this.#migrations.isProposed(id);
     if (there.some(isMoving)) return;

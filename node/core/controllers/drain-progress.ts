@@ -72,7 +72,7 @@ export function drainsProgress(
   { branchesAt, ...heard }: Heard = nothingHeard,
 ): Map<NodeId, DrainView> {
   const left = new Map(nodes.map((node) => [node, nothingLeft()]));
-  if (nodes.length > 0) for (const agent of state.agents.values()) sortOut(state, agent, left, heard.lacking);
+  for (const agent of state.agents.on(nodes)) sortOut(state, agent, left, heard.lacking);
   const copies = onlyCopies(state, nodes, branchesAt);
   const seen = { preview, roles, ...heard };
   return new Map(

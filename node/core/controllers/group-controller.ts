@@ -7,7 +7,7 @@ import type { Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
-import { agentsByGroup, inOrder, needsFor, whyNotHere } from '../state-machine/group-apply.ts';
+import { needsFor, whyNotHere } from '../state-machine/group-apply.ts';
 import type { MigrationController } from './migration-controller.ts';
 
 /** Decisions about agents of a group that may be on their way to the log at the same time. */
@@ -43,21 +43,19 @@ export class GroupController {
   }
 
   tick(): void {
-    const { state } = this.#decisions;
-    if (state.groups.size === 0) return;
-    const agents = agentsByGroup(state);
-    for (const group of state.groups.values()) this.#correct(group, agents.get(group.group) ?? []);
+    for (const group of this.#decisions.state.groups.values()) this.#correct(group);
   }
 
-  #correct(group: GroupRecord, agents: AgentRecord[]): void {
-    const missing = group.replicas - agents.length;
+  #correct(group: GroupRecord): void {
+    const { agents } = this.#decisions.state;
+    const missing = group.replicas - agents.countOfGroup(group.group);
     if (missing > 0) this.#create(group, missing);
     else if (missing < 0) {
       // Agents whose deletion is proposed still count here: without them, the next youngest would be deleted as well.
-      for (const { id } of inOrder(agents).slice(missing).slice(-inFlightMax)) {
+      for (const { id } of agents.ofGroup(group.group).slice(missing).slice(-inFlightMax)) {
         this.#propose(id, { kind: 'agentDelete', agent: id, surplusOf: group.group });
       }
-    } else this.#renew(group, agents);
+    } else if (agents.countDeclaredAt(group.since) < group.replicas) this.#renew(group, agents.ofGroup(group.group));
   }
 
   #create(group: GroupRecord, missing: number): void {

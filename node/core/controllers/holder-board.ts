@@ -4,6 +4,7 @@ import type { FailuresView, KnownStep, LackingHolder, StateSize, StuckView } fro
 import { recoveryQuorumOf } from '../model/quorum.ts';
 import { limits } from '../model/settings.ts';
 import { isStranded } from '../placement/placement.ts';
+import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
@@ -33,6 +34,7 @@ export class HolderBoard {
   /** Agents with a holder that has no room for their state. */
   readonly #turnedAway = new Set<string>();
   readonly #knownSteps: KnownSteps;
+  readonly #changes: AgentChanges;
   /** Agents that cannot be recovered, with the wall-clock time since when, ms. */
   readonly #stuckSinceMs = new Map<string, number>();
 
@@ -41,12 +43,14 @@ export class HolderBoard {
     this.#state = state;
     this.#nodes = nodes;
     this.#knownSteps = new KnownSteps(context, state);
+    this.#changes = state.agents.watch();
   }
 
   reset(): void {
     this.#reports.clear();
     this.#turnedAway.clear();
     this.#knownSteps.reset();
+    this.#changes.forget();
     this.#stuckSinceMs.clear();
   }
 
@@ -63,9 +67,11 @@ export class HolderBoard {
   /** Forgets deleted agents. Hosts report only existing ones, so no report would show that they are gone. */
   #forgetDeleted(): void {
     const { agents } = this.#state;
-    if (this.#reports.size <= agents.size) return;
-    for (const agent of this.#reports.keys()) if (!agents.has(agent)) this.#reports.delete(agent);
-    for (const agent of this.#turnedAway) if (!agents.has(agent)) this.#turnedAway.delete(agent);
+    for (const agent of this.#changes.take() ?? this.#reports.keys()) {
+      if (agents.has(agent)) continue;
+      this.#reports.delete(agent);
+      this.#turnedAway.delete(agent);
+    }
   }
 
   #keep(holders: HoldersOfAgent): void {
@@ -76,6 +82,11 @@ export class HolderBoard {
     this.#reports.set(agent, { holders: { ...before, ...holders }, atMs: this.#context.nowMs });
     if (holders.holders.some(({ isFull }) => isFull)) this.#turnedAway.add(agent);
     else this.#turnedAway.delete(agent);
+  }
+
+  /** Ids of the agents with a holder that has no room for their state. */
+  get turnedAway(): ReadonlySet<string> {
+    return this.#turnedAway;
   }
 
   /** The holders of an agent's present epoch that have no room for its state. */
@@ -215,7 +226,9 @@ export class HolderBoard {
   look(): void {
     this.#forgetDeleted();
     this.#knownSteps.look((node) => this.#nodes.isReachable(node));
-    for (const agent of this.#state.agents.values()) {
+    const { agents } = this.#state;
+    const unsettled = agents.unsettled().flatMap(({ id, active }) => (active === undefined ? [] : [id]));
+    for (const agent of agents.named(unsettled, this.#stuckSinceMs.keys())) {
       const { id, placement, active } = agent;
       if (active === undefined || (active.epoch === placement?.epoch && !this.#stuckSinceMs.has(id))) continue;
       const stuck = this.stuck(agent);
@@ -276,13 +289,19 @@ export class KnownSteps {
   readonly #state: ClusterState;
   readonly #last = new Map<string, Last>();
   readonly #streaks = new Map<NodeId, ReportStreak>();
+  readonly #changes: AgentChanges;
+  /** Hosts that were unreachable at the last `look`. */
+  #missedHosts: readonly NodeId[] = [];
 
   constructor(context: Context, state: ClusterState) {
     this.#context = context;
     this.#state = state;
+    this.#changes = state.agents.watch();
   }
 
   reset(): void {
+    this.#changes.forget();
+    this.#missedHosts = [];
     this.#last.clear();
     this.#streaks.clear();
   }
@@ -308,13 +327,20 @@ export class KnownSteps {
   /** Notes the agents whose host is unreachable, or whose epoch has changed, and forgets deleted ones. */
   look(isReachable: (node: NodeId) => boolean): void {
     const { agents } = this.#state;
-    if (this.#last.size > agents.size) for (const id of this.#last.keys()) if (!agents.has(id)) this.#last.delete(id);
-    for (const [agent, last] of this.#last) {
-      const placement = agents.get(agent)?.placement;
-      const isThere = placement?.epoch === last.epoch && isReachable(last.host);
-      if (isThere) last.missedMs = undefined;
-      else last.missedMs ??= this.#context.nowMs;
-    }
+    const missed = [...this.#streaks.keys()].filter((host) => !isReachable(host));
+    for (const id of this.#changes.take() ?? this.#last.keys()) this.#note(id, isReachable);
+    for (const host of new Set([...this.#missedHosts, ...missed]))
+      for (const id of agents.idsOn(host)) this.#note(id, isReachable);
+    this.#missedHosts = missed;
+  }
+
+  #note(id: string, isReachable: (node: NodeId) => boolean): void {
+    const last = this.#last.get(id);
+    const agent = this.#state.agents.get(id);
+    if (last === undefined) return;
+    if (agent === undefined) this.#last.delete(id);
+    else if (agent.placement?.epoch === last.epoch && isReachable(last.host)) last.missedMs = undefined;
+    else last.missedMs ??= this.#context.nowMs;
   }
 
   of(agent: string, epoch: number): KnownStep | undefined {

@@ -1,6 +1,7 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { limits } from '../model/settings.ts';
 import { chooseHolders, drainingKept } from '../placement/placement.ts';
 import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
@@ -36,12 +37,10 @@ export class HolderNeeds {
   /** Spread of all living nodes that are not drained. */
   #mostSpread: Spread = { sites: 1, machines: 1 };
   #isUncertain = false;
-  /**
-   * Agents that need no other holders by the log up to `#index`, however much time passes. They are skipped until the
-   * log has more.
-   */
-  #content = new WeakSet<AgentRecord>();
-  #index = -1;
+  /** Number of living members that are not drained and answer this leader. */
+  #openCount = 0;
+  /** All that the needs of agents take from the cluster as a whole, as text to compare. */
+  #outline = '';
 
   constructor(context: Context, decisions: Decisions, events: HolderNeedsInit) {
     this.#context = context;
@@ -50,25 +49,44 @@ export class HolderNeeds {
     this.steps = new HolderSteps(context, decisions.state, events.board, events.links);
   }
 
-  /** Updates the view of the members, once for all agents. */
-  look(): void {
+  /**
+   * Updates the view of the members, once for all agents. Returns whether agents that were content may need other holders
+   * now, although nothing happened to theirs: there are more nodes, machines or sites than before, or fewer.
+   */
+  look(): boolean {
     const { state } = this.#decisions;
     const alive = state.alive();
     const silent = alive.map(({ node }) => node).filter((node) => this.#events.isSilent(node));
     this.steps.silentNodes = new Set(silent);
     const isQuiet = ({ node }: { node: NodeId }): boolean => this.#events.silentForMs(node) >= quietMs;
     this.steps.quietNodes = new Set(alive.filter(isQuiet).map(({ node }) => node));
-    if (state.index !== this.#index || silent.length > 0) this.#content = new WeakSet();
-    this.#index = state.index;
     const open = alive.filter(({ drain }) => drain === undefined).map(({ node }) => node);
     this.#mostSpread = new Places(state, open).spread;
     this.#isUncertain = alive.some(({ node }) => this.#events.isUncertain(node));
+    this.#openCount = open.filter((node) => !this.steps.silentNodes.has(node)).length;
+    const before = this.#outline;
+    const counts = [this.#openCount, this.#mostSpread.sites, this.#mostSpread.machines];
+    // No agent has a use for more of them than it can have holders, so a large cluster changes without notice.
+    this.#outline = counts.map((count) => Math.min(count, limits.holdersMax)).join();
+    return this.#outline !== before;
+  }
+
+  /**
+   * Whether the agent has the best holders that the cluster offers. It then needs no others, however much time passes,
+   * until something happens to one of them or `look` says so.
+   */
+  isContent(agent: AgentRecord): boolean {
+    const { state } = this.#decisions;
+    const holders = agent.placement?.holders ?? [];
+    const isWell = (node: NodeId): boolean =>
+      state.isAlive(node) && !state.isDraining(node) && !this.steps.silentNodes.has(node);
+    if (holders.length !== Math.min(agent.holdersWanted, this.#openCount) || !holders.every(isWell)) return false;
+    return !couldBeFurtherApart(new Places(state, holders).spread, this.#mostSpread, holders.length);
   }
 
   /** Why the agent needs other holders now; undefined when it needs none. */
   of(agent: AgentRecord, stateCounts: ReadonlyMap<NodeId, number>): string | undefined {
     const turnedAwayBy = this.#events.board.turnedAwayBy(agent);
-    if (this.#content.has(agent) && turnedAwayBy.length === 0) return undefined;
     const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, turnedAwayBy);
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
@@ -82,9 +100,10 @@ export class HolderNeeds {
     const { settings } = this.#context;
     const { state } = this.#decisions;
     const { silentNodes } = this.steps;
-    const mayHold = ({ node, drain }: { node: NodeId; drain?: unknown }): boolean =>
-      holders.includes(node) || (drain === undefined && !silentNodes.has(node));
-    const alive = state.alive().filter(mayHold).length;
+    const isClosed = (node: NodeId): boolean =>
+      state.isAlive(node) && (state.isDraining(node) || silentNodes.has(node));
+    // Nodes that take no new replicas count where they have this one already.
+    const alive = this.#openCount + holders.filter(isClosed).length;
     const lost = holders.filter((node) => !this.#decisions.state.isAlive(node));
     const lostForGood = lost.filter((node) => this.#events.deadForMs(node) >= settings.holderGraceMs);
     const living = holders.length - lost.length;
@@ -104,11 +123,7 @@ export class HolderNeeds {
     const draining = holders.filter((node) => node !== host && state.isDraining(node));
     // This happens when the agent's group was declared again with fewer holders.
     if (holders.length - draining.length > agent.holdersWanted) return 'it should have fewer holders';
-    if (draining.length === 0 && holders.length >= Math.min(agent.holdersWanted, alive)) {
-      // A link works again, or a node has room again, without an entry in the log.
-      if (!this.#isUncertain && this.steps.unfit(agent, host).size === 0) this.#content.add(agent);
-      return undefined;
-    }
+    if (draining.length === 0 && holders.length >= Math.min(agent.holdersWanted, alive)) return undefined;
     const kept = drainingKept(holders.length - draining.length, draining.length, agent.holdersWanted);
     if (alive <= holders.length && kept >= draining.length) return undefined;
     const better = this.steps.last(agent, host, stateCounts);
@@ -184,13 +199,8 @@ export class HolderSteps {
 
   /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
-    const unfit = this.unfit(agent, host);
+    const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
     return chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent: this.silentNodes });
-  }
-
-  /** Nodes that have no room for the agent's state, or that the host did not reach lately. */
-  unfit(agent: AgentRecord, host: NodeId): ReadonlySet<NodeId> {
-    return new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
   }
 
   #answers(node: NodeId): boolean {

@@ -59,7 +59,7 @@ export class LossDelay {
 
   tick(): void {
     const { nowMs, settings, out } = this.#context;
-    for (const agent of this.#state.agents.values()) {
+    for (const agent of this.#state.agents.unsettled()) {
       if (!isWaiting(agent)) continue;
       const { id, active, loss } = agent;
       const fence = this.#fenceOf(agent);

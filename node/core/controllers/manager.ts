@@ -20,7 +20,6 @@ import {
   instead,
   isStranded,
   lacksEngine,
-  statesByNode,
   undecided,
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
@@ -51,6 +50,7 @@ import { PlacementTimeouts } from './placement-timeouts.ts';
 import { PlanController } from './plan-controller.ts';
 import { Rebalancer } from './rebalancer.ts';
 import { RolloutController } from './rollout-controller.ts';
+import { WorkQueue } from './work-queue.ts';
 
 /**
  * Interval at which a node that does not lead looks through the members, ms. Every node does so, and all that it needs
@@ -150,6 +150,7 @@ export class Manager {
   readonly #refusalBackoff = new Backoff({ freeMax: 7, msMin: 1_000, msMax: 1_000, calmMs: 10_000 });
   readonly #backoff = new Backoff({ msMin: 250, msMax: 30_000, calmMs: 60_000 });
   readonly #timeouts: PlacementTimeouts;
+  readonly #queue: WorkQueue;
   #dirty = true;
   #followMs = Number.NEGATIVE_INFINITY;
   #nextMs = 0;
@@ -166,8 +167,8 @@ export class Manager {
     this.#deadMembers = deadMembers;
     this.health = health;
     this.holders = holders;
-
     this.#links = new BrokenLinks(context, state);
+    this.#queue = new WorkQueue(state, deadMembers, loads);
 
     // Which nodes vote, and which keep the states of agents.
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
@@ -195,12 +196,13 @@ export class Manager {
     const migrations = new MigrationController(context, decisions, placer, {
       isSilent: (node) => deadMembers.isSilent(node),
       taskBefore: (agent) => holders.movesAfter(agent),
-      holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, statesByNode(state)),
+      holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
     });
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
       isInDoubt: (node) => isSilent(node) || detector.accusers(node).length > 0,
       isAvoided,
       isStuck,
+      queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;
     this.rebalancer = rebalancer;
@@ -227,6 +229,7 @@ export class Manager {
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */
   reset(): void {
     this.#links.reset();
+    this.#queue.reset();
     this.#relinquishedEpochs.clear();
     this.#refusalBackoff.clear();
     this.#backoff.clear();
@@ -341,27 +344,40 @@ export class Manager {
     return this.#decisions.isProposed('placement', agent);
   }
 
-  /** Carries out the next step of each agent, by priority. */
+  /** Carries out the next step of each agent that may have one, by priority. */
   #placeAgents(): void {
     const { state } = this.#decisions;
     this.#placer.look();
     this.#firstReservations.look();
-    this.#holderNeeds.look();
+    if (this.#holderNeeds.look()) this.#queue.reset();
     this.#timeouts.look();
     for (const agent of this.#relinquishedEpochs.keys())
       if (!state.agents.has(agent)) this.#relinquishedEpochs.delete(agent);
     const pass: Pass = {
-      stateCounts: statesByNode(state),
+      stateCounts: new Map(state.agents.countsByHolder),
       turn: state.placementCount,
       moves: movesUnderWay(state, this.migrations, this.holders),
       inFlight: this.#decisions.countProposed('placement'),
     };
     this.#starts.look();
     const view = this.#knowledgeIn(pass);
-    for (const agent of byPriority(state.agents.values())) {
+    this.#fillQueue();
+    for (const agent of byPriority(this.#queue.agents())) {
       if (pass.inFlight >= this.#context.settings.placementsInFlightMax) return;
-      if (!this.#isBusy(agent)) this.#carryOut(agent, nextStep(agent, view), pass);
+      if (this.#isBusy(agent)) continue;
+      const step = nextStep(agent, view);
+      const isSettled = step.type === 'stay' && agent.migration === undefined;
+      if (isSettled && this.#holderNeeds.isContent(agent)) this.#queue.remove(agent.id);
+      else this.#carryOut(agent, step, pass);
     }
+  }
+
+  /** Whatever `nextStep` depends on has to put the agent into the queue when it changes. */
+  #fillQueue(): void {
+    this.#queue.look();
+    this.#queue.add(this.#relinquishedEpochs.keys());
+    this.#queue.add(this.holders.turnedAway);
+    this.#queue.add(this.rollouts.agentsInRollouts());
   }
 
   /** Whether another decision about the agent has to come first. */
@@ -574,7 +590,7 @@ export class Manager {
 export function movesUnderWay(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
   if (![...state.members.values()].some(({ drain }) => drain !== undefined)) return 0;
   let count = 0;
-  for (const agent of state.agents.values()) {
+  for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {
     const { id, placement, active, migration, gaveWay, crashLoop } = agent;
     if (active === undefined || gaveWay !== undefined || crashLoop !== undefined) continue;
     if (!(state.isDraining(active.host) || migration?.rebalances)) continue;

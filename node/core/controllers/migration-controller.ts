@@ -90,6 +90,13 @@ export class MigrationController {
     return this.#decisions.isProposed('migration', agent);
   }
 
+  /** The agents with a move in the log, or with a decision about a move on its way there. */
+  moving(): AgentRecord[] {
+    const { agents } = this.#decisions.state;
+    const begun = agents.unsettled().flatMap(({ id, migration }) => (migration === undefined ? [] : [id]));
+    return agents.named(begun, this.#decisions.proposed('migration'));
+  }
+
   /** Whether a move of the agent that no operator asked for may begin now. */
   mayBegin(agent: string): boolean {
     return !this.isProposed(agent) && this.#pauses.isOver(agent, this.#context.nowMs);
@@ -208,7 +215,7 @@ export class MigrationController {
         this.#forget(id);
       }
     }
-    for (const agent of agents.values()) {
+    for (const agent of agents.unsettled()) {
       const { id, migration } = agent;
       // After the switch, the move is a recovery like any other, which `Manager` brings to its end.
       if (migration === undefined || migration.epoch !== undefined) continue;

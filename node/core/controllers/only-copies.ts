@@ -32,9 +32,8 @@ export function onlyCopies(
 ): Map<NodeId, OnlyCopies> {
   const branches = unlisted(state, nodes, branchesAt);
   const copies = new Map(nodes.map((node) => [node, { open: branches.get(node) ?? [], forks: [] as Copy[] }]));
-  let isAnyAutonomous = false;
-  for (const agent of nodes.length > 0 ? state.agents.values() : []) {
-    isAnyAutonomous ||= agent.partition === 'autonomous';
+  const autonomous = nodes.length > 0 ? state.agents.autonomous() : [];
+  for (const agent of autonomous) {
     for (const branch of agent.branches ?? []) {
       const isWanted = isFork(branch) || (isOpen(branch) && branch.sequence > branch.base.sequence);
       if (!isWanted || branch.keepers.some((node) => isStaying(state, node))) continue;
@@ -45,7 +44,7 @@ export function onlyCopies(
   return new Map(
     [...copies].map(([node, { open, forks }]) => {
       const kept = forks.length === 0 ? [] : [forksText(forks)];
-      if (isAnyAutonomous && state.members.get(node)?.membership === 'dead') kept.push(unheard);
+      if (autonomous.length > 0 && state.members.get(node)?.membership === 'dead') kept.push(unheard);
       return [node, { waitsFor: openTexts(state, node, open), kept }];
     }),
   );

@@ -50,11 +50,7 @@ export class PlanController {
     const { plannedMoves, agents } = this.#decisions.state;
     if (plannedMoves.size === 0) return;
     const { migrations, holders } = this.#init;
-    let moving = 0;
-    for (const agent of agents.values()) {
-      const isMoving = agent.migration !== undefined || migrations.isProposed(agent.id);
-      if (isMoving && holders.movesAfter(agent) === undefined) moving += 1;
-    }
+    let moving = migrations.moving().filter((agent) => holders.movesAfter(agent) === undefined).length;
     for (const [id, { to, drains }] of plannedMoves) {
       if (moving >= this.#context.settings.drainMovesMax) return;
       const agent = agents.get(id);

@@ -145,6 +145,12 @@ export class RolloutController {
     return override && { ...override, isHostFit: this.#whatHostLacks(agent, override.version) === undefined };
   }
 
+  /** Ids of the agents for which `overrideOf` may say something else at any time: those of types with a rollout. */
+  *agentsInRollouts(): Iterable<string> {
+    const { types, agents } = this.#decisions.state;
+    for (const { type, rollout } of types.values()) if (rollout !== undefined) yield* agents.idsOfType(type);
+  }
+
   #overrideOf(agent: AgentRecord): Override | undefined {
     const { state } = this.#decisions;
     const rollout = state.types.get(agent.type)?.rollout;
@@ -242,8 +248,7 @@ export class RolloutController {
       this.#absences.reset();
       return;
     }
-    const byType = new Map<string, AgentRecord[]>(going.map(({ type }) => [type, []]));
-    for (const agent of state.agents.values()) byType.get(agent.type)?.push(agent);
+    const byType = new Map(going.map(({ type }) => [type, state.agents.ofType(type)]));
     const waited = (type: TypeRecord): AgentRecord[] =>
       (byType.get(type.type) ?? []).filter((agent) => !isDone(state, agent, type.rollout as Rollout));
     for (const type of going) this.#absences.follow(type, byType.get(type.type) ?? []);
@@ -275,7 +280,7 @@ export class RolloutController {
   /** Ends preparations for a version that is no longer wanted. */
   #abandonStray(): void {
     const { state } = this.#decisions;
-    for (const agent of state.agents.values()) {
+    for (const agent of state.agents.unsettled()) {
       const { migration } = agent;
       if (migration?.version === undefined || migration.epoch !== undefined) continue;
       const why = whyNotVersion(agent, state.types.get(agent.type)?.rollout, migration.version);

@@ -153,6 +153,11 @@ export class Decisions {
     return this.#namesOf(topic).has(name);
   }
 
+  /** The names of the commands about a topic that are on their way to the log. */
+  proposed(topic: string): ReadonlySet<string> {
+    return this.#namesOf(topic);
+  }
+
   /** Number of commands about a topic that are on their way to the log. */
   countProposed(topic: string): number {
     return this.#namesOf(topic).size;

@@ -86,7 +86,7 @@ export class FirstReservations {
     this.#isRoomRequested = false;
     const lost = [...this.#displacedAgents].flatMap((id) => state.agents.get(id) ?? []).filter(this.#isThere);
     this.#displacedAgents.clear();
-    const waiting = [...state.agents.values()].filter((agent) => isNew(agent) && this.#isThere(agent));
+    const waiting = state.agents.unsettled().filter((agent) => isNew(agent) && this.#isThere(agent));
     this.#hasReservations = waiting.some(({ seat }) => seat !== undefined);
     const nodes = state.alive().length;
     // A new node may have room for agents that found none.

@@ -12,7 +12,7 @@ import { limits } from '../model/settings.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { candidateOf, withUsage } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
-import { Places } from './spread.ts';
+import { type Place, Places, placeOf } from './spread.ts';
 
 /** The fields of an agent that a placement decision needs. An agent that is only considered has no placement yet. */
 export type AgentToPlace = Pick<AgentRecord, 'id' | 'type' | 'strategy' | 'capabilities' | 'holdersWanted'> &
@@ -107,15 +107,6 @@ export function instead(decision: Decision, node: NodeId, reason: string): Decis
 export const isStranded = (state: ClusterState, { placement, decision }: AgentRecord): boolean =>
   placement !== undefined && decision !== undefined && decision.node === undefined && !state.stands(placement);
 
-/** Number of agents whose state each node holds. */
-export function statesByNode(state: ClusterState): Map<NodeId, number> {
-  const stateCounts = new Map<NodeId, number>();
-  for (const agent of state.agents.values()) {
-    for (const node of agent.placement?.holders ?? []) stateCounts.set(node, (stateCounts.get(node) ?? 0) + 1);
-  }
-  return stateCounts;
-}
-
 /**
  * Chooses the nodes that hold the agent's state: the host, then nodes on other sites, then nodes on other machines,
  * then nodes that already have the state, then nodes that hold the fewest states. There are fewer than wanted in a
@@ -133,24 +124,52 @@ export function chooseHolders(
 ): NodeId[] {
   const holders = [host];
   const before = new Set([...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])]);
-  const rest = state
-    .alive()
-    .filter(({ node, drain }) => node !== host && drain === undefined && (before.has(node) || !silent?.has(node)))
-    .sort((a, b) => {
-      const kept = Number(before.has(b.node)) - Number(before.has(a.node));
-      const load = (stateCounts.get(a.node) ?? 0) - (stateCounts.get(b.node) ?? 0);
-      return kept || load || (a.node < b.node ? -1 : 1);
-    });
+  const rest: HolderCandidate[] = [];
+  for (const member of state.members.values()) {
+    const { node, membership, drain } = member;
+    if (membership !== 'alive' || node === host || drain !== undefined) continue;
+    const isKept = before.has(node);
+    const isSilent = silent?.has(node) === true;
+    if (isSilent && !isKept) continue;
+    const isLast = isSilent || unfit?.has(node) === true;
+    rest.push({ node, place: placeOf(member), isKept, isLast, states: stateCounts.get(node) ?? 0 });
+  }
   const places = new Places(state, holders);
   while (holders.length < agent.holdersWanted && rest.length > 0) {
-    const distances = rest.map(({ node }) => (unfit?.has(node) || silent?.has(node) ? -1 : places.distanceOf(node)));
-    const [next] = rest.splice(distances.indexOf(Math.max(...distances)), 1);
-    if (next === undefined) break;
-    holders.push(next.node);
-    places.add(next.node);
+    const { node } = takeBestHolder(rest, places);
+    holders.push(node);
+    places.add(node);
   }
   const there = [...before].filter((node) => node !== host && state.isAlive(node) && state.isDraining(node));
   return [...holders, ...there.slice(0, drainingKept(holders.length, there.length, agent.holdersWanted))];
+}
+
+interface HolderCandidate {
+  node: NodeId;
+  place: Place;
+  /** The node has the state already. */
+  isKept: boolean;
+  /** The node is chosen only when there is no other. */
+  isLast: boolean;
+  /** Number of states that the node holds. */
+  states: number;
+}
+
+const isPreferred = (a: HolderCandidate, b: HolderCandidate): boolean =>
+  (Number(b.isKept) - Number(a.isKept) || a.states - b.states || (a.node < b.node ? -1 : 1)) < 0;
+
+/** Removes the best candidate from a list that is not empty. A few of thousands are needed, so the list is not sorted. */
+function takeBestHolder(candidates: HolderCandidate[], places: Places): HolderCandidate {
+  let best = candidates[0] as HolderCandidate;
+  let bestDistance = Number.NEGATIVE_INFINITY;
+  for (const candidate of candidates) {
+    const distance = candidate.isLast ? -1 : places.distanceOf(candidate.place);
+    if (distance < bestDistance || (distance === bestDistance && !isPreferred(candidate, best))) continue;
+    best = candidate;
+    bestDistance = distance;
+  }
+  candidates.splice(candidates.indexOf(best), 1);
+  return best;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { needOf } from '../model/constraints.ts';
 import { limits } from '../model/settings.ts';
+import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { placesOf } from '../state-machine/reservations.ts';
@@ -45,6 +46,7 @@ export class Placer {
   readonly #loads: LoadBoard;
   readonly #isSilent: (node: NodeId) => boolean;
   readonly #isDegraded: (node: NodeId) => boolean;
+  readonly #changes: AgentChanges;
   #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
@@ -68,12 +70,14 @@ export class Placer {
     this.#loads = loads;
     this.#isSilent = isSilent;
     this.#isDegraded = isDegraded;
+    this.#changes = state.agents.watch();
   }
 
   reset(): void {
     this.#planner = new Planner();
     this.#plannedNodes.clear();
     this.#plannedAgents.clear();
+    this.#changes.forget();
     this.#expectedAgents.clear();
   }
 
@@ -83,16 +87,18 @@ export class Placer {
     this.#needsWithoutAnyNode.clear();
     for (const member of this.#state.members.values()) this.#showNode(member);
     for (const node of this.#plannedNodes.keys()) if (!this.#state.members.has(node)) this.#removeNode(node);
-    for (const agent of this.#state.agents.values()) {
+    const { agents } = this.#state;
+    const changed = this.#changes.take();
+    for (const agent of changed === undefined ? agents.values() : agents.named(changed)) {
       const known = this.#plannedAgents.get(agent.id);
       if (known === agent) continue;
       if (known !== undefined) release(this.#planner, known);
       reserve(this.#planner, agent);
       this.#plannedAgents.set(agent.id, agent);
     }
-    if (this.#plannedAgents.size === this.#state.agents.size) return;
-    for (const [id, agent] of this.#plannedAgents) {
-      if (this.#state.agents.has(id)) continue;
+    for (const id of changed ?? this.#plannedAgents.keys()) {
+      const agent = this.#plannedAgents.get(id);
+      if (agent === undefined || agents.has(id)) continue;
       release(this.#planner, agent);
       this.#plannedAgents.delete(id);
     }
@@ -120,10 +126,10 @@ export class Placer {
     if (before !== undefined && shownFields.every((field) => before[field] === now[field])) return;
     this.#planner.setNode(profileSeen(member, this.#loads, now.silent, now.degraded));
     this.#plannedNodes.set(node, now);
-    // The planner dropped the reservations on this node when the node was removed.
-    if (before === undefined)
-      for (const agent of this.#plannedAgents.values())
-        if (placesOf(agent).includes(node)) reserve(this.#planner, agent);
+    if (before !== undefined) return;
+    // The planner dropped the reservations on this node when the node was removed. `look` renews those that changed.
+    for (const agent of this.#state.agents.named(this.#state.reservations.on(node).agentIds))
+      if (this.#plannedAgents.get(agent.id) === agent) reserve(this.#planner, agent);
   }
 
   #removeNode(node: NodeId): void {

@@ -1,4 +1,4 @@
-import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { ClusterState, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /**
@@ -10,10 +10,23 @@ export interface Spread {
   machines: number;
 }
 
-/** The site of a node, and its machine within the site. A node that names no machine counts as alone on its own. */
-function placeOf(state: ClusterState, node: NodeId): { site: string; machine: string } {
-  const { site = '', machine = '' } = state.members.get(node)?.profile ?? {};
-  return { site, machine: `${site}\n${machine === '' ? node : machine}` };
+/** The site of a node, and its machine within the site. */
+export interface Place {
+  site: string;
+  machine: string;
+}
+
+/** Every choice of holders asks for the places of all members. A node gets a new record whenever it joins. */
+const knownPlaces = new WeakMap<Member, Place>();
+
+/** A node that names no machine counts as alone on its own. */
+export function placeOf(member: Member): Place {
+  let place = knownPlaces.get(member);
+  if (place === undefined) {
+    const { site, machine } = member.profile;
+    knownPlaces.set(member, (place = { site, machine: `${site}\n${machine || member.node}` }));
+  }
+  return place;
 }
 
 /** Places collects the sites and machines of some nodes, to compare other nodes with them. */
@@ -28,14 +41,14 @@ export class Places {
   }
 
   add(node: NodeId): void {
-    const { site, machine } = placeOf(this.#state, node);
+    const member = this.#state.members.get(node);
+    const { site, machine } = member === undefined ? { site: '', machine: `\n${node}` } : placeOf(member);
     this.#sites.add(site);
     this.#machines.add(machine);
   }
 
-  /** Distance of a node from all collected nodes: 2 on another site, 1 on another machine, 0 otherwise. */
-  distanceOf(node: NodeId): number {
-    const { site, machine } = placeOf(this.#state, node);
+  /** Distance of a place from all collected nodes: 2 on another site, 1 on another machine, 0 otherwise. */
+  distanceOf({ site, machine }: Place): number {
     if (!this.#sites.has(site)) return 2;
     return this.#machines.has(machine) ? 0 : 1;
   }

@@ -33,13 +33,11 @@ export class StartTurns {
   readonly #state: ClusterState;
   readonly #isOnTrial: (node: NodeId) => boolean;
   /** Placements that are not active yet, and since when this leader knows them. */
-  readonly #startingAgents = new Map<string, { epoch: number; sinceMs: number }>();
+  #startingAgents = new Map<string, { epoch: number; sinceMs: number }>();
   /** The nodes on which agents are to start whose placement is decided, and not in the log yet. */
   readonly #expectedStarts = new Map<string, NodeId>();
   readonly #members = new Map<NodeId, MemberReturn>();
   readonly #counts = new Map<NodeId, number>();
-  /** Nodes on which an agent runs already. */
-  readonly #warmNodes = new Set<NodeId>();
   /** Number of nodes that start their first agents, by machine. */
   readonly #firstStarts = new Map<string, number>();
   /** Nodes that returned a moment ago. Empty when most nodes did, since there are few others then. */
@@ -60,7 +58,6 @@ export class StartTurns {
     this.#expectedStarts.clear();
     this.#members.clear();
     this.#counts.clear();
-    this.#warmNodes.clear();
     this.#firstStarts.clear();
   }
 
@@ -79,26 +76,19 @@ export class StartTurns {
     this.#counts.clear();
     this.#firstStarts.clear();
     this.#waitingNeeds.clear();
-    this.#warmNodes.clear();
-    for (const { placement, active } of this.#state.agents.values())
-      if (active !== undefined && active.epoch === placement?.epoch) this.#warmNodes.add(active.host);
     for (const node of this.#expectedStarts.values()) this.#count(node);
-    for (const agent of this.#state.agents.values()) {
+    const knownStarts = this.#startingAgents;
+    this.#startingAgents = new Map();
+    for (const agent of this.#state.agents.unsettled()) {
       const { id, placement, active, crashLoop, gaveWay } = agent;
       const isThere = active?.host === placement?.host && active?.boot === placement?.boot;
-      if (placement === undefined || isThere || gaveWay !== undefined || crashLoop !== undefined) {
-        if (this.#startingAgents.size > 0) this.#startingAgents.delete(id);
-        continue;
-      }
-      let known = this.#startingAgents.get(id);
-      if (known?.epoch !== placement.epoch) {
-        known = { epoch: placement.epoch, sinceMs: nowMs };
-        this.#startingAgents.set(id, known);
-      }
+      if (placement === undefined || isThere || gaveWay !== undefined || crashLoop !== undefined) continue;
+      let known = knownStarts.get(id);
+      if (known?.epoch !== placement.epoch) known = { epoch: placement.epoch, sinceMs: nowMs };
+      this.#startingAgents.set(id, known);
       const isOnItsWay = nowMs - known.sinceMs < settings.startPatienceMs && !this.#isHeldUp(agent);
       if (isOnItsWay) this.#count(placement.host);
     }
-    for (const id of this.#startingAgents.keys()) if (!this.#state.agents.has(id)) this.#startingAgents.delete(id);
     for (const { node, since, membership } of this.#state.members.values()) {
       const seen = this.#members.get(node);
       if (seen?.since === since) continue;
@@ -162,7 +152,7 @@ export class StartTurns {
     const { startsPerNodeMax, startsReturnedMax } = this.#context.settings;
     const most = this.#isOnTrial(node) ? 1 : this.#isNew(node) ? startsReturnedMax : startsPerNodeMax;
     const count = this.#counts.get(node) ?? 0;
-    const isFirst = count === 0 && !this.#warmNodes.has(node);
+    const isFirst = count === 0 && !this.#state.agents.runsAny(node);
     if (isFirst && (this.#firstStarts.get(this.#machineOf(node)) ?? 0) >= firstStartsMax) return false;
     return count < most;
   }
@@ -176,7 +166,7 @@ export class StartTurns {
   }
 
   #count(node: NodeId): void {
-    if (!this.#counts.has(node) && !this.#warmNodes.has(node)) {
+    if (!this.#counts.has(node) && !this.#state.agents.runsAny(node)) {
       const machine = this.#machineOf(node);
       this.#firstStarts.set(machine, (this.#firstStarts.get(machine) ?? 0) + 1);
     }

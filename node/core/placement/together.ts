@@ -43,7 +43,7 @@ export class Together {
   tick(): void {
     const { state } = this.#decisions;
     const waiting = new Map<string, AgentRecord[]>();
-    for (const agent of state.agents.values()) {
+    for (const agent of state.agents.unsettled()) {
       if (!waitsForOthers(agent)) continue;
       const key = agent.group === undefined ? `created/${agent.created}` : `group/${agent.group.name}`;
       const others = waiting.get(key);
@@ -112,8 +112,7 @@ export const reservationsFor = (
 function isWhole(state: ClusterState, [first]: readonly AgentRecord[]): boolean {
   if (first?.group === undefined) return true;
   const { name } = first.group;
-  let count = 0;
-  for (const agent of state.agents.values()) if (agent.group?.name === name) count += 1;
+  const count = state.agents.countOfGroup(name);
   return count === (state.groups.get(name)?.replicas ?? count);
 }
 

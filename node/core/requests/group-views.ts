@@ -2,8 +2,7 @@ import type { OperationOf, Results } from '../interface/operation.ts';
 import type { GroupRecord, GroupView } from '../model/group.ts';
 import { isSameCode, runtimeOf } from '../model/type-capability.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
-import { agentsByGroup, agentsOfGroup, inOrder } from '../state-machine/group-apply.ts';
-import { agentsOf, versionOf, versionWith } from '../state-machine/type-version.ts';
+import { versionOf, versionWith } from '../state-machine/type-version.ts';
 
 type ReasonOf = (agent: AgentRecord) => string;
 
@@ -14,7 +13,7 @@ type ReasonOf = (agent: AgentRecord) => string;
 const loggedReason: ReasonOf = ({ reason }) => reason;
 
 export const groupView = (state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView =>
-  viewOf(group, agentsOfGroup(state, group.group), reasonOf);
+  viewOf(group, state.agents.ofGroup(group.group), reasonOf);
 
 function viewOf(
   { since, isLeaving = false, ...spec }: GroupRecord,
@@ -33,10 +32,7 @@ function viewOf(
 }
 
 export function groupViews(state: ClusterState, reasonOf: ReasonOf): GroupView[] {
-  const agents = agentsByGroup(state);
-  const views = [...state.groups.values()].map((group) =>
-    viewOf(group, inOrder(agents.get(group.group) ?? []), reasonOf),
-  );
+  const views = [...state.groups.values()].map((group) => groupView(state, group, reasonOf));
   return views.sort((a, b) => (a.group < b.group ? -1 : 1));
 }
 
@@ -48,7 +44,8 @@ export function compareCode(state: ClusterState, given: OperationOf<'compareCode
   const version = versionWith(type, (code) => isSameCode(code, { source, ...runtimeOf(given) }));
   const { rollout } = type;
   const isRolledOut = rollout?.phase === 'forward' && rollout.to === version;
-  const isThere = version === versionOf(type) && agentsOf(state, name).every((agent) => versionOf(agent) === version);
+  const isThere =
+    version === versionOf(type) && state.agents.ofType(name).every((agent) => versionOf(agent) === version);
   return {
     type: name,
     known: true,

@@ -2,7 +2,7 @@ import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rol
 import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
-import { agentsOf, versionOf } from '../state-machine/type-version.ts';
+import { versionOf } from '../state-machine/type-version.ts';
 
 const listedMax = 1_000;
 
@@ -10,7 +10,7 @@ type WaitsFor = (agent: AgentRecord) => string | undefined;
 
 /** `waitsFor`: the task that has to end before an upgraded agent is settled, as far as that is known. */
 export function typeView(state: ClusterState, type: TypeRecord, waitsFor: WaitsFor = () => undefined): TypeView {
-  const agents = agentsOf(state, type.type);
+  const agents = state.agents.ofType(type.type);
   const known = [versionOf(type), ...(type.others ?? []).map(({ version }) => version)].sort((a, b) => a - b);
   return {
     type: type.type,

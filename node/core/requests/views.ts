@@ -148,7 +148,7 @@ export class Views {
   }
 
   nodes(page: Page = {}): NodeView[] {
-    const placed = this.#decisions.state.agentsByHost();
+    const placed = this.#decisions.state.agents.countsByHost;
     const { voters } = this.#decisions.raft.configuration();
     const whyNot = this.#voters.whyNot();
     const members = pageOf(

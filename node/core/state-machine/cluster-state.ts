@@ -15,6 +15,7 @@ import type { Rollout, RolloutEnd, Upgrade } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
+import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
 import { Reservations } from './reservations.ts';
@@ -156,7 +157,7 @@ export class ClusterState {
   /** Moves of accepted plans that have not begun yet, by agent. */
   readonly plannedMoves = new Map<string, PlannedMove>();
   readonly members = new Map<NodeId, Member>();
-  readonly agents = new Map<string, AgentRecord>();
+  readonly agents = new AgentTable();
   /** The resources of each node that are taken by agents; derived from the agents' records. */
   readonly reservations = new Reservations();
   /** Deleted agents that are not gone yet, by name: their names are still taken. */
@@ -236,16 +237,6 @@ export class ClusterState {
   stands(placement: Placement): boolean {
     const host = this.members.get(placement.host);
     return host?.membership === 'alive' && host.boot === placement.boot;
-  }
-
-  /** Number of agents placed on each node. */
-  agentsByHost(): Map<NodeId, number> {
-    const counts = new Map<NodeId, number>();
-    for (const agent of this.agents.values()) {
-      const host = agent.gaveWay === undefined ? agent.placement?.host : undefined;
-      if (host !== undefined) counts.set(host, (counts.get(host) ?? 0) + 1);
-    }
-    return counts;
   }
 
   /** Whether an agent of that name exists, or was deleted and is not gone yet. */

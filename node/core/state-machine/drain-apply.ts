@@ -84,7 +84,7 @@ export const drainAppliers: DrainAppliers = {
     const member = state.members.get(node);
     const drain = member?.drain;
     if (member === undefined || drain?.since !== since || drain.done) return refuse('that drain is over');
-    for (const { id, placement, active, crashLoop, gaveWay } of state.agents.values()) {
+    for (const { id, placement, active, crashLoop, gaveWay } of state.agents.on([node])) {
       // A preempted agent, or one in a crash loop on another node, has only its state here.
       const isThere = placement?.host === node || (active?.host === node && crashLoop === undefined);
       if (gaveWay !== undefined) continue;

@@ -16,25 +16,6 @@ type GroupCommandOf<K extends GroupCommand['kind']> = Extract<GroupCommand, { ki
 
 const unknown = (group: string): Applied => ({ ok: false, error: errors.groupUnknown({ group }) });
 
-/** The agents of a group, oldest first; surplus agents are deleted from the end. */
-export function agentsOfGroup(state: ClusterState, group: string): AgentRecord[] {
-  return inOrder([...state.agents.values()].filter((agent) => agent.group?.name === group));
-}
-
-export function agentsByGroup(state: ClusterState): Map<string, AgentRecord[]> {
-  const found = new Map<string, AgentRecord[]>();
-  for (const agent of state.agents.values()) {
-    if (agent.group === undefined) continue;
-    const others = found.get(agent.group.name);
-    if (others === undefined) found.set(agent.group.name, [agent]);
-    else others.push(agent);
-  }
-  return found;
-}
-
-export const inOrder = (agents: AgentRecord[]): AgentRecord[] =>
-  agents.sort((a, b) => a.created - b.created || a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
-
 /** The part of a group's declaration that its agents adopt when it changes, as text to compare. */
 function needsText(spec: AgentSpec): string {
   const { agentType: _, partition: _partition, together: _together, ...needs } = agentSpecOf(spec);
@@ -103,7 +84,7 @@ export function whyNotGroup(state: ClusterState, spec: GroupSpec & GroupConditio
   const changed = whyNotFewer(known, replicas, ifReplicas);
   if (changed !== undefined) return changed;
   const isSame = known.agentType === agentType && (known.partition ?? 'fenced') === (partition ?? 'fenced');
-  if (isSame || agentsOfGroup(state, group).length === 0) return undefined;
+  if (isSame || state.agents.countOfGroup(group) === 0) return undefined;
   const has = `${known.agentType}, ${known.partition ?? 'fenced'}`;
   return refuse(`the agents of group ${group} are ${has}, which cannot change; use another group for the others`);
 }
@@ -114,7 +95,7 @@ export function whyNotGrow(state: ClusterState, mark: GroupMark | undefined, cou
   const group = state.groups.get(mark.name);
   if (group === undefined) return unknown(mark.name);
   if (group.since !== mark.since) return refuse(`group ${mark.name} was changed meanwhile`);
-  const { length } = agentsOfGroup(state, mark.name);
+  const length = state.agents.countOfGroup(mark.name);
   if (length + count <= group.replicas) return undefined;
   return refuse(`group ${mark.name} should have ${group.replicas} agents, and has ${length}`);
 }
@@ -123,14 +104,14 @@ export function whyNotGrow(state: ClusterState, mark: GroupMark | undefined, cou
 export function whyNotShrink(state: ClusterState, agent: AgentRecord, surplusOf: string | undefined) {
   if (surplusOf === undefined) return undefined;
   const group = state.groups.get(surplusOf);
-  const isTooMany = agent.group?.name === surplusOf && agentsOfGroup(state, surplusOf).length > (group?.replicas ?? 0);
+  const isTooMany = agent.group?.name === surplusOf && state.agents.countOfGroup(surplusOf) > (group?.replicas ?? 0);
   return isTooMany ? undefined : refuse(`group ${surplusOf} no longer has too many agents`);
 }
 
 /** Removes a deleted group together with its last agent. */
 export function forgetGroup(state: ClusterState, { group }: AgentRecord): void {
   const known = state.groups.get(group?.name ?? '');
-  if (known?.isLeaving === true && agentsOfGroup(state, known.group).length === 0) state.groups.delete(known.group);
+  if (known?.isLeaving === true && state.agents.countOfGroup(known.group) === 0) state.groups.delete(known.group);
 }
 
 /** Applies the commands about groups. Deterministic, like `apply`. */
@@ -152,7 +133,7 @@ export const groupAppliers = {
     if (known === undefined) return unknown(group);
     const changed = whyNotFewer(known, 0, ifReplicas);
     if (changed !== undefined) return changed;
-    const agents = agentsOfGroup(state, group).length;
+    const agents = state.agents.countOfGroup(group);
     if (agents === 0) state.groups.delete(group);
     else state.groups.set(group, { ...known, replicas: 0, isLeaving: true });
     return accepted('groupDeleted', `group ${group} is deleted, with its ${agents} agents`, { group, agents });
@@ -221,7 +202,7 @@ export function setGroup(state: ClusterState, spec: GroupSpec, index: number): A
   const known = state.groups.get(group);
   const isSame = known !== undefined && known.agentType === agentType && needsText(known) === needsText(spec);
   state.groups.set(group, { ...agentSpecOf(spec), group, replicas, since: isSame ? known.since : index });
-  for (const agent of agentsOfGroup(state, group)) {
+  for (const agent of state.agents.ofGroup(group)) {
     const isSameWay = (agent.together === true) === (together === true);
     if (agent.placement === undefined && !isSameWay)
       state.changeAgent(agent, { together: together === true ? true : undefined, seat: undefined });

@@ -6,7 +6,7 @@ import { isSameCode, runtimeName, runtimeOf } from '../model/type-capability.ts'
 import { type Applied, accepted, refuse } from './applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandOf } from './command.ts';
-import { agentsOf, codeOf, hasRoom, pruned, versionOf, versionWith, withPresent } from './type-version.ts';
+import { codeOf, hasRoom, pruned, versionOf, versionWith, withPresent } from './type-version.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (
@@ -31,7 +31,7 @@ export const rolloutAppliers: RolloutAppliers = {
     const target = command.previous === true ? previousOf(type) : addVersion(state, type, command);
     if ('ok' in target) return target;
     const { type: next, to } = target;
-    const isThere = agentsOf(state, name).every((agent) => versionOf(agent) === to);
+    const isThere = state.agents.ofType(name).every((agent) => versionOf(agent) === to);
     if (to === versionOf(type) && isThere)
       return { ok: false, error: errors.typeUnchanged({ type: name, version: to }) };
     const from = versionOf(type);
@@ -50,7 +50,7 @@ export const rolloutAppliers: RolloutAppliers = {
       return since === undefined ? { ok: false, error: errors.rolloutUnknown({ type: name }) } : over();
     }
     state.types.set(name, { ...type, rollout: { ...rollout, phase: 'back', at: undefined, reason, failed: agent } });
-    for (const each of agentsOf(state, name)) forgetLeft(state, each, rollout);
+    for (const each of state.agents.ofType(name)) forgetLeft(state, each, rollout);
     const text = `the rollout of version ${rollout.to} of ${name} is rolled back${agent ? ` because of ${agent}` : ''}: ${reason}`;
     return accepted('rolloutTurned', text, { type: name, since: rollout.since, to: rollout.to, agent, reason });
   },
@@ -90,7 +90,7 @@ export const rolloutAppliers: RolloutAppliers = {
     const type = state.types.get(name);
     const rollout = type?.rollout;
     if (type === undefined || rollout?.since !== since) return over();
-    const agents = agentsOf(state, name);
+    const agents = state.agents.ofType(name);
     const waits = agents.find((agent) => !isDone(state, agent, rollout));
     if (waits !== undefined) return refuse(`${waits.id} is not done`);
     return end(state, type, rollout, agents);

@@ -42,9 +42,6 @@ export function capabilitiesAt(type: TypeRecord, agent: AgentRecord, version: nu
   );
 }
 
-export const agentsOf = (state: ClusterState, type: string): AgentRecord[] =>
-  [...state.agents.values()].filter((agent) => agent.type === type);
-
 /** Makes another version the present one, and drops the versions that are no longer needed. */
 export function withPresent(state: ClusterState, type: TypeRecord, version: number, previous?: number): TypeRecord {
   const code = codeOf(type, version);
@@ -70,8 +67,7 @@ export function withPresent(state: ClusterState, type: TypeRecord, version: numb
  */
 export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to]);
-  for (const agent of state.agents.values()) {
-    if (agent.type !== type.type) continue;
+  for (const agent of state.agents.ofType(type.type)) {
     needed.add(versionOf(agent));
     needed.add(agent.writtenBy);
     if (agent.upgrade !== undefined) needed.add(agent.upgrade.from);
@@ -86,8 +82,8 @@ export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0)
 
 /** The type that was defined first among those that no agent, group or rollout uses. */
 export function oldestUnused({ agents, groups, types }: ClusterState): string | undefined {
-  const used = new Set([...agents.values()].map(({ type }) => type));
-  for (const { agentType } of groups.values()) used.add(agentType);
-  const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !used.has(type));
+  const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
+  const isUsed = (type: string): boolean => agents.idsOfType(type).size > 0 || declared.has(type);
+  const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined)[0]?.type;
 }

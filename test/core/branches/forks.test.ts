@@ -3,17 +3,18 @@ import type { KeptBranch } from '../../../node/core/branches/branch-store.ts';
 import { askFork, keeperOf } from '../../../node/core/branches/forks.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { BranchEnd, BranchEntry } from '../../../node/core/model/branch.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
 
 const asked = { type: 'fork', agent: 'a', fork: 'b1', number: 7 } satisfies Operation;
 
 /** A branch of `a` in the log. */
-function agentsWith(outcome: BranchEnd['outcome'] | undefined): Map<string, AgentRecord> {
+function agentsWith(outcome: BranchEnd['outcome'] | undefined): AgentTable {
   const end = outcome && { outcome, reason: '', steps: 0, index: 9 };
   const base = { epoch: 1, sequence: 1, checksum: 1 };
   const times = { sinceMs: 1, untilMs: 2, sequence: 2, tasks: 1 };
   const branch: BranchEntry = { id: 'b1', number: 7, base, host: 'n2', keepers: ['n2', 'n3'], ...times, end };
-  return new Map([['a', { id: 'a', branches: [branch] } as unknown as AgentRecord]]);
+  return new AgentTable().set('a', { id: 'a', branches: [branch] } as unknown as AgentRecord);
 }
 
 /** A node without a copy of the fork, which leads or not. */

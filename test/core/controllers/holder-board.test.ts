@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { HolderBoard, KnownSteps } from '../../../node/core/controllers/holder-board.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { HolderStep } from '../../../node/core/wire/message.ts';
 
@@ -14,7 +15,7 @@ function boardOf(holders: Partial<HolderStep>[], away: string[] = [], from = 'n1
   const decision = stands ? { node: 'n1' } : { node: undefined };
   const agent = { id: 'a', placement, active: placement, decision } as unknown as AgentRecord;
   const context = { nowMs: 1_000 } as Context;
-  const known = { agents: new Map([['a', agent]]), members: new Map(), stands: () => stands };
+  const known = { agents: new AgentTable().set('a', agent), members: new Map(), stands: () => stands };
   const state = known as unknown as ClusterState;
   const board = new HolderBoard(context, state, {
     isReachable: (node) => !away.includes(node),
@@ -124,7 +125,8 @@ describe('holders that lack some of a state', () => {
 /** The host n1 of an agent, which reports from time to time; n1 is unreachable from `missed` on. */
 function steps(said: [atMs: number, number: number | undefined, sequence?: number][], missed: number) {
   const context = { nowMs: 0 } as Context;
-  const agents = new Map([['a', { placement: { epoch: 7, host: 'n1' } }]]);
+  const placement = { epoch: 7, host: 'n1', boot: 1, holders: ['n1'] };
+  const agents = new AgentTable().set('a', { id: 'a', placement } as AgentRecord);
   const state = { agents, members: new Map([['n1', {}]]) } as unknown as ClusterState;
   const known = new KnownSteps(context, state);
   for (const [atMs, number, sequence] of said) {
@@ -170,7 +172,7 @@ describe('the newest step that is known to have been acknowledged', () => {
 
   test('the acknowledged step of one epoch is unknown in another', () => {
     const context = { nowMs: 0 } as Context;
-    const state = { agents: new Map(), members: new Map() } as unknown as ClusterState;
+    const state = { agents: new AgentTable(), members: new Map() } as unknown as ClusterState;
     expect(new KnownSteps(context, state).of('a', 7)).toBeUndefined();
   });
 });

@@ -4,6 +4,7 @@ import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Placer } from '../../../node/core/placement/placer.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, Member } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { proposals } from '../proposals.ts';
@@ -36,7 +37,7 @@ class Scene {
     const decisions = {
       isReady: () => true,
       state: {
-        agents: new Map([['a', agent]]),
+        agents: new AgentTable().set('a', agent),
         members: new Map([['n2', member]]),
         alive: () => [],
         isAlive: () => true,

@@ -58,7 +58,12 @@ class Stage {
       { state: this.state } as unknown as Decisions,
       loads,
       migrations as unknown as MigrationController,
-      { isInDoubt: (node) => this.doubted.has(node), isAvoided: () => false, isStuck: () => false },
+      {
+        isInDoubt: (node) => this.doubted.has(node),
+        isAvoided: () => false,
+        isStuck: () => false,
+        queuedAgents: () => this.state.agents.values(),
+      },
     );
   }
 
@@ -110,7 +115,7 @@ class Stage {
   }
 
   get counts(): number[] {
-    const hosts = this.state.agentsByHost();
+    const hosts = this.state.agents.countsByHost;
     return [...this.state.members.keys()].map((node) => hosts.get(node) ?? 0);
   }
 }

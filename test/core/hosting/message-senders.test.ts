@@ -2,11 +2,12 @@ import { expect, test } from 'vitest';
 import { MessageSenders } from '../../../node/core/hosting/message-senders.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
 
 test("records of an agent's messages are deleted some time after the agent, and never for living agents", () => {
   const context = { nowMs: 0, settings: defaultSettings } as Context;
-  const agents = new Map<string, AgentRecord>();
+  const agents = new AgentTable();
   const state = { agents, index: 20 };
   const add = (id: string, created: number): unknown => agents.set(id, { id, created } as AgentRecord);
   add('a', 7);

@@ -8,6 +8,7 @@ import { defaultSettings, healthSigns } from '../../../node/core/model/settings.
 import { Health } from '../../../node/core/placement/health.ts';
 import { StartTurns } from '../../../node/core/placement/start-turns.ts';
 import { WriteDelay } from '../../../node/core/primitives/write-delay.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { ClusterState, Member } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Load } from '../../../node/core/wire/message.ts';
 
@@ -18,7 +19,7 @@ class Stage {
   readonly context = { self: 'n1', nowMs: 0, wallMs: 0, settings: defaultSettings, out: new Outbox() } as Context;
   readonly members = new Map<string, Member>();
   readonly loads = new Map<string, Partial<Load>>();
-  readonly agents = new Map<string, unknown>();
+  readonly agents: Map<string, unknown> = new AgentTable();
   readonly lateMs = new Map<string, number>();
   readonly state = {
     index: 0,
@@ -225,12 +226,12 @@ describe('starting agents', () => {
     const stage = new Stage();
     const { startsPerNodeMax, startPatienceMs } = defaultSettings;
     for (let i = 0; i < startsPerNodeMax; i++) {
-      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1 } });
+      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] } });
     }
     const turns = new StartTurns(stage.context, stage.state, () => false);
     turns.look();
     expect(begin(turns, 1)).toEqual([undefined]);
-    const placement = { epoch: 1, host: 'n2', boot: 1 };
+    const placement = { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] };
     stage.agents.set('a0', { id: 'a0', placement, active: placement });
     turns.look();
     expect(begin(turns, 2)).toEqual(['n2', undefined]);
@@ -243,7 +244,7 @@ describe('starting agents', () => {
     const stage = new Stage();
     const active = { epoch: 1, host: 'gone', boot: 1, holders: ['gone', 'lost', 'n2'] };
     for (let i = 0; i < defaultSettings.startsPerNodeMax; i++) {
-      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 9, host: 'n2', boot: 1 }, active });
+      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 9, host: 'n2', boot: 1, holders: ['n2'] }, active });
     }
     const turns = new StartTurns(stage.context, stage.state, () => false);
     turns.look();

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { StartTurns } from '../../../node/core/placement/start-turns.ts';
+import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 
@@ -11,7 +12,7 @@ function startingOn(machineOf: (at: number) => string): number[] {
   const members = new Map(
     nodes.map((node, at) => [node, { node, since: 1, membership: 'alive', profile: { machine: machineOf(at) } }]),
   ) as unknown as Map<string, Member>;
-  const state = { members, agents: new Map(), alive: () => [...members.values()] } as unknown as ClusterState;
+  const state = { members, agents: new AgentTable(), alive: () => [...members.values()] } as unknown as ClusterState;
   const context = { nowMs: 0, settings: defaultSettings } as unknown as Context;
   const turns = new StartTurns(context, state, () => false);
   turns.look();

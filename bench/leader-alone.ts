@@ -1,0 +1,146 @@
+import { Manager } from '../node/core/controllers/manager.ts';
+import { type Context, queuedBytes } from '../node/core/interface/context.ts';
+import { Outbox } from '../node/core/interface/outbox.ts';
+import { Decisions } from '../node/core/log/decisions.ts';
+import type { Detector } from '../node/core/membership/detector.ts';
+import { LoadBoard } from '../node/core/membership/load-board.ts';
+import { defaultSettings, limits } from '../node/core/model/settings.ts';
+import { Holder } from '../node/core/replication/holder.ts';
+import { restore } from '../node/core/replication/restored.ts';
+import type { ClusterState } from '../node/core/state-machine/cluster-state.ts';
+import type { Draft } from '../node/core/state-machine/command.ts';
+import type { NodeId, Profile } from '../node/core/wire/message.ts';
+
+const passEveryMs = 200;
+const roundsMax = 1_000_000;
+
+const profileOf = (name: string, site = 'default'): Profile => ({
+  name,
+  addresses: [],
+  site,
+  capabilities: [],
+  admin: '',
+  agentsMax: limits.agentsMax,
+});
+
+const joinOf = (node: NodeId, site?: string): Draft => ({
+  kind: 'memberJoin',
+  node,
+  boot: 1,
+  start: 'start',
+  profile: profileOf(node, site),
+});
+
+/** No member is ever suspected: a death is put into the log directly. */
+const trustingDetector = {
+  accusers: () => [],
+  suspected: () => [],
+  isSuspect: () => false,
+  standIn: () => {},
+} as Pick<Detector, 'accusers' | 'suspected' | 'isSuspect' | 'standIn'> as Detector;
+
+/**
+ * The log and the control loops of a leader, without network, disk and agents' code. The other members exist only in its
+ * state, and report once, without delay, that a placement is active and all its holders have the state.
+ */
+export class LeaderAlone {
+  readonly state: ClusterState;
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #manager: Manager;
+  #placedAgents: string[] = [];
+
+  constructor(nodes: number) {
+    const self = 'node-1';
+    const context: Context = {
+      self,
+      boot: 1,
+      start: 'start',
+      profile: profileOf(self),
+      queuedBytes: queuedBytes(),
+      settings: { ...defaultSettings, rebalanceEveryMs: 0 },
+      out: new Outbox(),
+      random: () => 0.5,
+      nowMs: 0,
+      wallMs: 0,
+    };
+    const restored = restore(new Map());
+    const decisions = new Decisions(context, restored.log, {
+      applied: ({ kind, agents }) => void (kind === 'agentPlaced' && this.#placedAgents.push(...agents)),
+      snapshotInstalled: () => {},
+      leadershipChanged: () => {},
+    });
+    // As learners, the other members would have to answer heartbeats.
+    decisions.changeConfiguration = () => false;
+    this.#context = context;
+    this.#decisions = decisions;
+    this.state = decisions.state;
+    this.#manager = new Manager({
+      context,
+      decisions,
+      detector: trustingDetector,
+      loads: new LoadBoard(context),
+      holder: new Holder(context, restored, () => false),
+      branches: { branchesAt: () => [] },
+    });
+    decisions.foundCluster('cluster', [self], () => {});
+    this.#settle();
+    for (let n = 1; n <= nodes; n++) decisions.propose(joinOf(`node-${n}`));
+    this.#settle();
+  }
+
+  join(node: NodeId, site?: string): void {
+    this.#decide(joinOf(node, site));
+  }
+
+  /** Deploys agents, and returns when all of them are active. */
+  deploy(count: number): void {
+    for (let left = count; left > 0; left -= limits.deployCountMax) {
+      const base = `agent-${this.state.index}`;
+      const spec = { agentType: 'type', source: 'source', strategy: 'least_loaded', capabilities: [], holders: 3 };
+      const names = { request: undefined, name: undefined, base, count: Math.min(left, limits.deployCountMax) };
+      this.#decide({ kind: 'agentsCreate', ...spec, ...names });
+    }
+  }
+
+  /** Declares a member dead, and returns when its agents are active elsewhere and its replicas are replaced. */
+  lose(node: NodeId): void {
+    this.#decide({ kind: 'memberDead', node, boot: 1, accusers: [] });
+    this.idle(this.#context.settings.holderGraceMs + passEveryMs);
+  }
+
+  /** Commits a command, and all decisions that follow from it at once. */
+  #decide(draft: Draft): void {
+    this.#decisions.propose(draft);
+    this.#settle();
+  }
+
+  /** Lets time pass, with all passes of the control loops that are due. */
+  idle(forMs: number): void {
+    for (let passedMs = 0; passedMs < forMs; passedMs += passEveryMs) {
+      this.#context.nowMs += passEveryMs;
+      this.#settle();
+    }
+  }
+
+  #answerAsHost(agent: string): void {
+    const { host = '', epoch = 0, holders = [] } = this.state.agents.get(agent)?.placement ?? {};
+    const steps = holders.map((node) => ({ node, known: true, epoch, sequence: 0, ageMs: 0, keepsPace: true }));
+    this.#manager.onCopied(host, agent, epoch);
+    this.#manager.holders.onReport(host, { agents: [{ agent, epoch, sequence: 0, sealing: false, holders: steps }] });
+  }
+
+  #settle(): void {
+    const { out } = this.#context;
+    for (let round = 0; round < roundsMax; round++) {
+      const before = this.state.index;
+      this.#manager.reconcile();
+      for (const agent of this.#placedAgents.splice(0)) this.#answerAsHost(agent);
+      this.#decisions.flush();
+      const written = out.take().findLast((effect) => effect.type === 'persist');
+      if (written !== undefined) out.persisted(written.id);
+      else if (this.state.index === before) return;
+    }
+    throw new Error('The leader never stops deciding.');
+  }
+}

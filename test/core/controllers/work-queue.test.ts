@@ -1,0 +1,83 @@
+import { describe, expect, test, vi } from 'vitest';
+import { LeaderAlone } from '../../../bench/leader-alone.ts';
+import { WorkQueue } from '../../../node/core/controllers/work-queue.ts';
+import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Load } from '../../../node/core/wire/message.ts';
+
+function leaderOf(nodes: number, agents: number): LeaderAlone {
+  const leader = new LeaderAlone(nodes);
+  leader.deploy(agents);
+  leader.idle(1_000);
+  return leader;
+}
+
+const isOn = (node: string) => (agent: AgentRecord) => agent.placement?.holders.includes(node) === true;
+
+/** The agents whose records the leader reads during some work. Fails if it goes through all of them. */
+function agentsRead({ state: { agents } }: LeaderAlone, work: () => void): Set<string> {
+  const get = vi.spyOn(agents, 'get');
+  const scans = [vi.spyOn(agents, 'values'), vi.spyOn(agents, 'keys'), vi.spyOn(agents, 'entries')];
+  work();
+  for (const scan of scans) expect(scan).not.toHaveBeenCalled();
+  const read = new Set(get.mock.calls.map(([id]) => id));
+  vi.restoreAllMocks();
+  return read;
+}
+
+describe('the work of a leader', () => {
+  test('a leader looks at no agent while nothing changes', () => {
+    const leader = leaderOf(20, 200);
+    expect(agentsRead(leader, () => leader.idle(10_000)).size).toBe(0);
+  });
+
+  test('a leader looks only at the new agents when some are deployed', () => {
+    const leader = leaderOf(20, 200);
+    expect(agentsRead(leader, () => leader.deploy(3)).size).toBe(3);
+    expect(leader.state.agents.unsettled()).toEqual([]);
+  });
+
+  test('a leader looks only at the agents of a dead node, and replaces that node for all of them', () => {
+    const leader = leaderOf(20, 200);
+    const concerned = [...leader.state.agents.values()].filter(isOn('node-2')).map(({ id }) => id);
+    expect(concerned.length).toBeGreaterThan(10);
+    expect(agentsRead(leader, () => leader.lose('node-2'))).toEqual(new Set(concerned));
+    expect([...leader.state.agents.values()].filter(isOn('node-2'))).toEqual([]);
+  });
+
+  test('agents with too few holders get a node that joins, although nothing happened to theirs', () => {
+    const leader = leaderOf(2, 4);
+    leader.join('node-3');
+    expect([...leader.state.agents.values()].filter(isOn('node-3'))).toHaveLength(4);
+  });
+
+  test('agents get a holder on a site that is new in a large cluster', () => {
+    const leader = leaderOf(20, 4);
+    leader.join('node-21', 'another site');
+    expect(leader.state.agents.on(['node-21'])).toHaveLength(4);
+  });
+});
+
+test.each(['silence', 'engine'])(
+  'the agents of a node are queued when trouble with its %s begins or ends',
+  (trouble) => {
+    const { state } = leaderOf(10, 20);
+    let troubled = '';
+    const queue = new WorkQueue(
+      state,
+      { isSilent: (node) => trouble === 'silence' && node === troubled },
+      { of: (node) => ({ engineDown: trouble === 'engine' && node === troubled }) as Load },
+    );
+    const takeAll = (): AgentRecord[] => {
+      queue.look();
+      const agents = queue.agents();
+      for (const { id } of agents) queue.remove(id);
+      return agents;
+    };
+    expect(takeAll()).toHaveLength(20);
+    for (const now of ['node-4', '']) {
+      troubled = now;
+      expect(takeAll()).toEqual([...state.agents.values()].filter(isOn('node-4')));
+      expect(takeAll()).toEqual([]);
+    }
+  },
+);
