@@ -10,6 +10,7 @@ import { install } from './figures/install_mb.ts';
 import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
 import { largeStateBlock } from './figures/large_state.ts';
 import { leaderFailover } from './figures/leader_failover_ms.ts';
+import { leaderDeploy, leaderIdle, leaderLoss } from './figures/leader_work.ts';
 import { migrationPause } from './figures/migration_pause_ms.ts';
 import { placeGrowth, placeLatency, placeMillion, placePerSecond } from './figures/place.ts';
 import { raftCutoff, raftFailover } from './figures/raft_failover_vs_etcd.ts';
@@ -51,6 +52,9 @@ export const figures: readonly Figure[] = [
   placeLatency,
   placeGrowth,
   rebalance,
+  leaderIdle,
+  leaderDeploy,
+  leaderLoss,
   deploy1000,
   simConsensus,
   simCluster,

@@ -1,0 +1,67 @@
+import { limits } from '../../node/core/model/settings.ts';
+import { encodeState } from '../../node/core/state-machine/state-snapshot.ts';
+import type { Bench, Figure } from '../figure.ts';
+import { LeaderAlone } from '../leader-alone.ts';
+import { rounded } from '../sample.ts';
+
+const repetitions = 5;
+const idleMs = 10_000;
+
+/** Processor time of this thread for some work, ms. */
+function cpuMs(work: () => void): number {
+  const start = process.threadCpuUsage();
+  work();
+  const { user, system } = process.threadCpuUsage(start);
+  return (user + system) / 1_000;
+}
+
+const clusters = new WeakMap<Bench, { leader: LeaderAlone; deployMs: number }>();
+
+/** A leader with as many members and agents as the limits allow, once in a run. */
+function fullCluster(bench: Bench): { leader: LeaderAlone; deployMs: number } {
+  let cluster = clusters.get(bench);
+  if (cluster === undefined) {
+    const leader = new LeaderAlone(limits.membersMax);
+    clusters.set(bench, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(limits.agentsMax)) }));
+  }
+  return cluster;
+}
+
+const idleMsPerS = (leader: LeaderAlone): number => (1_000 * cpuMs(() => leader.idle(idleMs))) / idleMs;
+
+/** Processor time a second of the control loops in a full cluster where nothing changes; the floor has no agents. */
+export const leaderIdle: Figure = {
+  name: 'leader_idle_ms_per_s',
+  unit: 'ms',
+  measure(bench) {
+    const { leader } = fullCluster(bench);
+    const values = Array.from({ length: repetitions }, () => idleMsPerS(leader));
+    return Promise.resolve({ values, floor: idleMsPerS(new LeaderAlone(limits.membersMax)) });
+  },
+};
+
+/** Processor time of the leader to decide and apply the placement and activation of all agents of a full cluster. */
+export const leaderDeploy: Figure = {
+  name: 'leader_deploy_s',
+  unit: 's',
+  measure(bench) {
+    const { leader, deployMs } = fullCluster(bench);
+    let bytes = 0;
+    const snapshotMs = cpuMs(() => {
+      bytes = encodeState(leader.state).byteLength;
+    });
+    const extra = { snapshot_mb: rounded(bytes / 1e6), snapshot_ms: rounded(snapshotMs) };
+    return Promise.resolve({ values: [deployMs / 1_000], extra });
+  },
+};
+
+/** Processor time of the leader from the death of a member of a full cluster until all its replicas are replaced. */
+export const leaderLoss: Figure = {
+  name: 'leader_loss_ms',
+  unit: 'ms',
+  measure(bench) {
+    const { leader } = fullCluster(bench);
+    const values = Array.from({ length: repetitions }, (_, at) => cpuMs(() => leader.lose(`node-${at + 2}`)));
+    return Promise.resolve({ values });
+  },
+};
