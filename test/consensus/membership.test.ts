@@ -203,10 +203,12 @@ describe('a leader that alone knows of its proposed removal', () => {
 
 describe('a learner that is asked for its vote', () => {
   /** The log of the learner x: 1/1 with the members, 2/2 and 3/4. */
-  function askedWith(lastIndex: number, lastTerm: number, learners = ['x']): Raft {
-    const entries = [...Raft.bootstrapEntries({ voters: abc, learners }), ...logOf(abc, [2, 4]).slice(1)];
-    const raft = single('x', entries);
-    raft.receive('a', { type: 'voteRequest', body: { term: 5, pre: true, lastIndex, lastTerm, transfer: false } }, 0);
+  const learner = (learners = ['x']): Raft =>
+    single('x', [...Raft.bootstrapEntries({ voters: abc, learners }), ...logOf(abc, [2, 4]).slice(1)]);
+
+  function askedWith(lastIndex: number, lastTerm: number, raft = learner(), nowMs = 0): Raft {
+    const body = { term: 5, pre: true, lastIndex, lastTerm, transfer: false };
+    raft.receive('a', { type: 'voteRequest', body }, nowMs);
     return raft;
   }
 
@@ -225,7 +227,19 @@ describe('a learner that is asked for its vote', () => {
     expect(askedWith(lastIndex, lastTerm).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 
+  it('a learner that hears a leader does not campaign', () => {
+    const raft = learner();
+    raft.receive('b', append(4, raft.entry(3), []), 0);
+    expect(askedWith(4, 3, raft, 100).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
+  });
+
+  it('a learner does not campaign against a candidate that lacks a committed entry', () => {
+    const raft = learner();
+    raft.receive('b', append(4, raft.entry(3), [], 3), 0);
+    expect(askedWith(3, 3, raft, 2_000).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
+  });
+
   it('a node that is no member does not campaign, whoever asks for its vote', () => {
-    expect(askedWith(4, 3, []).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
+    expect(askedWith(4, 3, learner([])).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 });
