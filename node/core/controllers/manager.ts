@@ -58,7 +58,7 @@ import { WorkQueue } from './work-queue.ts';
  */
 const followEveryMs = 1_000;
 
-/** What one pass over all agents has counted and decided so far. */
+/** What one pass over the queued agents has counted and decided so far. */
 interface Pass {
   /** Number of agents whose state each node holds. */
   stateCounts: Map<NodeId, number>;
@@ -377,7 +377,7 @@ export class Manager {
     this.#queue.look();
     this.#queue.add(this.#relinquishedEpochs.keys());
     this.#queue.add(this.holders.turnedAway);
-    this.#queue.add(this.rollouts.agentsInRollouts());
+    this.#queue.add(this.rollouts.overridableAgents());
   }
 
   /** Whether another decision about the agent has to come first. */
@@ -590,6 +590,7 @@ export class Manager {
 export function movesUnderWay(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
   if (![...state.members.values()].some(({ drain }) => drain !== undefined)) return 0;
   let count = 0;
+  // An agent whose move is only proposed still looks settled.
   for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {
     const { id, placement, active, migration, gaveWay, crashLoop } = agent;
     if (active === undefined || gaveWay !== undefined || crashLoop !== undefined) continue;

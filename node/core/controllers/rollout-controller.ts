@@ -145,10 +145,14 @@ export class RolloutController {
     return override && { ...override, isHostFit: this.#whatHostLacks(agent, override.version) === undefined };
   }
 
-  /** Ids of the agents for which `overrideOf` may say something else at any time: those of types with a rollout. */
-  *agentsInRollouts(): Iterable<string> {
+  /** Ids of the agents for which `overrideOf` may give a version although their host has not given them up. */
+  *overridableAgents(): Iterable<string> {
     const { types, agents } = this.#decisions.state;
-    for (const { type, rollout } of types.values()) if (rollout !== undefined) yield* agents.idsOfType(type);
+    yield* this.#direct.values();
+    for (const { type, rollout } of types.values()) {
+      if (rollout?.phase !== 'back') continue;
+      for (const { id, upgrade } of agents.ofType(type)) if (upgrade?.rollout === rollout.since) yield id;
+    }
   }
 
   #overrideOf(agent: AgentRecord): Override | undefined {

@@ -182,6 +182,11 @@ export class AgentTable extends Map<string, AgentRecord> {
     return [...found].sort(byAge);
   }
 
+  /** An agent keeps its type, group and partition policy for life, so these indexes have the oldest agent first. */
+  #records(ids: ReadonlySet<string>): AgentRecord[] {
+    return [...ids].map((id) => this.get(id) as AgentRecord);
+  }
+
   /** Agents that wait for a node, are not active in their latest epoch, or move; oldest first. */
   unsettled(): readonly AgentRecord[] {
     this.#unsettledInOrder ??= this.named(this.#unsettled.of(true));
@@ -190,21 +195,21 @@ export class AgentTable extends Map<string, AgentRecord> {
 
   /** Agents with the partition policy `autonomous`, oldest first. */
   autonomous(): AgentRecord[] {
-    return this.named(this.#autonomous.of(true));
+    return this.#records(this.#autonomous.of(true));
   }
 
-  idsOfType(type: string): ReadonlySet<string> {
-    return this.#byType.of(type);
+  hasType(type: string): boolean {
+    return this.#byType.of(type).size > 0;
   }
 
   /** The agents of a type, oldest first. */
   ofType(type: string): AgentRecord[] {
-    return this.named(this.idsOfType(type));
+    return this.#records(this.#byType.of(type));
   }
 
   /** The agents of a group, oldest first. */
   ofGroup(group: string): AgentRecord[] {
-    return this.named(this.#byGroup.of(group));
+    return this.#records(this.#byGroup.of(group));
   }
 
   countOfGroup(group: string): number {

@@ -83,7 +83,7 @@ export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0)
 /** The type that was defined first among those that no agent, group or rollout uses. */
 export function oldestUnused({ agents, groups, types }: ClusterState): string | undefined {
   const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
-  const isUsed = (type: string): boolean => agents.idsOfType(type).size > 0 || declared.has(type);
+  const isUsed = (type: string): boolean => agents.hasType(type) || declared.has(type);
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined)[0]?.type;
 }

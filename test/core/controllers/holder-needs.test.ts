@@ -26,6 +26,7 @@ class Scene {
   agent: AgentRecord;
   readonly links = new BrokenLinks(this.context, this.state);
   readonly #needs: HolderNeeds;
+  #isContent = false;
   readonly #steps: HolderSteps;
 
   constructor(nodes: number, holders: string[], sites: Record<string, string> = {}) {
@@ -52,9 +53,10 @@ class Scene {
     this.#steps = this.#needs.steps;
   }
 
-  /** Why the agent needs other holders, after one more pass of the leader. */
+  /** Why the agent needs other holders, after one more pass of the leader, which skips an agent that was content. */
   need(): string | undefined {
-    this.#needs.look();
+    if (!this.#needs.look() && this.#isContent) return undefined;
+    this.#isContent = this.#needs.isContent(this.agent);
     return this.#needs.of(this.agent, new Map());
   }
 

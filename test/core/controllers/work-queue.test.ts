@@ -16,7 +16,9 @@ const isOn = (node: string) => (agent: AgentRecord) => agent.placement?.holders.
 /** The agents whose records the leader reads during some work. Fails if it goes through all of them. */
 function agentsRead({ state: { agents } }: LeaderAlone, work: () => void): Set<string> {
   const get = vi.spyOn(agents, 'get');
-  const scans = [vi.spyOn(agents, 'values'), vi.spyOn(agents, 'keys'), vi.spyOn(agents, 'entries')];
+  const scans = (['values', 'keys', 'entries', 'forEach', Symbol.iterator] as const).map((scan) =>
+    vi.spyOn(agents, scan),
+  );
   work();
   for (const scan of scans) expect(scan).not.toHaveBeenCalled();
   const read = new Set(get.mock.calls.map(([id]) => id));

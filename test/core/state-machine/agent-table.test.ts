@@ -20,7 +20,7 @@ const records = fc.record({
   partition: maybe(fc.constant('autonomous')),
   group: maybe(fc.record({ name: fc.constantFrom('g1', 'g2'), since: fc.integer({ min: 1, max: 2 }) })),
 });
-/** Each step replaces the record of an agent, or deletes it. */
+/** Each step creates an agent, changes what can change in its record, or deletes it. */
 const histories = fc.array(fc.tuple(fc.constantFrom('a-1', 'a-2', 'a-10', 'b-1'), maybe(records)), { maxLength: 30 });
 
 function countsOf(keys: readonly string[]): Map<string, number> {
@@ -52,9 +52,13 @@ test('every index of the agents says what a search through all records finds, af
     fc.property(histories, (history) => {
       const table = new AgentTable();
       for (const [index, [id, fields]] of history.entries()) {
-        const created = table.get(id)?.created ?? index;
         if (fields === undefined) table.delete(id);
-        else table.set(id, { ...fields, id, created } as unknown as AgentRecord);
+        else {
+          const changed = { ...fields, id, created: index } as unknown as AgentRecord;
+          const { created, type, partition, group } = table.get(id) ?? changed;
+          const since = changed.group?.since ?? 1;
+          table.set(id, { ...changed, created, type, partition, group: group && { name: group.name, since } });
+        }
         expectIndexesToMatchRecords(table);
       }
       table.clear();
