@@ -1,3 +1,4 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
 import { needsEngine } from '../../../strategies/capability.ts';
 import { whyInfeasible } from '../../../strategies/feasibility.ts';
@@ -112,18 +113,37 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * then nodes that already have the state, then nodes that hold the fewest states. There are fewer than wanted in a
  * smaller cluster. A draining node stays only if it already has the state and no node can replace it. The nodes in
  * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
- * answer: they may stay when there are no others, but do not become holders, since too many of them could keep the agent
- * from being recovered.
+ * answer and do not become holders. They stay when there are no others, unless the agent would wait for them: then it
+ * has fewer holders, as if they were dead.
  */
 export function chooseHolders(
   state: ClusterState,
   agent: AgentToPlace,
   host: NodeId,
   stateCounts: ReadonlyMap<NodeId, number>,
-  { unfit, silent }: { unfit?: ReadonlySet<NodeId>; silent?: ReadonlySet<NodeId> } = {},
+  troubled: TroubledNodes = {},
+): NodeId[] {
+  const before = [...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])];
+  const answers = (node: NodeId): boolean => node === host || troubled.silent?.has(node) !== true;
+  const keeping = (nodes: readonly NodeId[]): NodeId[] =>
+    holdersAfter(state, { host, wanted: agent.holdersWanted, before: new Set(nodes) }, stateCounts, troubled);
+  const holders = keeping(before);
+  return holders.filter(answers).length >= majorityOf(holders.length) ? holders : keeping(before.filter(answers));
+}
+
+interface TroubledNodes {
+  unfit?: ReadonlySet<NodeId>;
+  silent?: ReadonlySet<NodeId>;
+}
+
+/** `before`: the holders so far that may stay. */
+function holdersAfter(
+  state: ClusterState,
+  { host, wanted, before }: { host: NodeId; wanted: number; before: ReadonlySet<NodeId> },
+  stateCounts: ReadonlyMap<NodeId, number>,
+  { unfit, silent }: TroubledNodes,
 ): NodeId[] {
   const holders = [host];
-  const before = new Set([...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])]);
   const rest: HolderCandidate[] = [];
   for (const member of state.members.values()) {
     const { node, membership, drain } = member;
@@ -135,13 +155,13 @@ export function chooseHolders(
     rest.push({ node, place: placeOf(member), isKept, isLast, states: stateCounts.get(node) ?? 0 });
   }
   const places = new Places(state, holders);
-  while (holders.length < agent.holdersWanted && rest.length > 0) {
+  while (holders.length < wanted && rest.length > 0) {
     const { node } = takeBestHolder(rest, places);
     holders.push(node);
     places.add(node);
   }
   const there = [...before].filter((node) => node !== host && state.isAlive(node) && state.isDraining(node));
-  return [...holders, ...there.slice(0, drainingKept(holders.length, there.length, agent.holdersWanted))];
+  return [...holders, ...there.slice(0, drainingKept(holders.length, there.length, wanted))];
 }
 
 interface HolderCandidate {
