@@ -35,6 +35,7 @@ const progress = 'eventually-progress';
 /** Time in which elections may still follow from the end of the faults, and then the time without any, ms. */
 const settleMs = 3_000;
 const steadyMs = 8_000;
+const connectionPollMs = 200;
 /** Probability that a voter with a lasting fault is removed, and does not learn of it. */
 const successorChance = 0.4;
 /** Longer than the leader takes to bring its successor up to date and to tell it, ms. */
@@ -161,6 +162,7 @@ export class ConsensusSimulation {
     );
     clients.entryNodes = majority;
     this.#expectProgress(this.#recoveryMs(), 'that every client gets on with a bare majority');
+    this.#awaitConnections(majority);
     if (successor !== undefined) {
       members.transfer(this.leaders.leader?.node ?? successor, successor);
       world.runFor(random.between(0, transferMsMax));
@@ -176,6 +178,18 @@ export class ConsensusSimulation {
     this.#expectProgress(this.#logMs(), 'that every client got on while the leader stayed', done);
     isOver = true;
     clients.entryNodes = undefined;
+  }
+
+  /**
+   * Waits until these nodes are connected to each other. Until then, clients may have got on only with the help of a node
+   * that comes and goes. A node that was removed is not dialled, so the time may run out.
+   */
+  #awaitConnections(nodes: readonly NodeId[]): void {
+    const { world } = this;
+    const untilMs = world.nowMs + progressWithinMs;
+    const isConnected = (node: NodeId): boolean =>
+      nodes.every((other) => other === node || world.network.isConnected(node, other));
+    while (world.nowMs < untilMs && !nodes.every(isConnected)) world.runFor(connectionPollMs);
   }
 
   /** Returns voters that are a majority of every configuration that may be in force. */

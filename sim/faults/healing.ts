@@ -65,6 +65,23 @@ export class Healing {
     }
   }
 
+  /**
+   * Gives the address of a member to the new nodes, if the members at all their join addresses were replaced. Members do
+   * not look for new nodes, so an operator has to do that. The nodes are off until they heal.
+   */
+  correctJoinAddresses(isMember: (node: NodeId) => boolean): void {
+    const world = this.#world;
+    const addresses = world.nodes.filter(isMember).flatMap((node) => world.host(node).profile.addresses);
+    const [first] = addresses;
+    for (const node of world.nodes) {
+      const { join } = world.host(node);
+      if (first === undefined || isMember(node) || join.some((address) => addresses.includes(address))) continue;
+      join.push(first);
+      world.act('mend', node, 'an operator adds a member to its join addresses');
+      world.crash(node);
+    }
+  }
+
   /** Fails nodes permanently: each is off, paused, isolated, isolated in one direction, or isolated from the leader. */
   leave(nodes: readonly NodeId[]): void {
     const world = this.#world;

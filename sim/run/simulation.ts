@@ -319,6 +319,7 @@ export class Simulation {
     const { world, operators, losses } = this;
     world.act('phase', 'world', 'everything heals');
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
+    this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
     this.#healing.heal(world.nodes);
     this.#speakTo(undefined);
     this.#undoDrains();

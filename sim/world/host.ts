@@ -84,6 +84,8 @@ const exitCodes = { diskFailed: 74, diskDamaged: 65 };
 export class Host {
   readonly id: NodeId;
   readonly profile: Profile;
+  /** The addresses to join through, from the next start on. */
+  readonly join: string[];
   readonly clock: Clock;
   readonly #parts: HostParts;
   readonly #execute: Execute;
@@ -108,6 +110,7 @@ export class Host {
     this.id = parts.id;
     this.profile = parts.profile;
     this.#parts = parts;
+    this.join = parts.join;
     this.#inbox = new Inbox(parts.timeline, parts.id, parts.processor);
     this.#execute = this.#effects();
     const originMs = parts.random.fork('origin').between(0, 1_000_000);
