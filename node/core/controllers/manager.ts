@@ -498,7 +498,7 @@ export class Manager {
 
   #leavePending(agent: AgentRecord, decision: Decision, pass: Pass): void {
     if (isKnownToWait(agent)) return;
-    const summary = brief(decision, this.#decisions.state.agents.size);
+    const summary = brief(decision);
     const reason = whyPending(agent, summary, () => this.#placer.decide(agent, { isWhole: true }));
     pass.inFlight += 1;
     const draft = { kind: 'agentPending', agent: agent.id, reason, decision: summary } as const;
@@ -527,7 +527,7 @@ export class Manager {
       boot,
       holders,
       reason,
-      decision: brief(decision, state.agents.size),
+      decision: brief(decision),
       loss: agent.loss?.index,
       ...versionPlaced(agent, this.rollouts.overrideOf(agent)),
       ...(preempted && { yielding: preempted }),

@@ -112,7 +112,7 @@ export class MigrationController {
       boot,
       reason,
       version,
-      ...(decision && { decision: brief(decision, this.#decisions.state.agents.size) }),
+      ...(decision && { decision: brief(decision) }),
     };
     const why = {
       ...(rebalances && { rebalances }),
@@ -171,7 +171,7 @@ export class MigrationController {
     // This is the decision from the beginning of the move. An upgrade moves nothing, so the agent keeps its last
     // decision.
     const known = begunWith ?? (version === undefined ? undefined : agent.decision);
-    const summary = known ?? brief({ ...this.#placer.preview(agent), node: host }, state.agents.size);
+    const summary = known ?? brief({ ...this.#placer.preview(agent), node: host });
     const what = { after, host, boot, holders, reason, decision: summary, migration: since };
     const draft = { kind: 'agentPlace' as const, agent: agent.id, ...what, ...versionPlaced(agent, { version }) };
     this.#propose(agent.id, draft, (result) => {

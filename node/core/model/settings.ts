@@ -317,17 +317,10 @@ export const limits = {
   membersMax: 1_000,
   /** Number of places kept free while there are members to forget, and maximum number of members forgotten at once. */
   membersSpare: 32,
-  /**
-   * Limits of the nodes that a placement decision lists, for suitable and for rejected ones each. The limit falls from
-   * `explainedMax` to `explainedMin` as the number of agents grows.
-   */
-  explainedMax: 64,
-  explainedMin: 16,
-  /**
-   * Limit of the nodes listed in the decisions of all agents together, some 150 bytes each; each decision lists fewer
-   * nodes beyond it.
-   */
-  explainedInAllMax: 200_000,
+  /** Number of nodes up to which the leader rates each of them for a placement; beyond it, an index finds the best. */
+  ratedMax: 64,
+  /** Number of nodes that the decision in an agent's record lists, for suitable and for rejected ones each. */
+  explainedMax: 16,
   /** Number of nodes that a text lists with their reasons for rejecting an agent. */
   refusersToldMax: 16,
   /** Limits of the requirements of one agent. */

@@ -67,7 +67,7 @@ function pendingView(
   agent: AgentRecord,
   decide: (agent: AgentRecord, isWhole: boolean) => Decision,
 ): Pending {
-  const decision = brief(decide(agent, false), state.agents.size);
+  const decision = brief(decide(agent, false));
   if (decision.node !== undefined) return { reason: isNextText(state, decision.node), decision };
   return { reason: whyPending(agent, decision, () => decide(agent, true)), decision };
 }

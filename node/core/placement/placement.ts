@@ -83,12 +83,12 @@ export const mayHaveRoom = (state: ClusterState, agent: AgentToPlace): boolean =
   });
 
 /**
- * Shortens a decision for the log, which holds one for each agent: the more agents there are, the fewer nodes are kept.
+ * Shortens a decision for the log. Every node receives, stores and reports it, so a list of all nodes would make the cost
+ * of a placement grow with the square of their number.
  */
-export function brief(decision: Decision, agents: number): Decision {
+export function brief(decision: Decision): Decision {
   const { ranked, rejected } = decision;
-  const { explainedInAllMax, explainedMin, explainedMax } = limits;
-  const most = Math.min(explainedMax, Math.max(explainedMin, Math.floor(explainedInAllMax / Math.max(1, agents))));
+  const most = limits.explainedMax;
   const omitted = { ranked: Math.max(0, ranked.length - most), rejected: Math.max(0, rejected.length - most) };
   if (omitted.ranked + omitted.rejected === 0) return decision;
   const kept = ranked.slice(0, most);

@@ -140,11 +140,7 @@ export class Placer {
   /** Decides where an agent is to go now. */
   decide(
     agent: AgentRecord,
-    {
-      turn = this.#state.placementCount,
-      isWhole = this.#planner.nodes <= limits.explainedMax,
-      wanted = agent,
-    }: Asked = {},
+    { turn = this.#state.placementCount, isWhole = this.#planner.nodes <= limits.ratedMax, wanted = agent }: Asked = {},
   ): Decision {
     const ask = askOf(wanted, turn);
     release(this.#planner, agent);

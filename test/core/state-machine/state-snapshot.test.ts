@@ -86,17 +86,16 @@ test('a drain that goes on after a snapshot is written like one without a snapsh
 });
 
 describe('limits of the cluster state', () => {
-  test('a decision lists a limited number of nodes, fewer with many agents, and counts the others', () => {
+  test('a decision lists a limited number of nodes and counts the others', () => {
     const node = (n: number) => ({ node: `n${n}`, name: `node-${n}` });
     const ranked = Array.from({ length: 80 }, (_, n) => ({ ...node(n), score: 1 / (n + 1), why: 'idle' }));
     const rejected = Array.from({ length: 65 }, (_, n) => ({ ...node(n), reason: 'full' }));
     const whole = { strategy: 's', node: 'n0', ranked, rejected };
-    const told = brief(whole, 1);
+    const told = brief(whole);
     expect(told.ranked).toEqual(ranked.slice(0, limits.explainedMax));
     expect(told.omitted).toEqual({ ranked: 80 - limits.explainedMax, rejected: 65 - limits.explainedMax });
-    expect(brief(whole, limits.agentsMax).ranked).toEqual(ranked.slice(0, limits.explainedMin));
-    const short = { strategy: 's', node: 'n0', ranked: ranked.slice(0, 64), rejected: [] };
-    expect(brief(short, 3_000)).toBe(short);
+    const short = { strategy: 's', node: 'n0', ranked: ranked.slice(0, limits.explainedMax), rejected: [] };
+    expect(brief(short)).toBe(short);
   });
 
   test('old reports make room for newer ones, except those of recoveries', () => {
