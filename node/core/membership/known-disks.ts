@@ -113,14 +113,14 @@ export class KnownDisks {
 
   /**
    * Whether a join request comes from an older copy of its node's disk. Another node may have forwarded the request, so
-   * this node may never have met that start. If the node is connected, such a request is late: it comes from an earlier
-   * start, which needs no answer any more.
+   * this node may never have met that start. If the node is within reach, such a request is late: it comes from an
+   * earlier start, which needs no answer any more.
    */
   refusesJoin(from: NodeId, { node, start, boot, profile, foundBatch: found }: MessageOf<'join'>): boolean {
     const known = this.#knownOf(node);
     if (known === undefined || found === undefined || known.start === start || found >= known.batch) return false;
     if (this.#replacedStarts.get(node) === start) return false;
-    const isLate = from !== node && this.#peers.isConnected(node);
+    const isLate = from !== node && this.#peers.canReach(node);
     if (!isLate) this.#reportRefused(node, { boot, profile }, found, known);
     return true;
   }

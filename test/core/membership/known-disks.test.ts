@@ -88,6 +88,23 @@ describe('a node that comes back', () => {
     expect([forwarded(12), forwarded(11)]).toEqual([[], ['joinRefused']]);
   });
 
+  test('a late join request from a member of a large cluster is no sign of an older disk, even without a connection', () => {
+    // On the ring of ids, n2 is far from n1.
+    const members = ['n1', 'n10', 'n11', 'n12', 'n13', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8'];
+    const joins = members.map((node, at) => {
+      const data = encodeCommand({ kind: 'memberJoin', node, boot: 1, start: 'a', profile: profileOf(node), atMs: 0 });
+      return { index: at + 2, term: 1, kind: entryKinds.command, data };
+    });
+    const entries = [...Raft.bootstrapEntries({ voters: ['n3'], learners: ['n1'] }), ...joins];
+    const committed = writeJson(keys.committed, { index: entries.length, term: 1 });
+    const handle = meeting([writeJson(keys.hardState, { term: 1, vote: '' }), committed, ...entries.map(writeEntry)]);
+    handle(saying('a', 11, 12));
+    handle({ type: 'disconnected', node: 'n2' });
+    const body = { node: 'n2', boot: 1, start: 'earlier', profile: profileOf('n2'), foundBatch: 5 };
+    const effects = handle({ type: 'message', from: 'n3', cluster, message: { type: 'join', body } });
+    expect(kindsOf(effects)).not.toContain('joinRefused');
+  });
+
   test.each([
     ['ends when others know more of its disk than it has', { start: 'before', found: 2, batch: 11 }, 65],
     ['goes on when others know no more than it has', { start: 'before', found: 2, batch: 10 }, undefined],
