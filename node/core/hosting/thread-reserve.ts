@@ -6,6 +6,9 @@ import type { NodeId } from '../wire/message.ts';
 /** Spare threads for agents that are started one by one. */
 const singles = 2;
 const lookEveryMs = 1_000;
+/** In a large cluster, the first threads of the nodes boot within this time for each member, ms. */
+const firstMsPerMember = 1_000;
+const firstMsMax = 60_000;
 
 /**
  * Keeps idle threads ready for `worker` agents, since booting a thread takes most of the time of a start. Their number
@@ -16,6 +19,7 @@ export class ThreadReserve {
   readonly #state: ClusterState;
   #requestedThreads: number | undefined;
   #lookMs = Number.NEGATIVE_INFINITY;
+  #hasWaited = false;
 
   constructor(context: Context, state: ClusterState) {
     this.#context = context;
@@ -29,10 +33,24 @@ export class ThreadReserve {
     // Without agents that run in threads, every tick checks again: a node that has just started may learn of them at
     // any time.
     if (threads === undefined) return;
+    if (!this.#hasWaited && this.#waitForTurn()) return;
     this.#lookMs = nowMs + lookEveryMs;
     if (threads === this.#requestedThreads) return;
     this.#requestedThreads = threads;
     out.push({ type: 'keepThreads', threads });
+  }
+
+  /**
+   * All nodes learn of the first type in the same moment. Where many share a machine, the processes that they start for
+   * their threads would keep the leader from its heartbeats. An agent that comes earlier starts the process by itself.
+   */
+  #waitForTurn(): boolean {
+    const { nowMs, settings, random } = this.#context;
+    const { size } = this.#state.members;
+    this.#hasWaited = true;
+    if (size <= settings.fullMeshMax) return false;
+    this.#lookMs = nowMs + random() * Math.min(firstMsMax, size * firstMsPerMember);
+    return true;
   }
 
   /**

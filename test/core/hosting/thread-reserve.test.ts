@@ -3,6 +3,7 @@ import { ThreadReserve } from '../../../node/core/hosting/thread-reserve.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import type { Drain } from '../../../node/core/model/drain.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
 import {
   type AgentRecord,
   ClusterState,
@@ -43,11 +44,25 @@ beforeEach(() => {
   state = new ClusterState();
   for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) join(node);
   const { profile } = state.members.get('n1') ?? {};
-  context = { self: 'n1', nowMs: 0, out: new Outbox(), profile } as Context;
+  context = {
+    self: 'n1',
+    nowMs: 0,
+    out: new Outbox(),
+    profile,
+    settings: defaultSettings,
+    random: () => 0.5,
+  } as Context;
   reserve = new ThreadReserve(context, state);
 });
 
 describe('spare threads of a node', () => {
+  test('the nodes of a large cluster start their first threads at different times', () => {
+    for (let n = 6; n <= 20; n++) join(`n${n}`);
+    define('t');
+    expect(after(9_000)).toEqual([]);
+    expect(after(2_000)).toEqual([2]);
+  });
+
   test("a node keeps spare threads for its share of the fullest node's agents, and two more", () => {
     define('a');
     place(50, 'a', 'n2');
