@@ -37,6 +37,8 @@ export class Leadership {
   /** Last index of the leader's own log that is on its disk. */
   #durableIndex: number;
   #heartbeatAtMs: number;
+  /** When the last request was sent whose round trip to a majority was measured. */
+  #measuredMs: number;
   #backlogBytes = 0;
   /** The last result of `quorumAckMs`, which runs several times for each event, and what it was made of. */
   #quorumAck: { acks: number; voters: readonly string[]; atMs: number } = { acks: -1, voters: [], atMs: 0 };
@@ -57,6 +59,7 @@ export class Leadership {
     // The node's own vote is on disk, and so is the log that it had when it voted, which was written before.
     this.#durableIndex = state.log.lastIndex;
     this.#heartbeatAtMs = state.nowMs + state.options.heartbeatIntervalMs;
+    this.#measuredMs = sinceMs;
     this.#firstIndex = state.log.lastIndex + 1;
     for (let index = state.commitIndex + 1; index < this.#firstIndex; index += 1) {
       this.#backlogBytes += state.log.entry(index)?.data.byteLength ?? 0;
@@ -191,7 +194,16 @@ export class Leadership {
 
   /** To be called after handling replies of followers. */
   answersTaken(): void {
+    if (this.#state.isLarge) this.#measureRoundTrip();
     this.#advanceCommit();
+  }
+
+  #measureRoundTrip(): void {
+    const { nowMs, patience } = this.#state;
+    const askedMs = this.quorumAckMs();
+    if (askedMs <= this.#measuredMs) return;
+    this.#measuredMs = askedMs;
+    patience.answeredAfter(nowMs - askedMs, nowMs);
   }
 
   /** Puts the messages that are due into the outbox. */

@@ -48,6 +48,8 @@ export interface AppendRequest {
    * `commitIndex`. 0 when the sender knows none. Without this time, the age of the message counts.
    */
   answersMs?: number;
+  /** The time for which a leader that runs late asks the receiver to wait, in percent of the usual; see `Patience`. */
+  patiencePercent?: number;
 }
 
 export interface AppendReply {
@@ -212,6 +214,7 @@ function checkAppend(body: AppendRequest): string | undefined {
   if (fault !== undefined) return fault;
   const wrong = body.answersMs === undefined ? undefined : counts(body, ['answersMs']);
   if (wrong !== undefined) return wrong;
+  if (body.patiencePercent !== undefined && !isCount(body.patiencePercent)) return 'patiencePercent is not a count';
   if (typeof body.leader !== 'string') return 'no leader';
   if ((body.previousIndex === 0) !== (body.previousTerm === 0)) return 'previous index and term do not fit';
   if (!Array.isArray(body.entries) || body.entries.length > requestEntriesMax) return 'too many entries';

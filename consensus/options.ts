@@ -16,6 +16,11 @@ export interface RaftOptions {
    */
   patienceMax: number;
   patienceFadeMs: number;
+  /**
+   * With more members than this, the leader has far more to do than the others. They wait longer for it when it is late,
+   * and it sends one batch of entries at a time: to learners, and while it is late to voters as well.
+   */
+  largeClusterAbove: number;
   /** Longest delay before a new commit index is sent without entries; 0 sends it at once. */
   commitDelayMsMax: number;
   /** The commit index is written to disk along with other changes, or alone after this time without any. */
@@ -76,6 +81,7 @@ export const defaultOptions: Readonly<RaftOptions> = {
   electionTimeoutMsMax: 1200,
   patienceMax: 4,
   patienceFadeMs: 60_000,
+  largeClusterAbove: 8,
   commitDelayMsMax: 5,
   commitKeptMsMax: 1000,
   fastElectionStaggerMs: 40,
@@ -93,7 +99,7 @@ export const defaultOptions: Readonly<RaftOptions> = {
   snapshotBytesMax: 256 * 1024 * 1024,
   snapshotChunkBytes: 256 * 1024,
   snapshotChunksInFlightMax: 4,
-  directLearnersMin: 16,
+  directLearnersMin: 8,
   readsWaitingMax: 4096,
   diskStallMsMax: 1000,
   leaseReads: false,

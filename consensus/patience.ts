@@ -7,13 +7,16 @@ const margin = 5;
  * How much longer than usual this node waits before it judges a leader, a majority or its disk. Where processors are
  * short, every healthy node is late, and a cluster with fixed timeouts would replace one healthy leader after the other.
  *
- * Only delays of this process itself count. Late heartbeats may as well come from a faulty network or from a single slow
- * machine, whose leader has to be replaced.
+ * Only delays that a process measured itself count: late heartbeats may as well come from a faulty network. The leader of
+ * a large cluster passes its patience on to the others. It has far more to do than they have, so it is late where they are
+ * not, and its successor would be as late.
  */
 export class Patience {
   readonly #options: RaftOptions;
   #peak = 1;
   #peakMs = Number.NEGATIVE_INFINITY;
+  /** The shortest round trip since a time, ms. */
+  #roundTrips = { shortestMs: 0, sinceMs: Number.NEGATIVE_INFINITY };
 
   constructor(options: RaftOptions) {
     this.#options = options;
@@ -29,8 +32,27 @@ export class Patience {
 
   /** Records that this process ran late by this much. */
   ranLate(lateMs: number, nowMs: number): void {
-    const { patienceMax, electionTimeoutMsMin } = this.#options;
-    const wanted = Math.min(patienceMax, (lateMs * margin) / electionTimeoutMsMin);
+    this.raiseTo((lateMs * margin) / this.#options.electionTimeoutMsMin, nowMs);
+  }
+
+  /**
+   * Records how long a majority took to answer this leader. Its timers may be on time while the answers wait behind many
+   * other messages. As in CoDel, only the shortest round trip of an interval counts: a queue delays all of them, an outage
+   * of the network only the first.
+   */
+  answeredAfter(roundTripMs: number, nowMs: number): void {
+    const shortestMs = Math.min(this.#roundTrips.shortestMs, roundTripMs);
+    if (nowMs - this.#roundTrips.sinceMs < this.#options.heartbeatIntervalMs) {
+      this.#roundTrips.shortestMs = shortestMs;
+      return;
+    }
+    this.ranLate(shortestMs, nowMs);
+    this.#roundTrips = { shortestMs: roundTripMs, sinceMs: nowMs };
+  }
+
+  /** Raises the factor, within this node's own limit. */
+  raiseTo(factor: number, nowMs: number): void {
+    const wanted = Math.min(this.#options.patienceMax, factor);
     if (wanted <= this.at(nowMs)) return;
     this.#peak = wanted;
     this.#peakMs = nowMs;

@@ -75,6 +75,11 @@ export class Progress implements ProgressView {
     return messages < this.#limits.messagesInFlightMax && bytes < this.#limits.bytesInFlightMax;
   }
 
+  /** Whether a request with entries is not answered yet. */
+  get awaitsAnswer(): boolean {
+    return this.#flights.some(carries);
+  }
+
   /**
    * Whether another heartbeat may be sent for a read. Half of the heartbeats in flight are reserved for regular ones,
    * so that the replies of a slow follower still match a known request.

@@ -350,6 +350,14 @@ export class Raft {
     return nowMs - heardMs < this.#state.options.electionTimeoutMsMax;
   }
 
+  /**
+   * The factor by which this node waits longer for the leader of a large cluster, because one of both runs late; 1 in a
+   * small cluster. For other timeouts that depend on the leader's heartbeats.
+   */
+  get sharedPatience(): number {
+    return this.#state.sharedPatience;
+  }
+
   /** The leader's view of the other members; empty on other nodes. */
   progress(): ReadonlyMap<string, ProgressView> {
     return this.#leadership?.replication.progress ?? new Map();

@@ -27,8 +27,8 @@ export class Relaying {
 
   /** Whether the relay is still valid: same leader and term, and named recently. */
   get stands(): boolean {
-    const { term, leader, role, nowMs, options } = this.#state;
-    const isNamed = nowMs - this.#namedMs < forgottenAfter * options.electionTimeoutMsMax;
+    const { term, leader, role, nowMs, options, sharedPatience } = this.#state;
+    const isNamed = nowMs - this.#namedMs < forgottenAfter * options.electionTimeoutMsMax * sharedPatience;
     // A relay that became a voter may campaign itself: then it no longer speaks for the leader.
     return role === 'follower' && term === this.#term && leader === this.#leader && isNamed;
   }

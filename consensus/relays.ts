@@ -87,14 +87,16 @@ export class Relays {
   }
 
   #isWell(progress: Progress): boolean {
-    const { nowMs, options } = this.#state;
-    return progress.state === 'replicate' && progress.answeredWithin(2 * options.heartbeatIntervalMs, nowMs);
+    const { nowMs, options, sharedPatience } = this.#state;
+    // A leader that runs late reads all answers late. Serving every learner itself would make it later still.
+    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience;
+    return progress.state === 'replicate' && progress.answeredWithin(withinMs, nowMs);
   }
 
   #takeBack(): void {
-    const { nowMs, options, configuration } = this.#state;
+    const { nowMs, options, configuration, sharedPatience } = this.#state;
     // A relay reports, at each heartbeat, the replies to the heartbeat before.
-    const servedWithinMs = options.electionTimeoutMsMin + options.heartbeatIntervalMs;
+    const servedWithinMs = (options.electionTimeoutMsMin + options.heartbeatIntervalMs) * sharedPatience;
     for (const [id, progress] of this.#replication.progress) {
       if (progress.relay === undefined) continue;
       const relay = this.#progressOf(progress.relay);

@@ -1,5 +1,5 @@
 import type { Entry } from './entry.ts';
-import type { AppendReply, SnapshotReply } from './message.ts';
+import type { AppendReply, AppendRequest, SnapshotReply } from './message.ts';
 import { type Flight, type FlightLimits, Progress } from './progress.ts';
 import { SnapshotTransfer } from './snapshot.ts';
 import type { State } from './state.ts';
@@ -103,7 +103,10 @@ export class Replication {
       }
       for (let sent = 0; sent < options.messagesInFlightMax; sent += 1) {
         if (!progress.maySend || progress.nextIndex > lastIndex) break;
-        this.#send(to, progress, progress.nextIndex - 1, this.#entriesFor(progress));
+        const entries = this.#entriesFor(progress);
+        // A full request does not wait, or a follower that is behind might never catch up.
+        if (entries.at(-1)?.index === lastIndex && this.#gathersFor(to, progress)) break;
+        this.#send(to, progress, progress.nextIndex - 1, entries);
       }
       if (progress.sentCommitIndex >= Math.min(commitIndex, this.#agreedIndex(progress))) continue;
       if (isDue || progress.sentCommitIndex < this.#awaitedIndex) this.#sendCommitIndex(to, progress);
@@ -111,6 +114,15 @@ export class Replication {
     }
     if (!isCommitDelayed) this.#commitDueMs = Number.POSITIVE_INFINITY;
     else if (this.#commitDueMs === Number.POSITIVE_INFINITY) this.#commitDueMs = nowMs + options.commitDelayMsMax;
+  }
+
+  /**
+   * Whether new entries wait for a follower's answer, to travel together. A request and an answer for each entry and each
+   * follower would bury the leader of a large cluster. Commits wait for voters, so theirs wait only while it is late.
+   */
+  #gathersFor(node: string, progress: Progress): boolean {
+    const { isLarge, sharedPatience, configuration } = this.#state;
+    return isLarge && progress.awaitsAnswer && (sharedPatience > 1 || !configuration.voters.includes(node));
   }
 
   /** The latest time at which followers are sent the new commit index; Infinity when they have it. */
@@ -289,7 +301,9 @@ export class Replication {
     }
     progress.sentCommitIndex = Math.max(progress.sentCommitIndex, Math.min(this.#state.commitIndex, lastIndex));
     const answersMs = this.#answersMs(progress);
-    const body = { term, previousIndex, previousTerm, entries, round, ...this.#authority, answersMs };
+    const body: AppendRequest = { term, previousIndex, previousTerm, entries, round, ...this.#authority, answersMs };
+    const patiencePercent = Math.floor(100 * this.#state.sharedPatience);
+    if (patiencePercent > 100) body.patiencePercent = patiencePercent;
     this.#state.sendEarly(to, { type: 'appendRequest', body });
   }
 

@@ -150,6 +150,17 @@ export class State {
     return this.options.electionTimeoutMsMax * this.patience.at(this.nowMs);
   }
 
+  /** Whether the cluster has so many members that its leader has far more to do than the others. */
+  get isLarge(): boolean {
+    const { voters, learners } = this.configuration;
+    return voters.length + learners.length > this.options.largeClusterAbove;
+  }
+
+  /** The patience that the members of a large cluster have with their leader; 1 in a small cluster. */
+  get sharedPatience(): number {
+    return this.isLarge ? this.patience.at(this.nowMs) : 1;
+  }
+
   get configuration(): Configuration {
     return this.configurations.current;
   }

@@ -30,6 +30,7 @@ function drawPressure(random: Random, clockDriftMax: number): Pressure {
       snapshotChunksInFlightMax: random.pick([1, 4]),
       readsWaitingMax: random.pick([4, 4096, 4096]),
       leaseReads: clockDriftMax <= leaseDriftMax && random.chance(0.4),
+      largeClusterAbove: random.pick([2, 8, 8]),
     },
   };
 }

@@ -1,3 +1,4 @@
+import { defaultOptions } from '../../consensus/options.ts';
 import type { NodeInit } from '../../node/core/node.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { CommittedByMajority } from '../checkers/anytime/committed-by-majority.ts';
@@ -172,12 +173,20 @@ export class ConsensusSimulation {
     } else if (voter !== undefined && random.chance(removalChance)) members.remove(voter);
     world.runFor(settleMs);
     // A node that comes and goes may have been elected while nobody else led, and lead only until it goes.
-    if (!majority.includes(this.leaders.leader?.node ?? '')) world.runFor(settleMs);
+    const untilMs = world.nowMs + this.#outsiderLeadsMsMax();
+    while (world.nowMs < untilMs && !majority.includes(this.leaders.leader?.node ?? '')) world.runFor(settleMs);
     const { done } = clients;
     expectSteady(world, this.leaders, majority, steadyMs);
     this.#expectProgress(this.#logMs(), 'that every client got on while the leader stayed', done);
     isOver = true;
     clients.entryNodes = undefined;
+  }
+
+  /** Longest time for which a leader that comes and goes stays, ms: a large cluster waits for one that ran late. */
+  #outsiderLeadsMsMax(): number {
+    const { largeClusterAbove, patienceFadeMs } = { ...defaultOptions, ...this.plan.pressure?.options };
+    const { voters, learners } = this.members.configuration;
+    return voters.length + learners.length > largeClusterAbove ? patienceFadeMs : settleMs;
   }
 
   /**

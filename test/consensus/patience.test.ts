@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { completeOptions, defaultOptions } from '../../consensus/options.ts';
+import { Patience } from '../../consensus/patience.ts';
 import type { Raft } from '../../consensus/raft.ts';
-import { append, elect, logOf, saidTo, settle, single, voteRequest } from './single.ts';
+import { append, elect, logOf, saidTo, settle, single, success, voteRequest } from './single.ts';
 
 const abc = ['a', 'b', 'c'];
 const last = logOf(abc, []).at(-1);
@@ -84,5 +85,67 @@ describe('patience', () => {
 
   it('a patience that fades within no time is refused', () => {
     expect(() => completeOptions({ patienceFadeMs: 0 })).toThrow(RangeError);
+  });
+});
+
+describe('patience in a large cluster', () => {
+  /** The leader of three voters, which count as a large cluster or as a small one, with its first entry committed. */
+  function leading(largeClusterAbove: number): { leader: Raft; nowMs: number } {
+    const leader = single('a', logOf(abc, []), 1, { largeClusterAbove });
+    const nowMs = leader.deadlineMs();
+    const output = elect(leader, ['b'], nowMs);
+    for (const voter of ['b', 'c']) leader.receive(voter, success(output, voter, 2), nowMs);
+    settle(leader);
+    return { leader, nowMs };
+  }
+
+  it.each([
+    ['large', 2, true],
+    ['small', 3, false],
+  ])('voters wait longer for a leader that ran late only in a large cluster: a %s one', (_, above, waitsLonger) => {
+    const { leader, nowMs } = leading(above);
+    leader.ranLate(400, nowMs + 450);
+    leader.tick(nowMs + 450);
+    const [body] = saidTo(settle(leader), 'c', 'appendRequest');
+    const voter = single('c', logOf(abc, []));
+    if (body !== undefined) voter.receive('a', { type: 'appendRequest', body }, 0);
+    expect(voter.leader).toBe('a');
+    expect(voter.deadlineMs() > 3 * electionTimeoutMsMin).toBe(waitsLonger);
+  });
+
+  it('a voter waits no longer than its own limit, whatever the leader asks for', () => {
+    const voter = single('c', logOf(abc, []));
+    const heartbeat = append(2, last, []);
+    Object.assign(heartbeat.body, { patiencePercent: 1_000_000 });
+    voter.receive('b', heartbeat, 0);
+    expect(voter.deadlineMs()).toBeLessThanOrEqual(electionTimeoutMsMax * patienceMax);
+  });
+
+  it.each([
+    ['is late', 400, 1],
+    ['is on time', 0, 3],
+  ])('a leader sends one request at a time to a voter only while it is late: it %s', (_, lateMs, requests) => {
+    const { leader, nowMs } = leading(2);
+    leader.ranLate(lateMs, nowMs);
+    const sent = ['x', 'y', 'z'].flatMap((text) => {
+      leader.propose(Buffer.from(text), nowMs);
+      return saidTo(settle(leader), 'b', 'appendRequest');
+    });
+    expect(sent).toHaveLength(requests);
+  });
+
+  /** The factor after these round trips, each with the time at which it ended. */
+  function factorAfter(...roundTrips: [endMs: number, ms: number][]): number {
+    const patience = new Patience(defaultOptions);
+    for (const [endMs, ms] of roundTrips) patience.answeredAfter(ms, endMs);
+    return patience.at(roundTrips.at(-1)?.[0] ?? 0);
+  }
+
+  it('round trips that are all long make a leader patient', () => {
+    expect(factorAfter([400, 400], [600, 400])).toBeGreaterThan(3);
+  });
+
+  it('answers that an outage of the network held back make no leader patient', () => {
+    expect(factorAfter([0, 1], [1_700, 1_500], [1_700, 700], [1_700, 100], [1_801, 1], [2_001, 1])).toBe(1);
   });
 });

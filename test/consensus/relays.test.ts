@@ -1,5 +1,6 @@
 import { describe, expect, it, test } from 'vitest';
 import { encodeConfiguration } from '../../consensus/configuration.ts';
+import { defaultOptions } from '../../consensus/options.ts';
 import { entryKinds, type RaftMessage } from '../../consensus/raft.ts';
 import { directLearners } from '../../consensus/relays.ts';
 import { Cluster } from './cluster.ts';
@@ -31,12 +32,14 @@ describe('200 learners behind 5 voters', () => {
       .takeSent()
       .filter(({ message }) => message.type === 'appendRequest' && message.body.entries.length > 0);
     const fromLeader = new Set(carriers.filter(({ from }) => from === leader).map(({ to }) => to));
-    expect(fromLeader.size).toBeLessThanOrEqual(voters.length - 1 + directLearners(200, 16));
+    expect(fromLeader.size).toBeLessThanOrEqual(
+      voters.length - 1 + directLearners(200, defaultOptions.directLearnersMin),
+    );
     const relays = new Set(carriers.filter(({ from }) => from !== leader).map(({ from }) => from));
     expect(relays.size).toBeGreaterThanOrEqual(10);
     for (const relay of relays) {
       const served = new Set(carriers.filter(({ from }) => from === relay).map(({ to }) => to));
-      expect(served.size).toBeLessThanOrEqual(directLearners(200, 16));
+      expect(served.size).toBeLessThanOrEqual(directLearners(200, defaultOptions.directLearnersMin));
     }
     const rounds = carriers.filter(({ to }) => learners.includes(to)).length;
     expect(rounds).toBeLessThan(2 * learners.length);
@@ -46,7 +49,7 @@ describe('200 learners behind 5 voters', () => {
     const { cluster, leader } = large(4, 35);
     cluster.run(1_000);
     const reports = cluster.takeSent().filter(({ to, message }) => to === leader && message.type === 'relayReport');
-    expect(new Set(reports.map(({ from }) => from)).size).toBe(4);
+    expect(new Set(reports.map(({ from }) => from)).size).toBe(5);
   });
 
   it('learners are not all served by the leader when the first relays are down', () => {
@@ -61,7 +64,7 @@ describe('200 learners behind 5 voters', () => {
         ({ from, message }) => from === leader && message.type === 'appendRequest' && message.body.entries.length > 0,
       );
     expect(new Set(carriers.map(({ to }) => to)).size).toBeLessThanOrEqual(
-      voters.length - 1 + directLearners(200, 16) + 16,
+      voters.length - 1 + directLearners(200, defaultOptions.directLearnersMin) + 16,
     );
   });
 
@@ -96,7 +99,7 @@ describe('200 learners behind 5 voters', () => {
     cluster.run(2_000);
     const carriers = cluster.takeSent().filter(({ message }) => message.type === 'appendRequest');
     const direct = new Set(carriers.filter(({ from }) => from === leader).map(({ to }) => to));
-    expect(direct.size).toBe(voters.length - 1 + directLearners(learners.length, 16));
+    expect(direct.size).toBe(voters.length - 1 + directLearners(learners.length, defaultOptions.directLearnersMin));
   });
 
   it('learners get another relay when theirs dies', () => {
