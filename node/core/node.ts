@@ -501,6 +501,7 @@ export class Node {
     accusationsChanged: () => this.#manager.touch(),
     voters: () => this.#decisions.raft.configuration().voters,
     leader: () => this.#decisions.leader,
+    patience: () => this.#decisions.raft.sharedPatience,
   };
 
   readonly #hostingEvents: HostingEvents = {
@@ -515,6 +516,7 @@ export class Node {
     answer: ({ origin }, body) => this.#sendTo(origin, { type: 'taskAnswer', body }),
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
+    patience: () => this.#decisions.raft.sharedPatience,
     resolve: (to, unsent) => this.#addressing.resolve(to, unsent),
     ask: (operation, done) => this.#requests.ask(operation, done as (outcome: Outcome) => void),
   };

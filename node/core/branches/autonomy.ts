@@ -139,7 +139,8 @@ export class Autonomy {
     const { nowMs, settings, self } = this.#context;
     if (!this.#decisions.state.members.has(self)) return false;
     const silentMs = nowMs - (this.#silentSinceMs ?? nowMs);
-    if (silentMs < settings.autonomyAfterMs) return false;
+    // Autonomous nodes look for each other, which would keep a busy machine from the leader that is late.
+    if (silentMs < settings.autonomyAfterMs * this.#decisions.raft.sharedPatience) return false;
     // After a start, only branches that were left here, or reports of other nodes, show at once that there is a
     // partition.
     const isKnown = this.#hasHeard || this.#hasOpen() || this.board.autonomous().size > 0;

@@ -189,7 +189,8 @@ export class Manager {
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
     this.#together = new Together(context, decisions, loads, (node) => isSilent(node) || isAvoided(node));
-    this.#starts = new StartTurns(context, state, (node) => health.isOnTrial(node));
+    const patience = (): number => decisions.raft.sharedPatience;
+    this.#starts = new StartTurns(context, state, (node) => health.isOnTrial(node), patience);
     this.#timeouts = new PlacementTimeouts(context, state);
 
     // Why agents that run move, or run another version.

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { HoldersOfAgent, MessageOf } from '../wire/message.ts';
 import type { Instance } from './instance.ts';
+import type { InstanceEvents } from './instance-events.ts';
 
 const lookEveryMs = 1_000;
 /** An unchanged report is repeated after this time. */
@@ -19,6 +20,10 @@ export function holdersOf({ assignment, recovery, replication, handover, stateSi
   return movesAfter === undefined ? report : { ...report, movesAfter };
 }
 
+interface Leader extends Pick<InstanceEvents, 'patience'> {
+  report(report: MessageOf<'holdersReport'>): void;
+}
+
 /**
  * Reports to the leader which steps the holders of the agents on this node have. A report is sent every second. It has
  * the agents whose holders changed, and each of the others every 15 s. Reports are numbered, so that the leader notices
@@ -27,19 +32,15 @@ export function holdersOf({ assignment, recovery, replication, handover, stateSi
 export class HolderReports {
   readonly #context: Context;
   readonly #instances: () => Iterable<Instance>;
-  readonly #send: (report: MessageOf<'holdersReport'>) => void;
+  readonly #leader: Leader;
   readonly #lastReports = new Map<string, { what: string; atMs: number }>();
   #nextMs = 0;
   #number = 0;
 
-  constructor(
-    context: Context,
-    instances: () => Iterable<Instance>,
-    send: (report: MessageOf<'holdersReport'>) => void,
-  ) {
+  constructor(context: Context, instances: () => Iterable<Instance>, leader: Leader) {
     this.#context = context;
     this.#instances = instances;
-    this.#send = send;
+    this.#leader = leader;
   }
 
   /** Forgets what was reported, since a new leader has none of it. */
@@ -51,21 +52,21 @@ export class HolderReports {
 
   /**
    * Sends the next report at once. An epoch became active, and the user who deployed the agent is probably looking at
-   * it.
+   * it. A leader that is late gets no extra reports.
    */
   hurry(): void {
-    this.#nextMs = 0;
+    if (this.#leader.patience() === 1) this.#nextMs = 0;
   }
 
   #sendReport(agents: HoldersOfAgent[]): void {
     this.#number += 1;
-    this.#send({ agents, number: this.#number });
+    this.#leader.report({ agents, number: this.#number });
   }
 
   tick(): void {
     const { nowMs } = this.#context;
     if (nowMs < this.#nextMs) return;
-    this.#nextMs = nowMs + lookEveryMs;
+    this.#nextMs = nowMs + lookEveryMs * this.#leader.patience();
     const there = new Set<string>();
     let agents: HoldersOfAgent[] = [];
     for (const instance of this.#instances()) {

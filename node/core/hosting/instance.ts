@@ -88,6 +88,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   /** Merges branches of the agent into its state. */
   readonly merges: BranchMerges;
   #epoch: Epoch;
+  /** The last epoch of which the leader was told that a majority of its holders has the state. */
+  #copiedEpoch: Epoch | undefined;
   #phase: Phase = 'sealing';
   /** The epoch in which the newest step was taken, or which continued from it; undefined before the first step. */
   #stepEpoch: number | undefined;
@@ -208,7 +210,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
    * That is safe: the agent had one host in that epoch, so no holder can have a step that this host lacks.
    */
   begin(): void {
-    this.#retryMs = this.#context.nowMs + this.#context.settings.holderRetryMs;
+    this.#retryMs = this.#context.nowMs + this.#context.settings.holderRetryMs * this.#events.patience();
     const { previousHolders, from } = this.assignment;
     const before = this.#stepEpoch;
     if (from !== undefined) this.#startFrom(from);
@@ -572,7 +574,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   /** Holders may have new steps: everything that waits for these is checked again. */
   #onDurable(): void {
-    this.#reportCopied();
+    // The answer of a further holder is no news for the leader; `tick` repeats a report that was lost.
+    if (this.#copiedEpoch !== this.#epoch) this.#reportCopied();
     this.acknowledge();
     if (this.#phase === 'active') this.handover.look();
     this.#tasks.pump();
@@ -581,6 +584,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   #reportCopied(): void {
     if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;
+    this.#copiedEpoch = this.#epoch;
     this.#events.copied(this.name, this.assignment.epoch, this.#history.from);
   }
 
@@ -696,7 +700,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     }
     this.#tasks.look();
     if (nowMs < this.#retryMs) return;
-    this.#retryMs = nowMs + settings.holderRetryMs;
+    this.#retryMs = nowMs + settings.holderRetryMs * this.#events.patience();
     if (this.#phase === 'sealing') this.recovery?.tick();
     if (this.#phase === 'copying' || this.#phase === 'active') this.replication.pump();
     this.#reportCopied();

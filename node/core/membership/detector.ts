@@ -63,6 +63,8 @@ export interface DetectorEvents {
   voters(): readonly NodeId[];
   /** The leader, as far as it is known; empty when there is none. */
   leader(): NodeId;
+  /** Factor for the timeouts of probes: above 1 while the leader of a large cluster is late, as others may be. */
+  patience(): number;
 }
 
 /**
@@ -387,17 +389,21 @@ export class Detector {
     if (!isAsked(watched) && nowMs - watched.heardMs >= settings.probeIntervalMs) this.#probe(watched);
   }
 
+  get #probeTimeoutMs(): number {
+    return this.#context.settings.probeTimeoutMs * Math.max(this.#slowness, this.#events.patience());
+  }
+
   #probe(watched: Watched): void {
-    const { nowMs, settings, out } = this.#context;
+    const { nowMs, out } = this.#context;
     this.#sequence += 1;
-    watched.probe = { sequence: this.#sequence, deadlineMs: nowMs + settings.probeTimeoutMs * this.#slowness };
+    watched.probe = { sequence: this.#sequence, deadlineMs: nowMs + this.#probeTimeoutMs };
     out.sendUrgent(watched.node, { type: 'probe', body: { sequence: this.#sequence } });
   }
 
   #probeThroughOthers(watched: Watched): void {
-    const { nowMs, settings } = this.#context;
+    const { nowMs } = this.#context;
     watched.probe = undefined;
-    watched.indirectDeadlineMs = nowMs + settings.probeTimeoutMs * this.#slowness;
+    watched.indirectDeadlineMs = nowMs + this.#probeTimeoutMs;
     this.#askOthers(watched);
   }
 

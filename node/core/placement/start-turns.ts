@@ -18,6 +18,12 @@ const waitingMax = 8;
  */
 const firstStartsMax = 8;
 
+/**
+ * Number of agents that start on one machine at the same time while the leader is late, divided by its patience. Each
+ * start opens connections, and the leader may be on that machine, too.
+ */
+const startsWhileLateMax = 48;
+
 interface MemberReturn {
   /** The `since` of the member. */
   since: number;
@@ -32,12 +38,14 @@ export class StartTurns {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #isOnTrial: (node: NodeId) => boolean;
+  readonly #patience: () => number;
   /** Placements that are not active yet, and since when this leader knows them. */
   #startingAgents = new Map<string, { epoch: number; sinceMs: number }>();
   /** The nodes on which agents are to start whose placement is decided, and not in the log yet. */
   readonly #expectedStarts = new Map<string, NodeId>();
   readonly #members = new Map<NodeId, MemberReturn>();
   readonly #counts = new Map<NodeId, number>();
+  readonly #countsByMachine = new Map<string, number>();
   /** Number of nodes that start their first agents, by machine. */
   readonly #firstStarts = new Map<string, number>();
   /** Nodes that returned a moment ago. Empty when most nodes did, since there are few others then. */
@@ -46,11 +54,12 @@ export class StartTurns {
   /** Needs of agents that wait for their turn at a node, since the last `look`. */
   readonly #waitingNeeds = new Set<object>();
 
-  /** `isOnTrial`: whether a node gets one agent at a time. */
-  constructor(context: Context, state: ClusterState, isOnTrial: (node: NodeId) => boolean) {
+  /** `isOnTrial`: whether a node gets one agent at a time. `patience`: above 1 while this leader is late. */
+  constructor(context: Context, state: ClusterState, isOnTrial: (node: NodeId) => boolean, patience = () => 1) {
     this.#context = context;
     this.#state = state;
     this.#isOnTrial = isOnTrial;
+    this.#patience = patience;
   }
 
   reset(): void {
@@ -58,6 +67,7 @@ export class StartTurns {
     this.#expectedStarts.clear();
     this.#members.clear();
     this.#counts.clear();
+    this.#countsByMachine.clear();
     this.#firstStarts.clear();
   }
 
@@ -74,6 +84,7 @@ export class StartTurns {
   look(): void {
     const { nowMs, settings } = this.#context;
     this.#counts.clear();
+    this.#countsByMachine.clear();
     this.#firstStarts.clear();
     this.#waitingNeeds.clear();
     for (const node of this.#expectedStarts.values()) this.#count(node);
@@ -153,7 +164,10 @@ export class StartTurns {
     const most = this.#isOnTrial(node) ? 1 : this.#isNew(node) ? startsReturnedMax : startsPerNodeMax;
     const count = this.#counts.get(node) ?? 0;
     const isFirst = count === 0 && !this.#state.agents.runsAny(node);
-    if (isFirst && (this.#firstStarts.get(this.#machineOf(node)) ?? 0) >= firstStartsMax) return false;
+    const machine = this.#machineOf(node);
+    if (isFirst && (this.#firstStarts.get(machine) ?? 0) >= firstStartsMax) return false;
+    const patience = this.#patience();
+    if (patience > 1 && (this.#countsByMachine.get(machine) ?? 0) >= startsWhileLateMax / patience) return false;
     return count < most;
   }
 
@@ -166,10 +180,10 @@ export class StartTurns {
   }
 
   #count(node: NodeId): void {
-    if (!this.#counts.has(node) && !this.#state.agents.runsAny(node)) {
-      const machine = this.#machineOf(node);
+    const machine = this.#machineOf(node);
+    if (!this.#counts.has(node) && !this.#state.agents.runsAny(node))
       this.#firstStarts.set(machine, (this.#firstStarts.get(machine) ?? 0) + 1);
-    }
+    this.#countsByMachine.set(machine, (this.#countsByMachine.get(machine) ?? 0) + 1);
     this.#counts.set(node, (this.#counts.get(node) ?? 0) + 1);
   }
 }

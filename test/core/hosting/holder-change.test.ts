@@ -41,6 +41,7 @@ class Stage {
       resolve: () => [],
       ask: () => {},
       mayAcknowledge: () => true,
+      patience: () => 1,
     };
     this.instance = new Instance(context, holder, first, events);
   }

@@ -40,6 +40,7 @@ function recovering(planned = false) {
     resolve: () => [],
     ask: () => {},
     mayAcknowledge: () => true,
+    patience: () => 1,
   };
   const assignment = {
     agent: 'a',

@@ -21,6 +21,7 @@ function detectorOf(self: string): Detector {
   const peers = { isConnected: () => false, canReach: () => false, nameOf: (node: string) => node } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    patience: () => 1,
     voters: () => [],
     leader: () => '',
   });
@@ -65,6 +66,7 @@ test('in a large cluster a suspicion goes to those that act on it, and by gossip
   const peers = { isConnected, canReach: isConnected, nameOf: (node: string) => node } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    patience: () => 1,
     voters: () => ['m00', 'm10', 'm11', 'm12'],
     leader: () => leader,
   });
@@ -92,6 +94,7 @@ test('a new member in a large cluster has time to connect before it is probed', 
   const peers = { isConnected: () => false, canReach: () => true, nameOf: (node: string) => node } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    patience: () => 1,
     voters: () => [],
     leader: () => '',
   });

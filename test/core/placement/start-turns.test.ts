@@ -7,14 +7,24 @@ import type { AgentRecord, ClusterState, Member } from '../../../node/core/state
 import type { Decision } from '../../../strategies/strategy.ts';
 
 /** The nodes, of 20 on each machine, that may start one agent each at the same time. */
-function startingOn(machineOf: (at: number) => string): number[] {
+function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = false): number[] {
   const nodes = Array.from({ length: 20 }, (_, at) => `n${at}`);
   const members = new Map(
     nodes.map((node, at) => [node, { node, since: 1, membership: 'alive', profile: { machine: machineOf(at) } }]),
   ) as unknown as Map<string, Member>;
-  const state = { members, agents: new AgentTable(), alive: () => [...members.values()] } as unknown as ClusterState;
+  const agents = new AgentTable();
+  for (const host of areWarm ? nodes : []) {
+    const placement = { epoch: 1, host, boot: 1, holders: [host] };
+    agents.set(host, { id: host, placement, active: placement } as AgentRecord);
+  }
+  const state = { members, agents, alive: () => [...members.values()] } as unknown as ClusterState;
   const context = { nowMs: 0, settings: defaultSettings } as unknown as Context;
-  const turns = new StartTurns(context, state, () => false);
+  const turns = new StartTurns(
+    context,
+    state,
+    () => false,
+    () => patience,
+  );
   turns.look();
   return nodes.flatMap((node, at) => {
     const decision = { node, ranked: [] } as unknown as Decision;
@@ -29,4 +39,10 @@ test('agents start on a few nodes of a machine at a time, and on every other mac
   expect(startingOn((at) => (at < 10 ? 'm' : 'other'))).toHaveLength(16);
   // Without a name, each node counts as a machine of its own.
   expect(startingOn(() => '')).toHaveLength(20);
+});
+
+test('fewer agents start on one machine at a time while the leader is late', () => {
+  expect(startingOn(() => 'm', 1, true)).toHaveLength(20);
+  expect(startingOn(() => 'm', 4, true)).toHaveLength(12);
+  expect(startingOn((at) => (at < 10 ? 'm' : 'other'), 4, true)).toHaveLength(20);
 });
