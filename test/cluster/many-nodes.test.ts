@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { Random } from '../../sim/engine/random.ts';
@@ -7,7 +8,9 @@ import { Testbed } from './testbed.ts';
 
 const nodes = Number(process.env['CONCLAVE_MANY_NODES'] ?? 20);
 const agents = 5 * nodes;
-const kills = 3;
+const kills = Number(process.env['CONCLAVE_MANY_KILLS'] ?? 3);
+/** The pace of the kills, as far as the cluster is whole again by then, ms. */
+const killEveryMs = process.env['CONCLAVE_MANY_KILLS'] === undefined ? 0 : 10_000;
 const source = `export default {
   init: () => ({ total: 0 }),
   handle: (state, task) => ({ state: { total: state.total + task.add }, result: state.total + task.add }),
@@ -15,11 +18,11 @@ const source = `export default {
 
 const seconds = (sinceMs: number): string => `${((performance.now() - sinceMs) / 1_000).toFixed(1)} s`;
 
-/** The nodes that the cluster declared dead, by name. */
-async function declaredDead(testbed: Testbed, { leader }: StatusJson): Promise<unknown[]> {
+/** The events of one kind, as the leader has them. */
+async function eventsOf(testbed: Testbed, { leader }: StatusJson, wanted: string) {
   const { body } = await testbed.call(leader?.admin ?? '', '/events?follow=false');
-  const events = body as { kind: string; details: Record<string, unknown> }[];
-  return events.filter(({ kind }) => kind === 'memberDead').map(({ details }) => details['name']);
+  const events = body as { kind: string; text: string; details: Record<string, unknown> }[];
+  return events.filter(({ kind }) => kind === wanted);
 }
 
 /** Sends the same task to every agent; resolves when all have acknowledged it. */
@@ -38,14 +41,16 @@ test(`${nodes} nodes are one cluster, and lose no agent and no leader while othe
   await Testbed.with((await dockerAvailable()) ? 'docker' : 'processes', async (testbed) => {
     const random = new Random('many nodes');
     let sinceMs = performance.now();
-    await testbed.up(nodes);
+    const { leader } = await testbed.up(nodes);
     say(`${nodes} nodes in ${testbed.fleet.kind} are one cluster after ${seconds(sinceMs)}`);
     const body = { agent_type: 'sum', name: 'sum', count: agents, source, isolation: 'type' };
     await testbed.ask('POST', '/agents/deploy', body, 60_000);
-    const { leader, agents: deployed } = await settled(testbed, agents);
+    const { agents: deployed } = await settled(testbed, agents);
     const ids = deployed.map(({ id }) => id);
     const victims: string[] = [];
+    const firstKillMs = performance.now();
     for (let turn = 1; turn <= kills; turn++) {
+      await delay(Math.max(0, firstKillMs + (turn - 1) * killEveryMs - performance.now()));
       const { name } = random.pick(testbed.nodes.filter((node) => node.name !== leader?.name));
       victims.push(name);
       await testbed.fleet.kill(name);
@@ -55,13 +60,15 @@ test(`${nodes} nodes are one cluster, and lose no agent and no leader while othe
       await testbed.fleet.start(name);
       await settled(testbed, agents);
     }
-    const status = await testbed.status();
-    expect(status.leader).toEqual(leader);
-    expect(await declaredDead(testbed, status)).toEqual(victims);
+    say(`${kills} nodes were killed in ${seconds(firstKillMs)}`);
     await addOne(testbed, ids, 'last');
     for (const id of ids.filter((_, at) => at % 10 === 0)) {
       const { body: held } = await testbed.call(testbed.nodes[0]?.admin ?? '', `/agents/${id}/state`);
       expect(held).toMatchObject({ state: { total: kills + 1 } });
     }
+    const status = await testbed.status();
+    const elections = (await eventsOf(testbed, status, 'leaderElected')).map(({ text }) => text);
+    expect(status.leader, elections.join('; ')).toEqual(leader);
+    expect((await eventsOf(testbed, status, 'memberDead')).map(({ details }) => details['name'])).toEqual(victims);
   });
 });

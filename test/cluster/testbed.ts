@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +16,10 @@ import { signToken } from '../../node/cli/local-cluster/token.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const pollMs = 100;
+/** A large cluster is polled less often: its answers are longer, and its nodes have less of the machine. */
+const pollMsPerNode = 20;
+/** Number of nodes that are asked at the same time who leads. */
+const askedTogether = 5;
 /** The number of nodes in the largest cluster of a test. */
 const portsMax = 40;
 const portRanges = 8;
@@ -66,8 +71,9 @@ export class Testbed {
   }
 
   async up(count: number): Promise<StatusJson> {
-    const { nodes } = await bringUp({ fleet: this.fleet, home: this.home, count, timeoutMs: 240_000 });
+    const { nodes, status } = await bringUp({ fleet: this.fleet, home: this.home, count, timeoutMs: 240_000 });
     this.nodes = nodes;
+    this.#leader = status.leader?.admin ?? '';
     this.token = await signToken(this.home);
     return this.status();
   }
@@ -108,10 +114,12 @@ export class Testbed {
     body?: unknown,
     timeoutMs = 5_000,
     method = body === undefined ? 'GET' : 'POST',
+    headers: Record<string, string> = {},
   ): Promise<{ status: number; body: unknown }> {
     const answer = await fetch(`${admin}/api/v1/cluster${path}`, {
       method,
       headers: {
+        ...headers,
         authorization: `Bearer ${this.token}`,
         ...(body !== undefined && { 'content-type': 'application/json' }),
       },
@@ -127,11 +135,13 @@ export class Testbed {
    */
   async ask(method: 'POST' | 'PUT' | 'DELETE', path: string, body?: unknown, withinMs = 30_000): Promise<unknown> {
     const deadlineMs = performance.now() + withinMs;
+    // A deployment that took longer than one try must not create its agents twice.
+    const headers = path === '/agents/deploy' ? { 'idempotency-key': randomUUID() } : undefined;
     let last: unknown;
     for (let turn = 0; performance.now() < deadlineMs; turn++) {
       const { admin } = this.nodes[turn % this.nodes.length] as FleetNode;
       try {
-        const answer = await this.call(admin, path, body, Math.min(5_000, withinMs), method);
+        const answer = await this.call(admin, path, body, Math.min(5_000, withinMs), method, headers);
         if (answer.status >= 200 && answer.status < 300) return answer.body;
         last = answer.body;
         if (answer.status < 500 && answer.status !== 429) break;
@@ -147,10 +157,11 @@ export class Testbed {
   async status(): Promise<StatusJson> {
     let status: StatusJson | undefined;
     await this.until('a leader tells its status', async () => {
-      // The last leader is asked alone: the answers of many nodes would keep the machine busy.
-      status =
-        (await this.#leadersStatus([this.#leader])) ??
-        (await this.#leadersStatus(this.nodes.map(({ admin }) => admin)));
+      // The last leader is asked alone, then a few nodes at a time: the answers of all would keep the machine busy.
+      status = await this.#leadersStatus([this.#leader]);
+      const admins = this.nodes.map(({ admin }) => admin);
+      while (status === undefined && admins.length > 0)
+        status = await this.#leadersStatus(admins.splice(0, askedTogether));
       return status !== undefined;
     });
     this.#leader = status?.leader?.admin ?? '';
@@ -170,7 +181,7 @@ export class Testbed {
     const deadlineMs = performance.now() + withinMs;
     while (!(await condition())) {
       if (performance.now() > deadlineMs) throw new Error(`after ${withinMs} ms still not: ${what}`);
-      await delay(pollMs);
+      await delay(Math.max(pollMs, pollMsPerNode * this.nodes.length));
     }
   }
 }
