@@ -3,6 +3,7 @@ import { agentFailover } from './figures/agent_failover_ms.ts';
 import { agentTasks, clusterTasks, taskLatency } from './figures/agent_tasks.ts';
 import { agentsPerGb } from './figures/agents_per_gb.ts';
 import { deploy1000 } from './figures/deploy_1000_s.ts';
+import { falseDeaths } from './figures/false_deaths.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
 import { idleCpu, idleGrowth, join40 } from './figures/idle.ts';
 import { idleRss } from './figures/idle_rss_mb.ts';
@@ -38,6 +39,7 @@ export const figures: readonly Figure[] = [
   idleCpu,
   idleGrowth,
   join40,
+  falseDeaths,
   idleMessagesGrowth,
   deathKnown100,
   raftWrites64,

@@ -63,14 +63,21 @@ export const idleCpu: Figure = {
   }),
 };
 
-/** The same with 40 nodes, divided by that with 5. */
+/** The same with 40 nodes, divided by that with 5; all sizes, and serf at each of them, as extra fields. */
 export const idleGrowth: Figure = {
   name: 'idle_cpu_growth',
   unit: 'x',
   measure: onLinux(async (bench) => {
-    const [small, large] = [await idle(bench, few), await idle(bench, many)];
-    const [with5, with40] = [median(small.perMinute) ?? 0, median(large.perMinute) ?? 0];
-    return { values: [with40 / with5], extra: { with_40_nodes: rounded(with40) } };
+    const extra: Record<string, number | null> = {};
+    for (const count of [few, 10, 20, many]) {
+      const { perMinute, upMs } = await idle(bench, count);
+      const serf = await idleSerf(bench, count, idleMs);
+      extra[`with_${count}_nodes`] = rounded(median(perMinute) ?? 0);
+      extra[`serf_${count}`] = serf === undefined ? null : rounded(serf);
+      extra[`up_${count}_s`] = rounded(upMs / 1_000);
+    }
+    const cost = async (count: number): Promise<number> => median((await idle(bench, count)).perMinute) ?? 0;
+    return { values: [(await cost(many)) / (await cost(few))], extra };
   }),
 };
 
