@@ -1,6 +1,6 @@
 import { isOvertaken } from '../model/agent-loss.ts';
 import type { NodeId } from '../wire/message.ts';
-import type { AgentRecord, Placement } from './cluster-state.ts';
+import type { AgentRecord, Placement } from './agent-record.ts';
 
 /** The order in which agents were created: one command creates `a-9` before `a-10`. */
 const byAge = (a: AgentRecord, b: AgentRecord): number =>
