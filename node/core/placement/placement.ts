@@ -113,8 +113,8 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * then nodes that already have the state, then nodes that hold the fewest states. There are fewer than wanted in a
  * smaller cluster. A draining node stays only if it already has the state and no node can replace it. The nodes in
  * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
- * answer and do not become holders. They stay when there are no others, unless the agent would wait for them: then it
- * has fewer holders, as if they were dead.
+ * answer and do not become holders. They stay when there are no others, since the host may reach them. If the last
+ * placement never became active and the next one would need them as well, they are dropped as if they were dead.
  */
 export function chooseHolders(
   state: ClusterState,
@@ -128,7 +128,9 @@ export function chooseHolders(
   const keeping = (nodes: readonly NodeId[]): NodeId[] =>
     holdersAfter(state, { host, wanted: agent.holdersWanted, before: new Set(nodes) }, stateCounts, troubled);
   const holders = keeping(before);
-  return holders.filter(answers).length >= majorityOf(holders.length) ? holders : keeping(before.filter(answers));
+  const isActive = agent.active?.epoch === agent.placement?.epoch;
+  if (isActive || holders.filter(answers).length >= majorityOf(holders.length)) return holders;
+  return keeping(before.filter(answers));
 }
 
 interface TroubledNodes {

@@ -169,13 +169,14 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(new Scene(5, ['n1', 'n2', 'n3']).silence('n2', 'n3').step()).toBe('n1 n4 n5');
   });
 
-  test('a holder that does not answer stays if no other can take its place, and the rest is a majority', () => {
-    expect(new Scene(3, ['n1', 'n2', 'n3']).silence('n3').step()).toBeUndefined();
+  test('holders that do not answer stay if no others can take their place', () => {
+    expect(new Scene(2, ['n1', 'n2']).silence('n2').step()).toBe('n1 n2');
   });
 
-  test('holders that do not answer are dropped if no others can take their place, and the agent waits for them', () => {
-    expect(new Scene(3, ['n1', 'n2']).drain('n3').silence('n2').step()).toBe('n1');
-    expect(new Scene(3, ['n1', 'n2', 'n3']).silence('n2', 'n3').step()).toBe('n1');
+  test('holders that do not answer are dropped once a placement that needs them did not become active', () => {
+    const scene = new Scene(3, ['n1', 'n2']).drain('n3').silence('n2');
+    scene.agent = { ...scene.agent, active: { epoch: 0, host: 'n1', boot: 1, holders: ['n1'] } };
+    expect(scene.step()).toBe('n1');
   });
 
   test('holders are changed only once it is known what they have', () => {
