@@ -11,16 +11,35 @@ function exitOf(cluster: Cluster, asked: string, node: string): NodeView['exit']
   return (outcome.result as StatusView).nodes.find(({ id }) => id === node)?.exit;
 }
 
-test.each(['the leader', 'another node'])(
-  'when %s ends because its disk is full, all others report that until it is back',
-  (who) => {
-    const cluster = new Cluster(`ended: ${who}`, {}, { agents: 3 }).begin();
+/**
+ * A cluster in which a node has ended with a full disk. Its last messages may be lost, and then the death can be in the
+ * log before the reason: this is the first run in which the present leader got one.
+ */
+function endedWithLeaderTold(who: string): { cluster: Cluster; node: string } {
+  for (const seed of 'abcdefghij') {
+    const cluster = new Cluster(seed, {}, { agents: 3 }).begin();
     const { world, leader } = cluster;
     const node = who === 'the leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');
-    const others = world.nodes.filter((one) => one !== node);
+    const told = new Set<string>();
+    world.watch({
+      happened: (at, event) => {
+        if (event.type === 'message' && event.from === node && event.message.type === 'ended') told.add(at);
+      },
+    });
     world.host(node).disk.trouble = 'full';
     world.runUntil(() => world.exits.some((exit) => exit.node === node), 10_000, 'the end of the node');
     world.runFor(3_000);
+    if (told.has(cluster.leader)) return { cluster, node };
+  }
+  throw new Error('the last message never reached the leader');
+}
+
+test.each(['the leader', 'another node'])(
+  'when %s ends because its disk is full, all others report that until it is back',
+  (who) => {
+    const { cluster, node } = endedWithLeaderTold(who);
+    const { world } = cluster;
+    const others = world.nodes.filter((one) => one !== node);
     for (const other of others) {
       expect(exitOf(cluster, other, node)).toMatchObject({ code: 74, reason });
       const told = (world.reports.get(other) ?? []).filter(({ index }) => index > 0);
