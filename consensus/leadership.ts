@@ -174,10 +174,10 @@ export class Leadership {
   }
 
   transferTo(to: string, reason: string): boolean {
-    const { id, configuration, nowMs, options } = this.#state;
+    const { id, configuration, nowMs, options, sharedPatience } = this.#state;
     if (to === id || !configuration.voters.includes(to) || !this.#answers(to)) return false;
     if (this.#transfer) return this.#transfer.to === to;
-    this.#transfer = { to, deadlineMs: nowMs + options.electionTimeoutMsMin, isSent: false, reason };
+    this.#transfer = { to, deadlineMs: nowMs + options.electionTimeoutMsMin * sharedPatience, isSent: false, reason };
     return true;
   }
 
@@ -274,8 +274,9 @@ export class Leadership {
 
   /** Whether a voter answered recently enough to take over. */
   #answers(voter: string): boolean {
-    const { nowMs, options } = this.#state;
-    return this.replication.progress.get(voter)?.answeredWithin(options.electionTimeoutMsMin, nowMs) ?? false;
+    const { nowMs, options, sharedPatience } = this.#state;
+    const withinMs = options.electionTimeoutMsMin * sharedPatience;
+    return this.replication.progress.get(voter)?.answeredWithin(withinMs, nowMs) ?? false;
   }
 
   #lapsesAtMs(): number {

@@ -48,7 +48,7 @@ export interface AppendRequest {
    * `commitIndex`. 0 when the sender knows none. Without this time, the age of the message counts.
    */
   answersMs?: number;
-  /** The time for which a leader that runs late asks the receiver to wait, in percent of the usual; see `Patience`. */
+  /** The time for which a late leader or relay asks the receiver to wait, in percent of the usual; see `Patience`. */
   patiencePercent?: number;
 }
 

@@ -75,9 +75,9 @@ export class Progress implements ProgressView {
     return messages < this.#limits.messagesInFlightMax && bytes < this.#limits.bytesInFlightMax;
   }
 
-  /** Whether a request with entries is not answered yet. */
-  get awaitsAnswer(): boolean {
-    return this.#flights.some(carries);
+  /** Whether a request with entries that was sent after this time is not answered yet. */
+  awaitsAnswerSince(sinceMs: number): boolean {
+    return this.#flights.some((flight) => carries(flight) && flight.sentMs > sinceMs);
   }
 
   /**

@@ -121,8 +121,10 @@ export class Replication {
    * follower would bury the leader of a large cluster. Commits wait for voters, so theirs wait only while it is late.
    */
   #gathersFor(node: string, progress: Progress): boolean {
-    const { isLarge, sharedPatience, configuration } = this.#state;
-    return isLarge && progress.awaitsAnswer && (sharedPatience > 1 || !configuration.voters.includes(node));
+    const { isLarge, sharedPatience, configuration, nowMs, options } = this.#state;
+    if (!isLarge || (sharedPatience === 1 && configuration.voters.includes(node))) return false;
+    // An older request may be lost, which the next one shows.
+    return progress.awaitsAnswerSince(nowMs - options.electionTimeoutMsMax);
   }
 
   /** The latest time at which followers are sent the new commit index; Infinity when they have it. */

@@ -174,7 +174,11 @@ export class ConsensusSimulation {
     world.runFor(settleMs);
     // A node that comes and goes may have been elected while nobody else led, and lead only until it goes.
     const untilMs = world.nowMs + this.#outsiderLeadsMsMax();
-    while (world.nowMs < untilMs && !majority.includes(this.leaders.leader?.node ?? '')) world.runFor(settleMs);
+    while (world.nowMs < untilMs && !majority.includes(this.leaders.leader?.node ?? '')) {
+      world.runFor(settleMs);
+      if (world.nowMs < untilMs)
+        this.#expectProgress(this.#recoveryMs(), 'that clients get on under a leader with a fault');
+    }
     const { done } = clients;
     expectSteady(world, this.leaders, majority, steadyMs);
     this.#expectProgress(this.#logMs(), 'that every client got on while the leader stayed', done);

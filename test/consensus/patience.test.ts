@@ -134,6 +134,30 @@ describe('patience in a large cluster', () => {
     expect(sent).toHaveLength(requests);
   });
 
+  it('a leader that is late can hand over, although every answer reaches it late', () => {
+    const { leader, nowMs } = leading(2);
+    leader.ranLate(700, nowMs + 700);
+    expect(leader.transferLeadership('b', nowMs + 700)).toBe(true);
+  });
+
+  it('entries wait no longer than the election timeout for the answer to a request that was lost', () => {
+    const { leader, nowMs } = leading(2);
+    const sentAt = (atMs: number): number => {
+      leader.ranLate(500, atMs);
+      leader.propose(Buffer.from('x'), atMs);
+      return saidTo(settle(leader), 'b', 'appendRequest').length;
+    };
+    expect([nowMs, nowMs + 1_000, nowMs + electionTimeoutMsMax + 1].map(sentAt)).toEqual([1, 0, 1]);
+  });
+
+  it('the patience that a voter took from its leader fades', () => {
+    const voter = single('c', logOf(abc, []));
+    const heartbeat = append(2, last, []);
+    Object.assign(heartbeat.body, { patiencePercent: 400 });
+    voter.receive('b', heartbeat, 0);
+    expect(patienceAfter(voter, patienceFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
+  });
+
   /** The factor after these round trips, each with the time at which it ended. */
   function factorAfter(...roundTrips: [endMs: number, ms: number][]): number {
     const patience = new Patience(defaultOptions);

@@ -30,6 +30,6 @@ export interface InstanceEvents {
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */
   mayAcknowledge(): boolean;
-  /** Factor for the pauses between repeated messages: above 1 while the leader of a large cluster is late. */
+  /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }

@@ -63,7 +63,7 @@ export interface DetectorEvents {
   voters(): readonly NodeId[];
   /** The leader, as far as it is known; empty when there is none. */
   leader(): NodeId;
-  /** Factor for the timeouts of probes: above 1 while the leader of a large cluster is late, as others may be. */
+  /** Factor for the timeouts of probes: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }
 

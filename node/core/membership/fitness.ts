@@ -135,7 +135,9 @@ export class Fitness {
     if (!state.isAlive(node)) return 'is dead';
     if (state.isDraining(node)) return 'is being drained';
     const progress = raft.progress().get(node);
-    if (progress === undefined || nowMs - progress.lastAckMs >= settings.probeIntervalMs) return 'does not answer';
+    // A leader that is late reads every answer late, and is the one that has to hand over.
+    const withinMs = settings.probeIntervalMs * raft.sharedPatience;
+    if (progress === undefined || nowMs - progress.lastAckMs >= withinMs) return 'does not answer';
     return progress.state === 'replicate' ? undefined : 'is still far behind in the log';
   }
 
