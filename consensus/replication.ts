@@ -105,7 +105,7 @@ export class Replication {
         if (!progress.maySend || progress.nextIndex > lastIndex) break;
         const entries = this.#entriesFor(progress);
         // A full request does not wait, or a follower that is behind might never catch up.
-        if (entries.at(-1)?.index === lastIndex && this.#gathersFor(to, progress)) break;
+        if (entries.at(-1)?.index === lastIndex && this.#batchesFor(to, progress)) break;
         this.#send(to, progress, progress.nextIndex - 1, entries);
       }
       if (progress.sentCommitIndex >= Math.min(commitIndex, this.#agreedIndex(progress))) continue;
@@ -117,10 +117,10 @@ export class Replication {
   }
 
   /**
-   * Whether new entries wait for a follower's answer, to travel together. A request and an answer for each entry and each
-   * follower would bury the leader of a large cluster. Commits wait for voters, so theirs wait only while it is late.
+   * Whether new entries are batched until a follower has answered. One request for each entry and follower would overload
+   * the leader of a large cluster. Batching for voters delays commits, so it applies only while the leader is late.
    */
-  #gathersFor(node: string, progress: Progress): boolean {
+  #batchesFor(node: string, progress: Progress): boolean {
     const { isLarge, sharedPatience, configuration, nowMs, options } = this.#state;
     if (!isLarge || (sharedPatience === 1 && configuration.voters.includes(node))) return false;
     // An older request may be lost, which the next one shows.

@@ -239,7 +239,7 @@ describe('a learner that is asked for its vote', () => {
     expect(askedWith(3, 3, raft, 2_000).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('a node that is no member does not campaign, whoever asks for its vote', () => {
+  it('a node outside the configuration does not campaign when a candidate asks for its vote', () => {
     expect(askedWith(4, 3, learner([])).deadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 });

@@ -39,8 +39,8 @@ export class HolderNeeds {
   #isUncertain = false;
   /** Number of living members that are not drained and answer this leader. */
   #openCount = 0;
-  /** All that the needs of agents take from the cluster as a whole, as text to compare. */
-  #outline = '';
+  /** The numbers of open nodes, sites and machines at the last `look`, as text to compare. */
+  #lastCounts = '';
 
   constructor(context: Context, decisions: Decisions, events: HolderNeedsInit) {
     this.#context = context;
@@ -64,11 +64,11 @@ export class HolderNeeds {
     this.#mostSpread = new Places(state, open).spread;
     this.#isUncertain = alive.some(({ node }) => this.#events.isUncertain(node));
     this.#openCount = open.filter((node) => !this.steps.silentNodes.has(node)).length;
-    const before = this.#outline;
+    const before = this.#lastCounts;
     const counts = [this.#openCount, this.#mostSpread.sites, this.#mostSpread.machines];
-    // No agent has a use for more of them than it can have holders, so a large cluster changes without notice.
-    this.#outline = counts.map((count) => Math.min(count, limits.holdersMax)).join();
-    return this.#outline !== before;
+    // Numbers above the maximum of holders change no choice, so joins in a large cluster cause no pass over all agents.
+    this.#lastCounts = counts.map((count) => Math.min(count, limits.holdersMax)).join();
+    return this.#lastCounts !== before;
   }
 
   /**

@@ -373,7 +373,7 @@ export class Manager {
     }
   }
 
-  /** Whatever `nextStep` depends on has to put the agent into the queue when it changes. */
+  /** Every input of `nextStep` needs a trigger here, which queues the agent when that input changes. */
   #fillQueue(): void {
     this.#queue.look();
     this.#queue.add(this.#relinquishedEpochs.keys());

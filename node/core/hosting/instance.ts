@@ -574,7 +574,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   /** Holders may have new steps: everything that waits for these is checked again. */
   #onDurable(): void {
-    // The answer of a further holder is no news for the leader; `tick` repeats a report that was lost.
+    // The leader needs one report for each epoch, not one for each holder; `tick` repeats a report that was lost.
     if (this.#copiedEpoch !== this.#epoch) this.#reportCopied();
     this.acknowledge();
     if (this.#phase === 'active') this.handover.look();
