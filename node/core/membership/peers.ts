@@ -3,6 +3,7 @@ import type { DialFailure } from '../interface/event.ts';
 import { limits } from '../model/settings.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import type { Contact, MessageOf, NodeId, Profile } from '../wire/message.ts';
+import { DialBackoff } from './dial-backoff.ts';
 import { Overlay } from './overlay.ts';
 
 const strangerKeptMs = 60_000;
@@ -98,6 +99,7 @@ export class Peers {
   readonly #joinsOnly: boolean;
   readonly #facts: PeerFacts;
   readonly overlay: Overlay;
+  readonly #backoff: DialBackoff;
   readonly #knownPeers = new Map<NodeId, KnownPeer>();
   readonly #connectedNodes = new Set<NodeId>();
   /**
@@ -133,6 +135,7 @@ export class Peers {
     ];
     this.#joinsOnly = joinsOnly;
     this.overlay = new Overlay(context.self, context.settings);
+    this.#backoff = new DialBackoff(context);
   }
 
   isConnected(node: NodeId): boolean {
@@ -181,9 +184,15 @@ export class Peers {
 
   #dial(node: NodeId): void {
     const known = this.#knownPeers.get(node);
-    if (known === undefined) return;
+    if (known === undefined || !this.#mayDial()) return;
     known.triedMs = this.#context.nowMs;
     this.#context.out.push({ type: 'dial', node, addresses: known.addresses });
+  }
+
+  /** The handshakes of a few nodes overload no machine, and members of a large cluster have pauses of their own. */
+  #mayDial(): boolean {
+    const isAmongMany = Math.max(this.#join.length, this.#knownPeers.size) > this.#context.settings.fullMeshMax;
+    return this.#context.out.cluster !== '' || !isAmongMany || this.#backoff.take();
   }
 
   /** Dials a node for which `canCall` is true, unless a dial is in progress. */
@@ -229,6 +238,7 @@ export class Peers {
     this.#connectedNodes.add(node);
     this.#missingPeers = undefined;
     this.#outOfReach.clear();
+    this.#backoff.onConnected();
     this.onJoined(node);
     this.introduce(node);
   }
@@ -286,6 +296,7 @@ export class Peers {
    * all nodes may be given the same list.
    */
   onDialFailed(address: string, cause: DialFailure = 'unreachable'): void {
+    this.#backoff.onFailed(address);
     if (this.#connectedNodes.size > 0 || !this.#join.some((one) => one.address === address)) return;
     if (cause === 'self') this.#own.add(address);
     else this.#own.delete(address);
@@ -457,12 +468,14 @@ export class Peers {
     const reached = this.#reachedAddresses();
     const due = this.#join
       .filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
-      .slice(0, hasFew ? joinDialsMax : 1);
+      .slice(0, hasFew ? joinDialsMax : 1)
+      .filter(() => this.#mayDial());
     if (due.length === 0) return;
     this.#joinTriedMs = nowMs;
     this.#join = [...this.#join.filter((one) => !due.includes(one)), ...due];
     for (const one of due) {
       one.triedMs = nowMs;
+      this.#backoff.onDialled(one.address);
       out.push({ type: 'dialAddress', address: one.address });
     }
   }
