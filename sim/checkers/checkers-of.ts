@@ -80,7 +80,7 @@ export function checkersOf({
     new CommittedByMajority(),
     new EnoughVoters(),
     new DurableBeforeSaid(read),
-    new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder }),
+    new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
     new SealedHolder(ledger, isOlder),
     new Fenced(world, ledger, acceptedLosses),

@@ -120,7 +120,9 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, plan.processor?.slowness);
+    // With a few bytes in flight, a step that is sent in chunks takes most of a second.
+    const copySlowness = (plan.settings?.stateFetchBytesMax ?? Number.POSITIVE_INFINITY) < 100 ? 2 : 1;
+    this.#prompt = new Prompt(() => world.nowMs, copySlowness * (plan.processor?.slowness ?? 1));
     this.#checkers = [...checkersOf(this), branches, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];

@@ -13,6 +13,8 @@ interface Watched {
   read(node: NodeId, key: string): Uint8Array | undefined;
   /** Whether an older copy has replaced the node's disk. */
   isOlder(node: NodeId): boolean;
+  /** Whether the node's disk is lost or set aside. */
+  isLost(node: NodeId): boolean;
 }
 
 interface Details {
@@ -36,6 +38,7 @@ export class Drained implements Checker {
   readonly #drainedNodes = new Set<NodeId>();
   /** Nodes that an operator drains. A node that drains only because it stops may start again without a drain. */
   readonly #askedNodes = new Set<NodeId>();
+  readonly #deadNodes = new Set<NodeId>();
   readonly #activeMs = new Map<string, number>();
   #index = 0;
 
@@ -53,6 +56,8 @@ export class Drained implements Checker {
     else if (kind === 'membersForgotten') for (const gone of nodes) this.#askedNodes.delete(gone);
     else if (kind === 'memberJoined' && this.#askedNodes.has(node) && !draining)
       throw new Violation(this.name, `${node} started again, and its drain is forgotten`);
+    if (kind === 'memberDead') this.#deadNodes.add(node);
+    if (kind === 'memberJoined') this.#deadNodes.delete(node);
     if (kind === 'agentActive') this.#activeMs.set(agent, this.#world.nowMs());
     if (kind === 'drainBegun' || kind === 'drainUndone' || kind === 'memberJoined') this.#drainedNodes.delete(node);
     if (kind !== 'drainDone') return;
@@ -68,6 +73,7 @@ export class Drained implements Checker {
     const { epoch, holders } = active;
     // The leader cannot know yet that such a holder has lost the state.
     if (holders.some((holder) => this.#world.isOlder(holder))) return;
+    if (holders.some((holder) => this.#world.isLost(holder) && !this.#deadNodes.has(holder))) return;
     if (this.#world.nowMs() - (this.#activeMs.get(agent) ?? 0) < justNowMs) return;
     const having = holders.filter((holder) => {
       const record = this.#drainedNodes.has(holder) ? undefined : this.#world.read(holder, keys.holder(agent));

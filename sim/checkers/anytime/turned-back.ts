@@ -24,8 +24,8 @@ export class TurnedBack implements Checker {
   #index = 0;
   /** Why a host could not prepare an agent, by the log index at which the preparation began. */
   readonly #reasons = new Map<number, string>();
-  /** For each type that is upgraded, the agent whose turn it is, and its failed preparations. */
-  readonly #turns = new Map<string, { agent: string; failures: number }>();
+  /** For each type that is upgraded, the agent whose turn it is, its failed preparations, and where the last began. */
+  readonly #turns = new Map<string, { agent: string; failures: number; since?: number | undefined }>();
 
   constructor(typeOf: (agent: string) => string | undefined) {
     this.#typeOf = typeOf;
@@ -41,22 +41,22 @@ export class TurnedBack implements Checker {
     const { type, agent, since, version, reason = '' } = details as unknown as Details;
     if (kind === 'rolloutBegun' && since !== undefined) this.#turns.set(type, { agent: '', failures: 0 });
     else if (kind === 'rolloutTurned' || kind === 'rolloutEnded') this.#turns.delete(type);
-    else if (kind === 'migrationBegun' && version !== undefined) this.#begin(agent);
+    else if (kind === 'migrationBegun' && version !== undefined) this.#begin(agent, index);
     else if (kind === 'migrationFailed' && since !== undefined) {
       const why = this.#reasons.get(since);
       const turn = this.#turns.get(this.#typeOf(agent) ?? '');
-      if (turn?.agent === agent && why !== undefined && reason.includes(why)) turn.failures += 1;
+      if (turn?.since === since && why !== undefined && reason.includes(why)) turn.failures += 1;
     }
   }
 
-  #begin(agent: string): void {
+  #begin(agent: string, since: number): void {
     const type = this.#typeOf(agent) ?? '';
     const turn = this.#turns.get(type);
     if (turn === undefined) return;
-    if (turn.agent !== agent) this.#turns.set(type, { agent, failures: 0 });
+    if (turn.agent !== agent) this.#turns.set(type, { agent, failures: 0, since });
     else if (turn.failures >= failuresMax) {
       const what = `${agent} is prepared for a new version once more after ${turn.failures} failures`;
       throw new Violation(this.name, what);
-    }
+    } else turn.since = since;
   }
 }

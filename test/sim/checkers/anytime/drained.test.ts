@@ -10,7 +10,12 @@ function watching(states: Record<string, number>, older = '') {
   let nowMs = 0;
   let index = 0;
   const read = (node: string): Write['value'] => putHolder('a', 2, states[node] ?? 0, 1).value;
-  const checker = new Drained(ledger, { nowMs: () => nowMs, read, isOlder: (node) => node === older });
+  const checker = new Drained(ledger, {
+    nowMs: () => nowMs,
+    read,
+    isOlder: (node) => node === older,
+    isLost: () => false,
+  });
   const say = (kind: string, details: object): void => {
     const told = report(++index, kind, { agent: 'a', ...details });
     for (const each of [ledger, checker]) each.reported('n1', told);

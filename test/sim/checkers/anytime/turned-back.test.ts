@@ -9,8 +9,8 @@ function upgrading() {
   const say = (kind: string, details: object): void =>
     checker.reported('n1', report(++index, kind, { type: 'counter', ...details }));
   /** One preparation of an agent, which fails for this reason. */
-  const fail = (agent: string, reason = 'no thread', isOfHost = true): void => {
-    say('migrationBegun', { agent, version: 2 });
+  const fail = (agent: string, reason = 'no thread', isOfHost = true, goal: object = { version: 2 }): void => {
+    say('migrationBegun', { agent, ...goal });
     const since = index;
     if (isOfHost) checker.happened('n1', { type: 'agentPrepared', agent, migration: since, reason });
     say('migrationFailed', { agent, since, reason: `it failed: ${reason}` });
@@ -38,4 +38,13 @@ test('failures of several agents, of several rollouts, and of no host are not ad
   say('rolloutBegun', { since: 20, to: 3 });
   fail('a');
   for (let i = 0; i < 5; i++) fail('a', 'n1 died', false);
+});
+
+test('a failed move to another node is no failure of the new version', () => {
+  const { fail } = upgrading();
+  fail('a');
+  fail('a');
+  fail('a', 'no thread', true, {});
+  fail('a');
+  expect(() => fail('a')).toThrow('after 3 failures');
 });
