@@ -3,6 +3,8 @@ import { World } from '../world/world.ts';
 
 /** Time in which the nodes of a large cluster close the connections that they needed only to join, ms. */
 const settleMs = 40_000;
+/** Nodes that join together miss some first load reports of the others. Digests repair that in this time for each, ms. */
+const repairMsPerNode = 180;
 /** In a cluster of 100, each node reports its load at this interval, ms. */
 const quietMs = 50_000;
 
@@ -18,7 +20,7 @@ function joined(seed: string, nodes: number): World {
     120_000,
     'that every node knows all members',
   );
-  world.runFor(settleMs);
+  world.runFor(Math.max(settleMs, repairMsPerNode * nodes));
   return world;
 }
 

@@ -24,6 +24,13 @@ const firstReportMsMax = 20_000;
 /** Number of groups in a digest. Two boards seldom differ in more than a few reports. */
 const groupsMax = 32;
 const hashStart = 0x811c9dc5;
+/** Number of reports that a receiver accepts in one message. */
+const viewLoadsMax = 1_024;
+
+interface Group {
+  nodes: Set<NodeId>;
+  hash: number | undefined;
+}
 
 /**
  * The last load report of each node. A significant change is reported at once in a small cluster and after a pause in a
@@ -33,8 +40,9 @@ const hashStart = 0x811c9dc5;
 export class LoadBoard {
   readonly #context: Context;
   readonly #loads = new Map<NodeId, Load>();
-  /** The nodes with a report, in the order of their ids; undefined after a change. */
-  #order: readonly NodeId[] | undefined;
+  /** The nodes with a report by group, and the hash of each group's reports; undefined after a change. */
+  readonly #groups = Array.from({ length: groupsMax }, (): Group => ({ nodes: new Set(), hash: undefined }));
+  #answers = 0;
   readonly #heardMs = new Map<NodeId, number>();
   #latest: LoadSample | undefined;
   /** The members of the cluster, kept up to date by the log. */
@@ -134,7 +142,7 @@ export class LoadBoard {
   }
 
   #store(load: Load): void {
-    if (!this.#loads.has(load.node)) this.#order = undefined;
+    this.#changedGroupOf(load.node).nodes.add(load.node);
     this.#loads.set(load.node, load);
     this.#heardMs.set(load.node, this.#context.nowMs);
   }
@@ -147,35 +155,42 @@ export class LoadBoard {
 
   /** Summary of all reports: boards with the same reports have the same digest. */
   digest(): MessageOf<'digest'> {
-    let hash = hashStart;
-    const groups = new Uint32Array(groupsMax).fill(hashStart);
-    for (const { node, boot, sequence } of this.#sorted()) {
-      const version = `${node}/${boot}/${sequence};`;
-      hash = hashOf(version, hash);
-      groups[groupOf(node)] = hashOf(version, groups[groupOf(node)]);
-    }
     const bytes = new DataView(new ArrayBuffer(4 * groupsMax));
-    for (const [at, group] of groups.entries()) bytes.setUint32(4 * at, group);
+    let hash = hashStart;
+    for (const [at, group] of this.#groups.entries()) {
+      group.hash ??= hashOf(this.#reportsOf(group).map(versionOf).join(''));
+      bytes.setUint32(4 * at, group.hash);
+      hash = hashOf(`${group.hash};`, hash);
+    }
     return { hash, groups: new Uint8Array(bytes.buffer) };
   }
 
-  /** The reports of all groups in which this board differs from the one with that digest. */
+  /** The reports of the groups in which this board differs from the one with that digest, as many as a message takes. */
   differing({ hash, groups }: MessageOf<'digest'>): Load[] {
     const own = this.digest();
     if (hash === own.hash) return [];
     const isSame = (at: number): boolean =>
       groups?.byteLength === own.groups?.byteLength &&
       [0, 1, 2, 3].every((byte) => groups?.[4 * at + byte] === own.groups?.[4 * at + byte]);
-    return this.#sorted().filter(({ node }) => !isSame(groupOf(node)));
+    const differing = this.#groups.filter((_, at) => !isSame(at));
+    // Each answer begins with another group, so that those beyond the limit have their turn.
+    const first = this.#answers++ % Math.max(1, differing.length);
+    const ordered = [...differing.slice(first), ...differing.slice(0, first)];
+    return ordered.flatMap((group) => this.#reportsOf(group)).slice(0, viewLoadsMax);
   }
 
-  #sorted(): Load[] {
-    this.#order ??= [...this.#loads.keys()].sort();
-    return this.#order.flatMap((node) => this.#loads.get(node) ?? []);
+  #reportsOf({ nodes }: Group): Load[] {
+    return [...nodes].sort().flatMap((node) => this.#loads.get(node) ?? []);
+  }
+
+  #changedGroupOf(node: NodeId): Group {
+    const group = this.#groups[hashOf(node) % groupsMax] as Group;
+    group.hash = undefined;
+    return group;
   }
 
   forget(node: NodeId): void {
-    if (this.#loads.delete(node)) this.#order = undefined;
+    if (this.#loads.delete(node)) this.#changedGroupOf(node).nodes.delete(node);
     this.#heardMs.delete(node);
   }
 }
@@ -187,7 +202,7 @@ function hashOf(text: string, before = hashStart): number {
   return hash;
 }
 
-const groupOf = (node: NodeId): number => hashOf(node) % groupsMax;
+const versionOf = ({ node, boot, sequence }: Load): string => `${node}/${boot}/${sequence};`;
 
 function differs(before: Load, now: Load): boolean {
   return (
