@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
-import type { HoldersOfAgent, MessageOf } from '../wire/message.ts';
+import { limits } from '../model/settings.ts';
+import type { HoldersOfAgent, MessageOf, NodeId } from '../wire/message.ts';
 import type { Instance } from './instance.ts';
 import type { InstanceEvents } from './instance-events.ts';
 
@@ -7,6 +8,20 @@ const lookEveryMs = 1_000;
 /** An unchanged report is repeated after this time. */
 const repeatEveryMs = 15_000;
 const agentsPerReportMax = 1_024;
+/** With more members, a host whose agents do not change falls silent, so that the leader's work follows the changes. */
+const eagerMembersMax = 64;
+/** In such a cluster the pause between repetitions doubles, up to this time for each member. */
+const repeatMsPerMember = 1_000;
+/** There, a new leader gets all reports within this time for each member: each host needs a handshake for them. */
+const newLeaderMsPerMember = 50;
+
+interface LastReport {
+  what: string;
+  /** Number of times that the report was sent. */
+  count: number;
+  /** When the report is to be repeated, ms. */
+  dueMs: number;
+}
 
 /** The state of an agent's holders, as its instance knows it. */
 export function holdersOf({ assignment, recovery, replication, handover, stateSize }: Instance): HoldersOfAgent {
@@ -27,25 +42,40 @@ interface Leader extends Pick<InstanceEvents, 'patience'> {
 /**
  * Reports to the leader which steps the holders of the agents on this node have. A report is sent every second. It has
  * the agents whose holders changed, and each of the others every 15 s. Reports are numbered, so that the leader notices
- * a lost one.
+ * a lost one. In a cluster of more than 64 members, repetitions become rare and empty reports are left out.
  */
 export class HolderReports {
   readonly #context: Context;
   readonly #instances: () => Iterable<Instance>;
   readonly #leader: Leader;
-  readonly #lastReports = new Map<string, { what: string; atMs: number }>();
+  readonly #members: ReadonlyMap<NodeId, unknown>;
+  readonly #lastReports = new Map<string, LastReport>();
+  /** Shifts the repetitions of this host against those of others, ms. */
+  #offsetMs: number | undefined;
   #nextMs = 0;
   #number = 0;
 
-  constructor(context: Context, instances: () => Iterable<Instance>, leader: Leader) {
+  constructor(
+    context: Context,
+    instances: () => Iterable<Instance>,
+    leader: Leader,
+    members: ReadonlyMap<NodeId, unknown>,
+  ) {
+    this.#members = members;
     this.#context = context;
     this.#instances = instances;
     this.#leader = leader;
   }
 
-  /** Forgets what was reported, since a new leader has none of it. */
+  get #isEager(): boolean {
+    return this.#members.size <= eagerMembersMax;
+  }
+
+  /** Reports everything again, since a new leader has none of it. */
   onLeadershipChanged(): void {
-    this.#lastReports.clear();
+    const { nowMs, random } = this.#context;
+    const dueMs = this.#isEager ? nowMs : nowMs + random() * this.#members.size * newLeaderMsPerMember;
+    for (const last of this.#lastReports.values()) last.dueMs = Math.min(last.dueMs, dueMs);
     this.#nextMs = 0;
     this.#number = 0;
   }
@@ -63,6 +93,16 @@ export class HolderReports {
     this.#leader.report({ agents, number: this.#number });
   }
 
+  /** Pauses of different length end at the same moments, so that one message repeats the reports of many agents. */
+  #repeatAtMs(count: number): number {
+    const { nowMs, random } = this.#context;
+    if (this.#isEager) return nowMs + repeatEveryMs;
+    const doublingsMax = Math.floor(Math.log2((this.#members.size * repeatMsPerMember) / repeatEveryMs));
+    const pauseMs = repeatEveryMs * 2 ** Math.min(count - 1, doublingsMax);
+    this.#offsetMs ??= random() * limits.membersMax * repeatMsPerMember;
+    return nowMs + pauseMs - ((nowMs + this.#offsetMs) % pauseMs);
+  }
+
   tick(): void {
     const { nowMs } = this.#context;
     if (nowMs < this.#nextMs) return;
@@ -74,15 +114,16 @@ export class HolderReports {
       there.add(holders.agent);
       const what = essenceOf(holders);
       const last = this.#lastReports.get(holders.agent);
-      if (last?.what === what && nowMs - last.atMs < repeatEveryMs) continue;
-      this.#lastReports.set(holders.agent, { what, atMs: nowMs });
+      if (last?.what === what && nowMs < last.dueMs) continue;
+      const count = last?.what === what ? last.count + 1 : 1;
+      this.#lastReports.set(holders.agent, { what, count, dueMs: this.#repeatAtMs(count) });
       agents.push(holders);
       if (agents.length < agentsPerReportMax) continue;
       this.#sendReport(agents);
       agents = [];
     }
     // A report is sent even without changes: it confirms the earlier ones.
-    if (there.size > 0) this.#sendReport(agents);
+    if (agents.length > 0 || (there.size > 0 && this.#isEager)) this.#sendReport(agents);
     for (const agent of this.#lastReports.keys()) if (!there.has(agent)) this.#lastReports.delete(agent);
   }
 }

@@ -59,7 +59,7 @@ export class Hosting {
     this.#state = state;
     this.#holder = holder;
     this.#events = events;
-    this.reports = new HolderReports(context, () => this.own(), events);
+    this.reports = new HolderReports(context, () => this.own(), events, state.members);
     this.#leftovers = new Leftovers(context, holder);
     this.#senders = new MessageSenders(context, state);
     this.#reserve = new ThreadReserve(context, state);
