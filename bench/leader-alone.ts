@@ -4,7 +4,7 @@ import { Outbox } from '../node/core/interface/outbox.ts';
 import { Decisions } from '../node/core/log/decisions.ts';
 import type { Detector } from '../node/core/membership/detector.ts';
 import { LoadBoard } from '../node/core/membership/load-board.ts';
-import { defaultSettings, limits } from '../node/core/model/settings.ts';
+import { defaultSettings, limits, logVersion } from '../node/core/model/settings.ts';
 import { Holder } from '../node/core/replication/holder.ts';
 import { restore } from '../node/core/replication/restored.ts';
 import type { ClusterState } from '../node/core/state-machine/cluster-state.ts';
@@ -12,7 +12,14 @@ import type { Draft } from '../node/core/state-machine/command.ts';
 import type { NodeId, Profile } from '../node/core/wire/message.ts';
 
 const passEveryMs = 200;
+const joinsAtOnce = 1_000;
 const roundsMax = 1_000_000;
+
+/** Processor time of this thread so far, ms. */
+export function threadCpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1_000;
+}
 
 const profileOf = (name: string, site = 'default'): Profile => ({
   name,
@@ -28,7 +35,7 @@ const joinOf = (node: NodeId, site?: string): Draft => ({
   node,
   boot: 1,
   start: 'start',
-  profile: profileOf(node, site),
+  profile: { ...profileOf(node, site), name: node.replace(/\.+$/, ''), logVersion },
 });
 
 /** No member is ever suspected: a death is put into the log directly. */
@@ -50,8 +57,12 @@ export class LeaderAlone {
   readonly #manager: Manager;
   #placedAgents: string[] = [];
 
-  constructor(nodes: number) {
-    const self = 'node-1';
+  /** The processor time of each turn, ms: a node handles no event meanwhile. */
+  readonly turnsMs: number[] = [];
+
+  /** `idOf`: the id of a member by its number, from 1. */
+  constructor(nodes: number, idOf = (number: number): NodeId => `node-${number}`) {
+    const self = idOf(1);
     const context: Context = {
       self,
       boot: 1,
@@ -85,8 +96,15 @@ export class LeaderAlone {
     });
     decisions.foundCluster('cluster', [self], () => {});
     this.#settle();
-    for (let n = 1; n <= nodes; n++) decisions.propose(joinOf(`node-${n}`));
+    for (let n = 1; n <= nodes; n++) {
+      decisions.propose(joinOf(idOf(n)));
+      if (n % joinsAtOnce === 0) this.#settle();
+    }
     this.#settle();
+  }
+
+  get snapshotBytes(): number {
+    return this.#decisions.raft.snapshotBytes;
   }
 
   join(node: NodeId, site?: string): void {
@@ -96,7 +114,7 @@ export class LeaderAlone {
   /** Deploys agents, and returns when all of them are active. */
   deploy(count: number): void {
     for (let left = count; left > 0; left -= limits.deployCountMax) {
-      const base = `agent-${this.state.index}`;
+      const base = 'agent';
       const spec = { agentType: 'type', source: 'source', strategy: 'least_loaded', capabilities: [], holders: 3 };
       const names = { request: undefined, name: undefined, base, count: Math.min(left, limits.deployCountMax) };
       this.#decide({ kind: 'agentsCreate', ...spec, ...names });
@@ -134,12 +152,18 @@ export class LeaderAlone {
     const { out } = this.#context;
     for (let round = 0; round < roundsMax; round++) {
       const before = this.state.index;
+      const startMs = threadCpuMs();
+      this.#decisions.tick();
       this.#manager.reconcile();
       for (const agent of this.#placedAgents.splice(0)) this.#answerAsHost(agent);
       this.#decisions.flush();
+      this.turnsMs.push(threadCpuMs() - startMs);
       const written = out.take().findLast((effect) => effect.type === 'persist');
       if (written !== undefined) out.persisted(written.id);
-      else if (this.state.index === before) return;
+      else if (this.state.index > before) continue;
+      // A single voter has no deadlines but those of a snapshot in progress.
+      else if (this.#decisions.deadlineMs() === Number.POSITIVE_INFINITY) return;
+      else this.#context.nowMs = this.#decisions.deadlineMs();
     }
     throw new Error('The leader never stops deciding.');
   }

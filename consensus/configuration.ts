@@ -1,7 +1,7 @@
 import { type Entry, entryKinds } from './entry.ts';
 
 /** Maximum number of members, voters and learners together, in a configuration. */
-export const membersMax = 4096;
+export const membersMax = 8192;
 const idLengthMax = 256;
 
 /** Members of the cluster: voters count for majorities, learners only receive the log. No id is in both lists. */

@@ -1,5 +1,4 @@
 import { acceptAppend } from './acceptance.ts';
-import { decodeConfiguration } from './configuration.ts';
 import type { AppendRequest, SnapshotChunk } from './message.ts';
 import { type Snapshot, SnapshotAssembly } from './snapshot.ts';
 import type { State } from './state.ts';
@@ -90,8 +89,7 @@ export class Following {
     if (!this.#assembly?.isOf(chunk)) this.#assembly = new SnapshotAssembly(chunk);
     this.#assembly.take(chunk);
     if (!this.#assembly.isWhole) return false;
-    const configuration = decodeConfiguration(chunk.configuration);
-    const snapshot = configuration && this.#assembly.finish(configuration);
+    const snapshot = this.#assembly.finish();
     this.#assembly = undefined;
     if (snapshot === undefined) {
       this.#events.rejected();

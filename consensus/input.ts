@@ -15,6 +15,12 @@ export function checkBytes(data: Uint8Array): void {
   throw new TypeError(`The data is no Uint8Array: encode it first. Nothing was changed.`);
 }
 
+/** Checks a number of log entries to keep. Throws `RangeError`, state unchanged. */
+export function checkKept(keepEntries: number): void {
+  if (keepEntries >= 0 && (Number.isSafeInteger(keepEntries) || keepEntries === Number.POSITIVE_INFINITY)) return;
+  throw new RangeError(`keepEntries is ${keepEntries}: give a whole number from 0. Nothing was changed.`);
+}
+
 /**
  * Size of the memory that small copies share, as those of `Buffer` do: an allocation for each would be the most
  * expensive part of an entry.

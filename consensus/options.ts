@@ -96,7 +96,7 @@ export const defaultOptions: Readonly<RaftOptions> = {
   entryBytesMax: 3 * 1024 * 1024,
   committedPerOutputMax: 1024,
   keptBytesMax: 8 * 1024 * 1024,
-  snapshotBytesMax: 256 * 1024 * 1024,
+  snapshotBytesMax: 2 * 1024 * 1024 * 1024,
   snapshotChunkBytes: 256 * 1024,
   snapshotChunksInFlightMax: 4,
   directLearnersMin: 8,

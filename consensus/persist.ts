@@ -15,7 +15,10 @@ export interface Persist {
   /** Remove the entries from `truncateFrom` through `truncateThrough`, which is the last one on disk. */
   truncateFrom?: number;
   truncateThrough?: number;
-  /** Replaces the previous snapshot. `base`: the log begins after it from now on. */
+  /**
+   * Replaces the previous snapshot. `base`: the log begins after it from now on. With the index of the previous
+   * snapshot, only `base` has changed.
+   */
   snapshot?: Snapshot & { base: LogBase };
   /** Remove the entries from `dropFrom` through `dropThrough`: a snapshot has replaced them. */
   dropFrom?: number;

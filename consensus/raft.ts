@@ -2,7 +2,7 @@ import { type Configuration, encodeConfiguration, isUsable } from './configurati
 import { Election } from './election.ts';
 import { type Entry, entryKinds } from './entry.ts';
 import { Following } from './following.ts';
-import { checkBytes, checkMoment, copyOf, stamped } from './input.ts';
+import { checkBytes, checkKept, checkMoment, copyOf, stamped } from './input.ts';
 import { type ConfigurationRefusal, Leadership, type ProposalRefusal, type Proposed } from './leadership.ts';
 import { messageFault, type RaftBody, type RaftMessage, type RaftMessageType } from './message.ts';
 import type { Output } from './output.ts';
@@ -11,7 +11,7 @@ import type { ProgressView } from './progress.ts';
 import type { ReadRefusal, ReadyRead } from './reads.ts';
 import { Relaying } from './relaying.ts';
 import type { Answerable } from './replication.ts';
-import type { LogBase, Snapshot } from './snapshot.ts';
+import type { LogBase, Snapshot, SnapshotPlace } from './snapshot.ts';
 import { type RaftInit, type Role, State } from './state.ts';
 
 /** Maximum number of entries that stay in the log for followers that are receiving a snapshot and need them next. */
@@ -178,19 +178,53 @@ export class Raft {
   compact(data: Uint8Array, keepEntries: number): boolean {
     checkBytes(data);
     if (data.byteLength === 0) throw new Error('A snapshot needs at least one byte.');
-    if (!(keepEntries >= 0 && (Number.isSafeInteger(keepEntries) || keepEntries === Number.POSITIVE_INFINITY))) {
-      throw new RangeError(`keepEntries is ${keepEntries}: give a whole number from 0. Nothing was changed.`);
-    }
-    const { log, configurations, snapshot: last, options } = this.#state;
-    if (data.byteLength > options.snapshotBytesMax) return false;
+    checkKept(keepEntries);
+    const place = this.snapshotPlace();
+    if (place === undefined || !this.adoptSnapshot({ ...place, data: copyOf(data) })) return false;
+    this.dropEntries(keepEntries);
+    return true;
+  }
+
+  /**
+   * The first of three calls that do the work of `compact` in steps, for a large state: where a snapshot of the entries
+   * returned so far ends. Undefined when no entry was returned since the last snapshot.
+   */
+  snapshotPlace(): SnapshotPlace | undefined {
+    const { log, configurations } = this.#state;
     const index = this.#handedOutIndex;
     const term = log.termAt(index);
-    if (term === undefined || index <= (last?.index ?? 0)) return false;
-    const snapshot = { index, term, configuration: configurations.at(index), data: copyOf(data) };
+    if (term === undefined || index <= this.snapshotIndex) return undefined;
+    return { index, term, configuration: configurations.at(index) };
+  }
+
+  /**
+   * Takes a snapshot of an earlier `snapshotPlace`, best from a `SnapshotBuilder`. The data is not copied, and the log
+   * stays as it is. Returns false, state unchanged, when the node has a newer snapshot or this one is too large.
+   */
+  adoptSnapshot(snapshot: Snapshot): boolean {
+    const { log, options } = this.#state;
+    const { index, term, data } = snapshot;
+    const isInLog = index > this.snapshotIndex && index <= this.#handedOutIndex && log.termAt(index) === term;
+    if (!isInLog || data.byteLength > options.snapshotBytesMax) return false;
+    this.#state.compact(snapshot, log.base.index);
+    return true;
+  }
+
+  /**
+   * Removes up to `countMax` of the entries that the snapshot covers; `keepEntries` as in `compact`. Returns whether
+   * more can be removed.
+   */
+  dropEntries(keepEntries: number, countMax = Number.POSITIVE_INFINITY): boolean {
+    checkKept(keepEntries);
+    const { log, snapshot, options } = this.#state;
+    if (snapshot === undefined) return false;
+    const { index } = snapshot;
     const neededFrom = this.#leadership?.replication.neededFrom ?? Number.POSITIVE_INFINITY;
     const kept = Math.min(index - keepEntries, Math.max(neededFrom, index - keptForSnapshotsMax));
-    this.#state.compact(snapshot, log.firstWithin(Math.max(log.base.index, kept), index, options.keptBytesMax));
-    return true;
+    const goal = log.firstWithin(Math.max(log.base.index, kept), index, options.keptBytesMax);
+    const base = Math.min(goal, log.base.index + countMax);
+    if (base > log.base.index) this.#state.compact(snapshot, base);
+    return base < goal;
   }
 
   /** Sets the node's priority as a leader, from 0 (only if no other voter can lead) to 1. It applies to elections. */
@@ -313,6 +347,11 @@ export class Raft {
   /** Index of the last entry that the snapshot covers; 0 when there is no snapshot. */
   get snapshotIndex(): number {
     return this.#state.snapshot?.index ?? 0;
+  }
+
+  /** Size of the snapshot's data; 0 when there is no snapshot. */
+  get snapshotBytes(): number {
+    return this.#state.snapshot?.data.byteLength ?? 0;
   }
 
   /** Staleness of this node, ms: it has all entries that were committed up to this long ago. Infinity when unknown. */
@@ -452,5 +491,5 @@ export type { Output } from './output.ts';
 export type { HardState, Persist } from './persist.ts';
 export type { ProgressView } from './progress.ts';
 export type { ReadRefusal, ReadyRead } from './reads.ts';
-export type { LogBase, Snapshot } from './snapshot.ts';
+export { type LogBase, type Snapshot, SnapshotBuilder, type SnapshotPlace } from './snapshot.ts';
 export type { RaftInit, Role } from './state.ts';

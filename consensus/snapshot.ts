@@ -1,4 +1,4 @@
-import { type Configuration, encodeConfiguration } from './configuration.ts';
+import { type Configuration, decodeConfiguration, encodeConfiguration, noConfiguration } from './configuration.ts';
 import { crc32 } from './crc32.ts';
 import type { SnapshotChunk } from './message.ts';
 
@@ -24,15 +24,64 @@ export const noBase: LogBase = { index: 0, term: 0 };
 /** Checksums by snapshot: a leader sends the same snapshot to many followers and computes its checksum once. */
 const sums = new WeakMap<Snapshot, number>();
 
+/** All of a snapshot but its data. */
+export type SnapshotPlace = Omit<Snapshot, 'data'>;
+
+const checksumOfPlace = ({ index, term, configuration }: SnapshotPlace): number =>
+  crc32(encodeConfiguration(configuration), crc32(new TextEncoder().encode(`${index}.${term}`)));
+
 /** CRC-32 of a whole snapshot. The receiver verifies it before it uses any of the snapshot. */
 export function checksumOf(snapshot: Snapshot): number {
   const known = sums.get(snapshot);
   if (known !== undefined) return known;
-  const { index, term, configuration, data } = snapshot;
-  const place = new TextEncoder().encode(`${index}.${term}`);
-  const sum = crc32(data, crc32(encodeConfiguration(configuration), crc32(place)));
+  const sum = crc32(snapshot.data, checksumOfPlace(snapshot));
   sums.set(snapshot, sum);
   return sum;
+}
+
+/** Puts a snapshot together piece by piece, with its checksum, so that no call takes longer than one piece needs. */
+export class SnapshotBuilder {
+  readonly place: SnapshotPlace;
+  readonly #data: Uint8Array;
+  #offset = 0;
+  #checksum: number;
+
+  constructor(place: SnapshotPlace, length: number) {
+    this.place = place;
+    this.#data = new Uint8Array(length);
+    this.#checksum = checksumOfPlace(place);
+  }
+
+  get length(): number {
+    return this.#data.byteLength;
+  }
+
+  /** Number of bytes appended so far. */
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** Copies bytes behind those appended so far. Throws `RangeError`, state unchanged, when they exceed `length`. */
+  append(bytes: Uint8Array): void {
+    this.#data.set(bytes, this.#offset);
+    this.#offset += bytes.byteLength;
+    this.#checksum = crc32(bytes, this.#checksum);
+  }
+
+  /** A copy of a range of the appended bytes. */
+  read(from: number, to: number): Uint8Array {
+    return this.#data.slice(from, to);
+  }
+
+  /** Throws unless exactly `length` bytes, and at least one, were appended. */
+  finish(): Snapshot {
+    if (this.#offset === 0 || this.#offset < this.length) {
+      throw new Error(`The snapshot has ${this.#offset} of its ${this.length} bytes. Append the rest first.`);
+    }
+    const snapshot = { ...this.place, data: this.#data };
+    sums.set(snapshot, this.#checksum);
+    return snapshot;
+  }
 }
 
 /** The transfer of one snapshot to one follower: a few chunks at a time, and each reply names the next offset. */
@@ -101,45 +150,42 @@ export class SnapshotTransfer {
 
 /** A snapshot that is being received chunk by chunk. */
 export class SnapshotAssembly {
-  readonly #first: Pick<SnapshotChunk, 'index' | 'snapshotTerm' | 'checksum' | 'length'>;
-  readonly #data: Uint8Array;
-  #offset = 0;
+  readonly #checksum: number;
+  readonly #builder: SnapshotBuilder;
 
-  constructor({ index, snapshotTerm, checksum, length }: SnapshotChunk) {
-    this.#first = { index, snapshotTerm, checksum, length };
-    this.#data = new Uint8Array(length);
+  constructor({ index, snapshotTerm: term, configuration, checksum, length }: SnapshotChunk) {
+    this.#checksum = checksum;
+    const place = { index, term, configuration: decodeConfiguration(configuration) ?? noConfiguration };
+    this.#builder = new SnapshotBuilder(place, length);
   }
 
   get index(): number {
-    return this.#first.index;
+    return this.#builder.place.index;
   }
 
   /** Number of bytes received without a gap. */
   get offset(): number {
-    return this.#offset;
+    return this.#builder.offset;
   }
 
   isOf({ index, snapshotTerm, checksum, length }: SnapshotChunk): boolean {
-    const first = this.#first;
-    const isSamePlace = first.index === index && first.snapshotTerm === snapshotTerm;
-    return isSamePlace && first.checksum === checksum && first.length === length;
+    const { place } = this.#builder;
+    const isSamePlace = place.index === index && place.term === snapshotTerm;
+    return isSamePlace && this.#checksum === checksum && this.#builder.length === length;
   }
 
   /** Adds a chunk that begins where the last one ended; any other chunk changes nothing. */
   take({ offset, data }: SnapshotChunk): void {
-    if (offset !== this.#offset || offset + data.byteLength > this.#data.byteLength) return;
-    this.#data.set(data, offset);
-    this.#offset += data.byteLength;
+    if (offset === this.offset && offset + data.byteLength <= this.#builder.length) this.#builder.append(data);
   }
 
   get isWhole(): boolean {
-    return this.#offset === this.#data.byteLength;
+    return this.offset === this.#builder.length;
   }
 
   /** Returns the snapshot; undefined when its checksum does not match. */
-  finish(configuration: Configuration): Snapshot | undefined {
-    const { index, snapshotTerm, checksum } = this.#first;
-    const snapshot = { index, term: snapshotTerm, configuration, data: this.#data };
-    return checksumOf(snapshot) === checksum ? snapshot : undefined;
+  finish(): Snapshot | undefined {
+    const snapshot = this.#builder.finish();
+    return checksumOf(snapshot) === this.#checksum ? snapshot : undefined;
   }
 }

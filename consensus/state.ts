@@ -6,7 +6,7 @@ import type { Outgoing, RaftMessage } from './message.ts';
 import { completeOptions, type RaftOptions } from './options.ts';
 import { Patience } from './patience.ts';
 import type { HardState, Persist } from './persist.ts';
-import { type LogBase, noBase, type Snapshot } from './snapshot.ts';
+import { checksumOf, type LogBase, noBase, type Snapshot } from './snapshot.ts';
 import { Writes } from './writes.ts';
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
@@ -106,6 +106,8 @@ export class State {
       );
     }
     this.snapshot = init.snapshot && { ...init.snapshot, data: copyOf(init.snapshot.data) };
+    // Computed now, because it would delay the heartbeats of a leader that begins to send a large snapshot.
+    if (this.snapshot !== undefined) checksumOf(this.snapshot);
     if (this.snapshot === undefined && this.log.base.index > 0) {
       throw new Error(
         `The stored log begins behind ${this.log.base.index} without a snapshot. Let this node join anew.`,

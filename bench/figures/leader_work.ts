@@ -1,7 +1,6 @@
 import { limits } from '../../node/core/model/settings.ts';
-import { encodeState } from '../../node/core/state-machine/state-snapshot.ts';
 import type { Bench, Figure } from '../figure.ts';
-import { LeaderAlone } from '../leader-alone.ts';
+import { LeaderAlone, threadCpuMs } from '../leader-alone.ts';
 import { rounded } from '../sample.ts';
 
 const repetitions = 5;
@@ -9,11 +8,13 @@ const idleMs = 10_000;
 
 /** Processor time of this thread for some work, ms. */
 function cpuMs(work: () => void): number {
-  const start = process.threadCpuUsage();
+  const startMs = threadCpuMs();
   work();
-  const { user, system } = process.threadCpuUsage(start);
-  return (user + system) / 1_000;
+  return threadCpuMs() - startMs;
 }
+
+/** Ids as long as those of real nodes, since they are most of an agent's record. */
+const idOf = (number: number): string => `node-${number}`.padEnd(52, '.');
 
 const clusters = new WeakMap<Bench, { leader: LeaderAlone; deployMs: number }>();
 
@@ -21,7 +22,8 @@ const clusters = new WeakMap<Bench, { leader: LeaderAlone; deployMs: number }>()
 function fullCluster(bench: Bench): { leader: LeaderAlone; deployMs: number } {
   let cluster = clusters.get(bench);
   if (cluster === undefined) {
-    const leader = new LeaderAlone(limits.membersMax);
+    const leader = new LeaderAlone(limits.membersMax, idOf);
+    leader.turnsMs.length = 0;
     clusters.set(bench, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(limits.agentsMax)) }));
   }
   return cluster;
@@ -36,7 +38,7 @@ export const leaderIdle: Figure = {
   measure(bench) {
     const { leader } = fullCluster(bench);
     const values = Array.from({ length: repetitions }, () => idleMsPerS(leader));
-    return Promise.resolve({ values, floor: idleMsPerS(new LeaderAlone(limits.membersMax)) });
+    return Promise.resolve({ values, floor: idleMsPerS(new LeaderAlone(limits.membersMax, idOf)) });
   },
 };
 
@@ -46,11 +48,15 @@ export const leaderDeploy: Figure = {
   unit: 's',
   measure(bench) {
     const { leader, deployMs } = fullCluster(bench);
-    let bytes = 0;
-    const snapshotMs = cpuMs(() => {
-      bytes = encodeState(leader.state).byteLength;
-    });
-    const extra = { snapshot_mb: rounded(bytes / 1e6), snapshot_ms: rounded(snapshotMs) };
+    const turnsMs = leader.turnsMs.toSorted((a, b) => b - a);
+    const { heapUsed, rss } = process.memoryUsage();
+    const extra = {
+      turn_ms_max: rounded(turnsMs[0] ?? 0),
+      turn_ms_p99: rounded(turnsMs[Math.floor(turnsMs.length / 100)] ?? 0),
+      snapshot_mb: rounded(leader.snapshotBytes / 1e6),
+      heap_mb: rounded(heapUsed / 1e6),
+      rss_mb: rounded(rss / 1e6),
+    };
     return Promise.resolve({ values: [deployMs / 1_000], extra });
   },
 };
@@ -61,7 +67,7 @@ export const leaderLoss: Figure = {
   unit: 'ms',
   measure(bench) {
     const { leader } = fullCluster(bench);
-    const values = Array.from({ length: repetitions }, (_, at) => cpuMs(() => leader.lose(`node-${at + 2}`)));
+    const values = Array.from({ length: repetitions }, (_, at) => cpuMs(() => leader.lose(idOf(10 * at + 12))));
     return Promise.resolve({ values });
   },
 };

@@ -260,7 +260,7 @@ export class Node {
     const isTickDue = at.nowMs >= this.#tickMs + this.#context.settings.tickMs;
     if (isTickDue) this.#decisions.raft.ranLate(this.#detector.judgeSelf(this.#wakeAtMs), at.nowMs);
     for (const event of events) (this.#onEvent[event.type] as (event: Event) => void)(event);
-    if (this.#decisions.raft.deadlineMs() <= at.nowMs) this.#decisions.raft.tick(at.nowMs);
+    this.#decisions.tick();
     if (isTickDue) this.#tick();
     this.#settle();
     this.#lookForQuorum();
@@ -345,7 +345,7 @@ export class Node {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
     const ticks = isQuiet ? quietTicks : 1;
     const tickAtMs = this.#tickMs + ticks * this.#context.settings.tickMs;
-    const atMs = Math.min(tickAtMs, this.#decisions.raft.deadlineMs());
+    const atMs = Math.min(tickAtMs, this.#decisions.deadlineMs());
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
     this.#context.out.push({ type: 'wakeAt', atMs });

@@ -254,6 +254,9 @@ function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> 
     leaseReads: clockDriftMax <= leaseDriftMax && random.fork('leases').chance(0.4),
     compactEntries: random.pick([10, 50, 250, 8_192]),
     keptEntries: random.pick([0, 5, 50]),
+    // A snapshot then takes some dozen steps, between which the node may crash or install another one.
+    snapshotStepAgents: random.fork('snapshots').pick([2, 1_000]),
+    snapshotPartBytes: 4_096,
     // States of some hundred bytes then have many parts, and parts and changes alternate every few tasks.
     statePartBytes: random.pick([16, 100, 16_384]),
     stateInlineBytes: random.pick([0, 64, 300, 4_096]),

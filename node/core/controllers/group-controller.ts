@@ -5,6 +5,7 @@ import type { GroupRecord } from '../model/group.ts';
 import { limits } from '../model/settings.ts';
 import type { Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
+import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { needsFor, whyNotHere } from '../state-machine/group-apply.ts';
@@ -60,8 +61,7 @@ export class GroupController {
 
   #create(group: GroupRecord, missing: number): void {
     const { state } = this.#decisions;
-    const room = limits.agentsMax - state.agents.size - state.deletedAgents.size;
-    const count = Math.min(missing, room, limits.deployCountMax);
+    const count = Math.min(missing, roomForAgents(state), limits.deployCountMax);
     // A deleted agent is created again under its old name, which is free in a moment.
     if (count <= 0 || hasNameEnding(state, group)) return;
     this.#propose(group.group, {

@@ -2,7 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
-import { chooseHolders, drainingKept } from '../placement/placement.ts';
+import { chooseHolders, drainingKept, type HolderRing } from '../placement/placement.ts';
 import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { HoldersOfAgent, NodeId } from '../wire/message.ts';
@@ -39,6 +39,8 @@ export class HolderNeeds {
   #isUncertain = false;
   /** Number of living members that are not drained and answer this leader. */
   #openCount = 0;
+  /** Those and the silent ones at the last `look`, in the order of the log. */
+  #openNodes: readonly NodeId[] = [];
   /** The numbers of open nodes, sites and machines at the last `look`, as text to compare. */
   #lastCounts = '';
 
@@ -62,6 +64,7 @@ export class HolderNeeds {
     this.steps.quietNodes = new Set(alive.filter(isQuiet).map(({ node }) => node));
     const open = alive.filter(({ drain }) => drain === undefined).map(({ node }) => node);
     this.#mostSpread = new Places(state, open).spread;
+    this.#lookAtRing(open);
     this.#isUncertain = alive.some(({ node }) => this.#events.isUncertain(node));
     this.#openCount = open.filter((node) => !this.steps.silentNodes.has(node)).length;
     const before = this.#lastCounts;
@@ -69,6 +72,15 @@ export class HolderNeeds {
     // Numbers above the maximum of holders change no choice, so joins in a large cluster cause no pass over all agents.
     this.#lastCounts = counts.map((count) => Math.min(count, limits.holdersMax)).join();
     return this.#lastCounts !== before;
+  }
+
+  #lookAtRing(open: readonly NodeId[]): void {
+    const before = this.#openNodes;
+    this.#openNodes = open;
+    const isSame = open.length === before.length && open.every((node, at) => node === before[at]);
+    const nodes = (isSame && this.steps.ring?.nodes) || open.toSorted();
+    const isLarge = open.length > this.#context.settings.fullMeshMax;
+    this.steps.ring = isLarge ? { nodes, spread: this.#mostSpread } : undefined;
   }
 
   /**
@@ -183,6 +195,8 @@ export class HolderSteps {
   silentNodes: ReadonlySet<NodeId> = new Set();
   /** Members that do not answer this leader right now: they do not count towards the majority that has the state. */
   quietNodes: ReadonlySet<NodeId> = new Set();
+  /** Undefined in a small cluster. */
+  ring: HolderRing | undefined;
   /** Since when a placement waits for its new holders to catch up. */
   #sinceMs = new WeakMap<Placement, number>();
 
@@ -200,7 +214,7 @@ export class HolderSteps {
   /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
     const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
-    return chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent: this.silentNodes });
+    return chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent: this.silentNodes }, this.ring);
   }
 
   #answers(node: NodeId): boolean {

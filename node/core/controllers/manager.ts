@@ -57,6 +57,8 @@ import { WorkQueue } from './work-queue.ts';
  * are the approximate times of changes.
  */
 const followEveryMs = 1_000;
+/** A pass goes through all members, so in a large cluster it may place one agent for each so many of them. */
+const membersPerPlacement = 8;
 
 /** What one pass over the queued agents has counted and decided so far. */
 interface Pass {
@@ -363,8 +365,12 @@ export class Manager {
     this.#starts.look();
     const view = this.#knowledgeIn(pass);
     this.#fillQueue();
+    const inFlightMax = Math.max(
+      this.#context.settings.placementsInFlightMax,
+      state.members.size / membersPerPlacement,
+    );
     for (const agent of byPriority(this.#queue.agents())) {
-      if (pass.inFlight >= this.#context.settings.placementsInFlightMax) return;
+      if (pass.inFlight >= inFlightMax) return;
       if (this.#isBusy(agent)) continue;
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;

@@ -2,7 +2,7 @@ import type { Configuration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds, type RaftMessage } from '../../../consensus/message.ts';
 import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
-import { type Context, reportLocally } from '../interface/context.ts';
+import { type Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
@@ -12,8 +12,9 @@ import { applyOnce } from '../state-machine/apply-once.ts';
 import { ClusterState } from '../state-machine/cluster-state.ts';
 import { type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
-import { encodeState, loadState } from '../state-machine/state-snapshot.ts';
+import { loadState } from '../state-machine/state-snapshot.ts';
 import type { NodeId } from '../wire/message.ts';
+import { Compaction } from './compaction.ts';
 import { LogFreshness } from './log-freshness.ts';
 import { LogRecords, type StoredLog } from './log-records.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
@@ -49,10 +50,7 @@ export class Decisions {
   readonly #records: LogRecords;
   /** Callbacks of the pending linearizable reads, by the id of the read. Bounded by Raft. */
   readonly #reads = new Map<number, (isLeader: boolean) => void>();
-  /** Bytes of the entries that were applied since the last snapshot. */
-  #bytesBehind = 0;
-  /** Log index at which the state was last too large for a snapshot. */
-  #tooLargeIndex = 0;
+  readonly #compaction: Compaction;
   #lastLeadership = { leader: '', ready: false, term: 0 };
   /** Index of the last entry on disk when this node started, and the wall clock at that time, ms. */
   readonly #startIndex: number;
@@ -63,6 +61,7 @@ export class Decisions {
     this.#events = events;
     this.freshness = new LogFreshness(context);
     this.#records = new LogRecords(stored);
+    this.#compaction = new Compaction(context, this.state, this.#records);
     this.#startIndex = stored.entries.at(-1)?.index ?? stored.snapshot?.index ?? 0;
     this.#startedMs = context.wallMs;
     if (stored.snapshot !== undefined) {
@@ -72,7 +71,7 @@ export class Decisions {
     this.raft = this.#createRaft(stored);
   }
 
-  #createRaft({ hardState, entries, base, snapshot, committed }: Omit<StoredLog, 'snapshotParts'>): Raft {
+  #createRaft({ hardState, entries, base, snapshot, committed }: Omit<StoredLog, 'snapshotKeys'>): Raft {
     const { self, random, nowMs, settings } = this.#context;
     const options = { leaseReads: settings.leaseReads };
     const wallMs = (): number => this.#wallMs;
@@ -194,6 +193,18 @@ export class Decisions {
     return this.raft.changeConfiguration(next, this.#context.nowMs).ok;
   }
 
+  /** The earliest time at which `tick` has work to do, ms. */
+  deadlineMs(): number {
+    return Math.min(this.raft.deadlineMs(), this.#compaction.deadlineMs);
+  }
+
+  /** Does the work that is due. `flush` has to follow. */
+  tick(): void {
+    const { nowMs } = this.#context;
+    if (this.raft.deadlineMs() <= nowMs) this.raft.tick(nowMs);
+    this.#compaction.step();
+  }
+
   /** Carries out the output of the Raft module, in its order, until there is none left. */
   flush(): void {
     for (let rounds = 0; rounds < 10_000; rounds++) {
@@ -210,7 +221,7 @@ export class Decisions {
       for (const { to, message } of early) this.#context.out.sendUrgent(to, message);
       // Messages and writes change nothing in Raft, so no output follows from them.
       if (committed.length + reads.length + readsLost.length === 0 && installed === undefined && !more) break;
-      if (!more) this.#compactIfLong();
+      if (!more) this.#compaction.beginIfLong(this.raft);
     }
     if (this.state.index >= this.raft.commitIndex) this.freshness.applied(this.raft.ageMs(this.#context.nowMs));
     this.#noticeLeadership();
@@ -227,27 +238,6 @@ export class Decisions {
     done?.(isLeader);
   }
 
-  /** Puts the applied state into a snapshot before the log gets too long to read or to send. */
-  #compactIfLong(): void {
-    const { compactEntries, compactBytes, keptEntries } = this.#context.settings;
-    const entries = this.state.index - Math.max(this.raft.snapshotIndex, this.#tooLargeIndex);
-    if (entries < compactEntries && this.#bytesBehind < compactBytes) return;
-    this.#bytesBehind = 0;
-    const data = encodeState(this.state);
-    if (data.byteLength <= defaultOptions.snapshotBytesMax) this.raft.compact(data, keptEntries);
-    else this.#goOnWithoutSnapshot(data.byteLength);
-  }
-
-  /**
-   * Other nodes would refuse a snapshot of this size. The log grows instead: a disk can take that for longer than the
-   * cluster can do without those nodes.
-   */
-  #goOnWithoutSnapshot(bytes: number): void {
-    this.#tooLargeIndex = this.state.index;
-    const text = `the state is too large for a snapshot (${bytes} bytes), so the log grows: delete agents or keys`;
-    reportLocally(this.#context, 'snapshotTooLarge', text, { bytes, bytesMax: defaultOptions.snapshotBytesMax });
-  }
-
   /**
    * Replaces the state with a snapshot. Earlier proposals of this node may or may not be among the skipped entries, so
    * their outcome is reported as unknown.
@@ -257,7 +247,7 @@ export class Decisions {
     loadState(this.state, data);
     this.#reportAudit(before);
     this.decidedIndex = index;
-    this.#bytesBehind = 0;
+    this.#compaction.onInstalled();
     for (const [place, { done }] of this.#proposals) {
       if (place > index) continue;
       this.#proposals.delete(place);
@@ -268,7 +258,7 @@ export class Decisions {
 
   #apply(entry: Entry): void {
     this.state.index = entry.index;
-    this.#bytesBehind += entry.data.byteLength;
+    this.#compaction.onApplied(entry.data.byteLength);
     if (entry.kind === entryKinds.command) this.#applyCommand(entry);
     else this.decidedIndex = entry.index;
     if (entry.kind === entryKinds.noop) {

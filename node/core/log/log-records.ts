@@ -15,8 +15,8 @@ export interface StoredLog {
   snapshot: Snapshot | undefined;
   /** The last entry that is known to be committed, if one was ever recorded. */
   committed: EntryName | undefined;
-  /** Number of records that hold the snapshot's data. */
-  snapshotParts: number;
+  /** Keys of all parts of snapshots, also of one that was not finished. */
+  snapshotKeys: readonly string[];
 }
 
 /** Most bytes of a snapshot in one record. */
@@ -29,15 +29,35 @@ export interface SnapshotRecord {
   configuration: Configuration;
   base: LogBase;
   parts: number;
+  /** The parts were written ahead of this record, under keys with the snapshot's index (disk format 2). */
+  isAhead?: true;
 }
+
+type Parts = Pick<SnapshotRecord, 'index' | 'parts' | 'isAhead'>;
+
+const keysOf = ({ index, parts, isAhead }: Parts): string[] =>
+  Array.from({ length: parts }, (_, part) => (isAhead ? keys.snapshotPartAhead(index, part) : keys.snapshotPart(part)));
 
 /** Translates what Raft persists into records of the store. Only this file knows the layout of a stored log. */
 export class LogRecords {
-  /** Number of records that hold the data of the present snapshot. */
-  #parts: number;
+  /** Keys of all parts of snapshots on disk. */
+  #partKeys: Set<string>;
+  /** The parts of the last snapshot that this start has written. */
+  #present: Parts | undefined;
+  /** The parts that `writesAhead` has written of the next snapshot. */
+  #ahead: Parts | undefined;
 
-  constructor(stored: Pick<StoredLog, 'snapshotParts'>) {
-    this.#parts = stored.snapshotParts;
+  constructor(stored: Pick<StoredLog, 'snapshotKeys'>) {
+    this.#partKeys = new Set(stored.snapshotKeys);
+  }
+
+  /** The batch for the next part of a snapshot that Raft does not have yet. The present snapshot stays whole. */
+  writesAhead(index: number, value: Uint8Array): Write[] {
+    const part = this.#ahead?.index === index ? this.#ahead.parts : 0;
+    this.#ahead = { index, parts: part + 1, isAhead: true };
+    const key = keys.snapshotPartAhead(index, part);
+    this.#partKeys.add(key);
+    return [{ key, value }];
   }
 
   /** The batch of writes for one `persist` of Raft. */
@@ -54,14 +74,21 @@ export class LogRecords {
   }
 
   #putSnapshot({ index, term, configuration, base, data }: Snapshot & { base: LogBase }, writes: Write[]): void {
-    const parts = Math.ceil(data.byteLength / partBytes);
-    const record: SnapshotRecord = { index, term, configuration, base, parts };
+    const written = [this.#present, this.#ahead].find((parts) => parts?.index === index);
+    const present = written ?? { index, parts: Math.ceil(data.byteLength / partBytes) };
+    const { parts, isAhead } = present;
+    const record: SnapshotRecord = { index, term, configuration, base, parts, ...(isAhead && { isAhead }) };
     writes.push(writeJson(keys.snapshot, record));
-    for (let part = 0; part < Math.max(parts, this.#parts); part++) {
-      const value = part < parts ? data.slice(part * partBytes, (part + 1) * partBytes) : undefined;
-      writes.push({ key: keys.snapshotPart(part), value });
-    }
-    this.#parts = parts;
+    if (present === this.#present) return;
+    const used = keysOf(present);
+    if (written === undefined)
+      for (const [part, key] of used.entries())
+        writes.push({ key, value: data.slice(part * partBytes, (part + 1) * partBytes) });
+    const before = this.#partKeys;
+    this.#partKeys = new Set(used);
+    for (const key of before) if (!this.#partKeys.has(key)) writes.push({ key, value: undefined });
+    this.#present = present;
+    this.#ahead = undefined;
   }
 }
 
@@ -86,8 +113,15 @@ export const snapshotRecordIn = (value: Uint8Array): SnapshotRecord => fromJson(
 export const snapshotIndexIn = (value: Uint8Array): number => snapshotRecordIn(value).index;
 
 /** Puts the data of a stored snapshot together. Throws when a part is missing. */
-export function snapshotDataOf({ parts }: SnapshotRecord, read: (key: string) => Uint8Array | undefined): Uint8Array {
-  return joined(snapshotParts(parts, (part) => read(keys.snapshotPart(part))));
+export function snapshotDataOf(record: SnapshotRecord, read: (key: string) => Uint8Array | undefined): Uint8Array {
+  const parts = keysOf(record).map((key, part) => {
+    const value = read(key);
+    if (value !== undefined) return value;
+    throw new Error(
+      `Part ${part} of the stored snapshot is missing. Nothing was changed. Give the node an empty data directory: it joins as a new member.`,
+    );
+  });
+  return joined(parts);
 }
 
 /** Reads the log and its snapshot. Throws when a part of the snapshot is missing. */
@@ -99,21 +133,12 @@ export function readLog(records: ReadonlyMap<string, Uint8Array>): StoredLog {
   const entries: Entry[] = [];
   for (const [key, value] of records) if (key.startsWith(keys.entries)) entries.push(EntryCodec.decode(value));
   entries.sort((a, b) => a.index - b.index);
+  const snapshotKeys = [...records.keys()].filter((key) => key.startsWith(keys.snapshotParts));
   const stored = records.get(keys.snapshot);
   if (stored === undefined)
-    return { hardState, committed, entries, base: undefined, snapshot: undefined, snapshotParts: 0 };
+    return { hardState, committed, entries, base: undefined, snapshot: undefined, snapshotKeys };
   const snapshotRecord = snapshotRecordIn(stored);
-  const { index, term, configuration, base, parts } = snapshotRecord;
+  const { index, term, configuration, base } = snapshotRecord;
   const data = snapshotDataOf(snapshotRecord, (key) => records.get(key));
-  return { hardState, committed, entries, base, snapshot: { index, term, configuration, data }, snapshotParts: parts };
-}
-
-function snapshotParts(count: number, read: (part: number) => Uint8Array | undefined): Uint8Array[] {
-  return Array.from({ length: count }, (_, part) => {
-    const value = read(part);
-    if (value !== undefined) return value;
-    throw new Error(
-      `Part ${part} of the stored snapshot is missing. Nothing was changed. Give the node an empty data directory: it joins as a new member.`,
-    );
-  });
+  return { hardState, committed, entries, base, snapshot: { index, term, configuration, data }, snapshotKeys };
 }

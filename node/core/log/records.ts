@@ -32,6 +32,9 @@ export const keys = {
   entry: (index: number) => `raft/entry/${pad(index)}`,
   snapshot: 'raft/snapshot',
   snapshotPart: (part: number) => `raft/snapshot/${pad(part)}`,
+  /** A part of a large snapshot, which is written beside the previous one. */
+  snapshotPartAhead: (index: number, part: number) => `raft/snapshot/${pad(index)}/${pad(part)}`,
+  snapshotParts: 'raft/snapshot/',
   holder: (agent: string) => `holder/${agent}`,
   /** A large agent state is stored as a list of its parts, the parts, and the changes since then. */
   state: (agent: string) => `state/${agent}`,

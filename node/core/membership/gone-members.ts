@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
+import { limitsOf } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { namedNodes } from '../state-machine/gone-members-apply.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -45,12 +46,14 @@ export class GoneMembers {
   #toForget(gone: Member[]): Member[] {
     const { state } = this.#decisions;
     const { nowMs, settings } = this.#context;
-    const lacking = state.members.size + limits.membersSpare - limits.membersMax;
+    const lacking = state.members.size + limits.membersSpare - limitsOf(state).membersMax;
     const isLongGone = ({ node }: Member): boolean =>
       nowMs - (this.#goneSince.get(node)?.atMs ?? nowMs) >= settings.memberForgetMs;
-    if (lacking <= 0 && !gone.some(isLongGone)) return [];
+    // The index rules out most members that have to stay, without a pass over all agents.
+    const unused = gone.filter(({ node }) => state.agents.idsOn(node).size === 0);
+    if (!unused.some((member) => lacking > 0 || isLongGone(member))) return [];
     const named = namedNodes(state);
-    return gone
+    return unused
       .filter(({ node }) => !named.has(node))
       .sort((a, b) => a.since - b.since)
       .filter((member, at) => at < lacking || isLongGone(member))

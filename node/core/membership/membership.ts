@@ -2,7 +2,8 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { limits } from '../model/settings.ts';
+import { limits, logVersion } from '../model/settings.ts';
+import { whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { joinsIn } from '../state-machine/command.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
@@ -22,10 +23,6 @@ const joinAskedMax = 3;
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. Give it an empty one: ` +
   'it joins as a new member and gets its state from the others';
-
-const whyFull =
-  `the cluster has reached its limit of ${limits.membersMax} members. The node is admitted as soon as a member can be removed: ` +
-  'one that left or died, and on which nothing depends';
 
 /** Lets this node join the cluster, stay a member and leave. On the leader, it also admits other nodes. */
 export class Membership {
@@ -139,7 +136,13 @@ export class Membership {
   #join(): MessageOf<'join'> {
     const { self, boot, start, profile } = this.#context;
     const foundBatch = this.#foundBatch();
-    return { node: self, boot, start, profile, ...(foundBatch !== undefined && { foundBatch }) };
+    return {
+      node: self,
+      boot,
+      start,
+      profile: { ...profile, logVersion },
+      ...(foundBatch !== undefined && { foundBatch }),
+    };
   }
 
   onJoin(from: NodeId, join: MessageOf<'join'>): void {
@@ -156,14 +159,14 @@ export class Membership {
     if (profile === undefined || start === '' || start.length > startLengthMax) return;
     if (state.isOutdated(node, boot, start)) return this.#turnAway(node, profile.name, boot, whyOutdated(profile.name));
     if (state.sessionOf(node, start) !== undefined) return;
-    if (!state.members.has(node) && state.members.size >= limits.membersMax)
-      return this.#turnAway(node, profile.name, boot, whyFull);
+    const refused = whyNoMember(state, profile, !state.members.has(node));
+    if (refused !== undefined) return this.#turnAway(node, profile.name, boot, refused);
     this.#decisions.proposeOnce('memberJoin', `${node}/${start}`, { kind: 'memberJoin', node, boot, start, profile });
   }
 
   /**
-   * Reports once that a node is not admitted. Either the cluster is full, or the node has an older copy of its disk.
-   * That copy lacks what the node has promised since, so it must not come back as the same node.
+   * Reports once that a node is not admitted. An older copy of its disk, for one, lacks what the node has promised since,
+   * so it must not come back as the same node.
    */
   #turnAway(node: NodeId, name: string, boot: number, why: string): void {
     if (this.#turnedAway.has(node)) return;

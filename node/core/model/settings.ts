@@ -87,7 +87,7 @@ export interface Settings {
   fenceMs: number;
   /** A rollout continues, and ends, without an agent that has not answered for this long. */
   rolloutPatienceMs: number;
-  /** Maximum number of placements in progress at the same time. */
+  /** Maximum number of placements in progress at the same time; more in a cluster of many hundred members. */
   placementsInFlightMax: number;
   /**
    * A placement that is not active after this time is decided again; each late placement doubles the time for the next
@@ -105,11 +105,17 @@ export interface Settings {
    * recently; see `leaseReads` of the consensus options.
    */
   leaseReads: boolean;
-  /** The log is compacted into a snapshot when it has grown by this many entries, or by this many bytes. */
+  /**
+   * The log is compacted into a snapshot when it has grown by this many entries, or by this many bytes; later if the
+   * state is much larger.
+   */
   compactEntries: number;
   compactBytes: number;
   /** Number of entries that the snapshot covers and that are kept for followers that lag a little. */
   keptEntries: number;
+  /** A state with more agents is encoded in steps of this many, and written in parts of `snapshotPartBytes`. */
+  snapshotStepAgents: number;
+  snapshotPartBytes: number;
   /**
    * Size of the parts in which a holder stores a state that is larger than `stateInlineBytes`; a smaller state is one
    * record.
@@ -246,6 +252,8 @@ export const defaultSettings: Settings = {
   compactEntries: 8_192,
   compactBytes: 32 * 1024 * 1024,
   keptEntries: 1_024,
+  snapshotStepAgents: 1_000,
+  snapshotPartBytes: 1024 * 1024,
   statePartBytes: 16 * 1024,
   stateInlineBytes: 4 * 1024,
   stateChangesMax: 256,
@@ -311,10 +319,13 @@ export const agentPriorityDefault = 5;
  */
 export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 300_000 } as const;
 
+/** Version of the rules by which this program applies the log. Version 2 raised the limits of members and agents. */
+export const logVersion = 2;
+
 /** Limits on what a node stores. Beyond them, a node refuses requests instead of using more memory. */
 export const limits = {
-  agentsMax: 50_000,
-  membersMax: 1_000,
+  agentsMax: 1_000_000,
+  membersMax: 5_000,
   /** Number of places kept free while there are members to forget, and maximum number of members forgotten at once. */
   membersSpare: 32,
   /** Number of nodes up to which the leader rates each of them for a placement; beyond it, an index finds the best. */
@@ -447,7 +458,7 @@ export const limits = {
   requestsRememberedMax: 1_000,
   /** Number of command outcomes kept for each member, in case the member asks again. */
   resultsOfSessionMax: 4_096,
-  contactsMax: 1_024,
+  contactsMax: 5_120,
   kvKeysMax: 10_000,
   kvKeyLengthMax: 256,
   kvValueBytesMax: 64 * 1024,

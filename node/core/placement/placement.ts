@@ -8,12 +8,13 @@ import { choose } from '../../../strategies/planner/ranking.ts';
 import { strategies, strategyHere } from '../../../strategies/registry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import { neighboursOf, type Ring } from '../membership/ring.ts';
 import { needOf } from '../model/constraints.ts';
 import { limits } from '../model/settings.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { candidateOf, withUsage } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
-import { type Place, Places, placeOf } from './spread.ts';
+import { couldBeFurtherApart, type Place, Places, placeOf, type Spread } from './spread.ts';
 
 /** The fields of an agent that a placement decision needs. An agent that is only considered has no placement yet. */
 export type AgentToPlace = Pick<AgentRecord, 'id' | 'type' | 'strategy' | 'capabilities' | 'holdersWanted'> &
@@ -115,6 +116,7 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
  * answer and do not become holders. They stay when there are no others, since the host may reach them. If the last
  * placement never became active and the next one would need them as well, they are dropped as if they were dead.
+ * With `ring`, the host's neighbours on it are chosen wherever they are as far apart as any nodes.
  */
 export function chooseHolders(
   state: ClusterState,
@@ -122,11 +124,15 @@ export function chooseHolders(
   host: NodeId,
   stateCounts: ReadonlyMap<NodeId, number>,
   troubled: TroubledNodes = {},
+  ring?: HolderRing,
 ): NodeId[] {
   const before = [...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])];
   const answers = (node: NodeId): boolean => node === host || troubled.silent?.has(node) !== true;
-  const keeping = (nodes: readonly NodeId[]): NodeId[] =>
-    holdersAfter(state, { host, wanted: agent.holdersWanted, before: new Set(nodes) }, stateCounts, troubled);
+  const keeping = (nodes: readonly NodeId[]): NodeId[] => {
+    const choice = { host, wanted: agent.holdersWanted, before: new Set(nodes), stateCounts, ...troubled };
+    const near = ring && holdersNearby(state, choice, ring);
+    return near ?? holdersAmong(state, choice, state.members.keys());
+  };
   const holders = keeping(before);
   const isActive = agent.active?.epoch === agent.placement?.epoch;
   if (isActive || holders.filter(answers).length >= majorityOf(holders.length)) return holders;
@@ -138,18 +144,46 @@ interface TroubledNodes {
   silent?: ReadonlySet<NodeId>;
 }
 
-/** `before`: the holders so far that may stay. */
-function holdersAfter(
-  state: ClusterState,
-  { host, wanted, before }: { host: NodeId; wanted: number; before: ReadonlySet<NodeId> },
-  stateCounts: ReadonlyMap<NodeId, number>,
-  { unfit, silent }: TroubledNodes,
-): NodeId[] {
+/** The members of a large cluster that take replicas, and the number of sites and machines that they are on. */
+export interface HolderRing {
+  nodes: Ring;
+  spread: Spread;
+}
+
+interface HolderChoice extends TroubledNodes {
+  host: NodeId;
+  wanted: number;
+  /** The holders so far that may stay. */
+  before: ReadonlySet<NodeId>;
+  stateCounts: ReadonlyMap<NodeId, number>;
+}
+
+/** Number of neighbours that are tried first: those to which the host is connected anyway, since it watches them. */
+const nearestCount = 4;
+
+/**
+ * Looks for holders among more and more neighbours of the host, so that a host needs few connections for all its agents
+ * and the choice costs the same in any cluster. Undefined when only all members together may have the best ones.
+ */
+function holdersNearby(state: ClusterState, choice: HolderChoice, ring: HolderRing): NodeId[] | undefined {
+  const { host, wanted, before, unfit, silent } = choice;
+  const isWell = (node: NodeId): boolean => node === host || !(unfit?.has(node) || silent?.has(node));
+  for (let count = nearestCount; count < ring.nodes.length; count *= 4) {
+    const holders = holdersAmong(state, choice, new Set([...before, ...neighboursOf(ring.nodes, host, count)]));
+    const isEnough = holders.filter((node) => node === host || !state.isDraining(node)).length >= wanted;
+    if (!isEnough || !holders.every(isWell)) continue;
+    if (!couldBeFurtherApart(new Places(state, holders).spread, ring.spread, wanted)) return holders;
+  }
+  return undefined;
+}
+
+function holdersAmong(state: ClusterState, choice: HolderChoice, nodes: Iterable<NodeId>): NodeId[] {
+  const { host, wanted, before, stateCounts, unfit, silent } = choice;
   const holders = [host];
   const rest: HolderCandidate[] = [];
-  for (const member of state.members.values()) {
-    const { node, membership, drain } = member;
-    if (membership !== 'alive' || node === host || drain !== undefined) continue;
+  for (const node of nodes) {
+    const member = state.members.get(node);
+    if (member?.membership !== 'alive' || node === host || member.drain !== undefined) continue;
     const isKept = before.has(node);
     const isSilent = silent?.has(node) === true;
     if (isSilent && !isKept) continue;

@@ -19,8 +19,8 @@ export interface Placement {
 }
 
 /**
- * An agent in the cluster state. Records are immutable: a change replaces the record, so data that is cached for a
- * record, such as its encoded bytes, stays valid.
+ * An agent in the cluster state. Records are immutable: a change replaces the record, so a snapshot in progress
+ * and data that is cached for a record stay valid.
  */
 export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'holders'>> {
   readonly id: string;

@@ -22,6 +22,7 @@ import type { NodeId } from '../wire/message.ts';
 import { applyAcceptLoss, whyOvertaken } from './accept-loss-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { branchAppliers } from './branch-apply.ts';
+import { limitsOf, noteGrowth, roomForAgents, whyNoMember } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { crashLoopAppliers } from './crash-loop-apply.ts';
@@ -73,14 +74,15 @@ const appliers: Appliers = {
   memberJoin(state, { node, boot, start, profile }, index) {
     const known = state.members.get(node);
     if (state.isOutdated(node, boot, start)) return refuse(`node ${profile.name} asked to join from an older disk`);
-    if (known === undefined && state.members.size >= limits.membersMax)
-      return refuse('the cluster has reached its limit of members');
+    const refused = whyNoMember(state, profile, known === undefined);
+    if (refused !== undefined) return refuse(refused);
     if (known?.start === start && known.membership === 'alive')
       return refuse(`node ${profile.name} is a member already`);
     if (known !== undefined) state.changeMembership(known, 'alive', index);
     const drain = drainOfNextStart(known, index);
     state.members.set(node, { node, boot, start, profile, membership: 'alive', since: index, drain });
     state.sessions.open(String(index), index);
+    noteGrowth(state);
     const text = `${profile.name} joined${drain === undefined ? '' : ', and is drained as before'}`;
     return accepted('memberJoined', text, { node, boot, name: profile.name, draining: drain !== undefined });
   },
@@ -123,15 +125,15 @@ const appliers: Appliers = {
     if (before !== undefined) return accepted('agentsCreated', 'requested twice, created once', {}, before.agents);
     const outdated = whyOutdated(state, command.plan);
     if (outdated !== undefined) return { ok: false, error: outdated };
-    if (state.agents.size + state.deletedAgents.size + command.count > limits.agentsMax) {
-      return { ok: false, error: errors.agentsTooMany({ agentsMax: limits.agentsMax }) };
+    if (command.count > roomForAgents(state)) {
+      return { ok: false, error: errors.agentsTooMany({ agentsMax: limitsOf(state).agentsMax }) };
     }
     if (command.name !== undefined && state.isNameTaken(command.name)) {
       return { ok: false, error: errors.agentExists({ agent: command.name }) };
     }
     const refused = whyNotGrow(state, command.group, command.count) ?? defineType(state, command, index);
     if (refused !== undefined) return refused;
-    const ids = command.name !== undefined ? [command.name] : freeNames(state, command.base, command.count);
+    const ids = command.name !== undefined ? [command.name] : state.names.free(command.base, command.count);
     const type = state.types.get(command.agentType);
     const capabilities = neededCapabilities(command.capabilities, type ?? {});
     const version = versionOf(type ?? {});
@@ -153,6 +155,7 @@ const appliers: Appliers = {
       });
     }
     state.rememberRequest(command, ids);
+    noteGrowth(state);
     const text = `${ids.join(', ')} deployed (${command.strategy})`;
     const { agentType, strategy } = command;
     return accepted('agentsCreated', text, { agents: ids, type: agentType, strategy, version }, ids);
@@ -279,6 +282,7 @@ const appliers: Appliers = {
   agentGone(state, { agent: id, index }) {
     if (state.deletedAgents.get(id)?.index !== index) return refuse(`agent ${id} is not ending`);
     state.deletedAgents.delete(id);
+    state.names.onReleased(id);
     return accepted('agentGone', `${id} is gone`, { agent: id, index }, [id]);
   },
 };
@@ -396,12 +400,3 @@ function defineVersion(
 
 const otherRuntime = (known: TypeRecord): string =>
   `the type ${known.type} uses ${runtimeName(known)}; use another type for code with another runtime`;
-
-function freeNames(state: ClusterState, base: string, count: number): string[] {
-  const names: string[] = [];
-  for (let n = 1; names.length < count; n++) {
-    const name = `${base}-${n}`;
-    if (!state.isNameTaken(name)) names.push(name);
-  }
-  return names;
-}

@@ -13,6 +13,7 @@ import type { AgentRecord, Placement } from './agent-record.ts';
 import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
+import { NumberedNames } from './numbered-names.ts';
 import { Reservations } from './reservations.ts';
 
 export type { AgentRecord, Placement };
@@ -81,6 +82,8 @@ export interface Voter {
 export class ClusterState {
   /** Last log index that was applied. */
   index = 0;
+  /** The lowest log version that a node needs to apply all entries so far as the others do. */
+  logVersion = 1;
   /** Number of placements so far that put an agent on a new host; `round_robin` chooses the next node by it. */
   placementCount = 0;
   /** Log index of the last decision that outdates plans. */
@@ -93,6 +96,7 @@ export class ClusterState {
   readonly reservations = new Reservations();
   /** Deleted agents that are not gone yet, by name: their names are still taken. */
   readonly deletedAgents = new Map<string, DeletedAgent>();
+  readonly names = new NumberedNames((name) => this.isNameTaken(name));
   readonly types = new Map<string, TypeRecord>();
   readonly groups = new Map<string, GroupRecord>();
   voters = new Map<NodeId, Voter>();
@@ -162,6 +166,7 @@ export class ClusterState {
   removeAgent(agent: AgentRecord): void {
     this.reservations.change(agent, undefined);
     this.agents.delete(agent.id);
+    this.names.onReleased(agent.id);
   }
 
   /** Whether the placement's host is alive and has not restarted since. */

@@ -25,6 +25,12 @@ interface Head {
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
   audit: readonly Report[];
+  /** Left out when it is 1. */
+  logVersion?: number | undefined;
+}
+
+/** The last fields of the head, which say how the rest of the snapshot is divided. */
+interface Lengths {
   /** Bytes of each agent's record. */
   agents: number[];
   /** Key, log index of the last change, bytes of the value. */
@@ -33,15 +39,7 @@ interface Head {
 
 const lengthBytes = 4;
 
-/**
- * Encoded records, cached as long as the record exists. There may be very many agents, few of which change between two
- * snapshots: encoding all of them each time would delay the leader's heartbeats.
- */
-const encoded = new WeakMap<AgentRecord, Uint8Array>();
-
-function encodeAgent(agent: AgentRecord): Uint8Array {
-  const known = encoded.get(agent);
-  if (known !== undefined) return known;
+function jsonOf(agent: AgentRecord): string {
   // The order is fixed, however the record was made: equal states have equal bytes.
   const fields = {
     id: agent.id,
@@ -77,9 +75,7 @@ function encodeAgent(agent: AgentRecord): Uint8Array {
     preempts: agent.preempts,
     gaveWay: agent.gaveWay,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
-  const bytes = toBytes(JSON.stringify(fields));
-  encoded.set(agent, bytes);
-  return bytes;
+  return JSON.stringify(fields);
 }
 
 /** Puts the optional fields of a member last, in a fixed order: equal states have equal bytes. */
@@ -99,11 +95,9 @@ const drainInOrder = ({ since, deadlineMs, asked, stopping, overdue, done }: Dra
   done,
 });
 
-/** Encodes the whole state for a snapshot: length of the head, head as JSON, agents, values of the keys. */
-export function encodeState(state: ClusterState): Uint8Array {
-  const { index, members, deletedAgents, types, requests, sessions, voters, voterNote, rebalance, audit, kv } = state;
-  const agents = [...state.agents.values()].map(encodeAgent);
-  const head: Head = {
+function headOf(state: ClusterState): Head {
+  const { index, members, deletedAgents, types, requests, sessions, voters, voterNote, rebalance, audit } = state;
+  return {
     index,
     turn: state.placementCount,
     placedIndex: state.placedIndex,
@@ -120,19 +114,61 @@ export function encodeState(state: ClusterState): Uint8Array {
     voterNote,
     rebalance,
     audit: audit.reports,
-    agents: agents.map(({ byteLength }) => byteLength),
-    kv: [...kv].map(([key, record]) => [key, record.index, record.value.byteLength]),
+    logVersion: state.logVersion > 1 ? state.logVersion : undefined,
   };
-  const json = toBytes(toJson(head));
-  const length = new Uint8Array(lengthBytes);
-  new DataView(length.buffer).setUint32(0, json.byteLength);
-  return joined([length, json, ...agents, ...[...kv.values()].map(({ value }) => value)]);
 }
+
+/**
+ * Encodes a state for a snapshot, in steps: length of the head, head as JSON, agents, values of the keys. The result is
+ * the state as it was when the encoder was made, since records of agents and keys are replaced and never changed.
+ */
+export class StateEncoder {
+  readonly #head: string;
+  readonly #agents: readonly AgentRecord[];
+  readonly #kv: readonly [string, KvRecord][];
+  readonly #agentLengths: number[] = [];
+  readonly #blocks: Uint8Array[] = [];
+
+  constructor(state: ClusterState) {
+    this.#head = toJson(headOf(state));
+    this.#agents = [...state.agents.values()];
+    this.#kv = [...state.kv];
+  }
+
+  /** Encodes the next agents. Returns whether more are left. */
+  encodeAgents(count: number): boolean {
+    const done = this.#agentLengths.length;
+    const texts = this.#agents.slice(done, done + count).map(jsonOf);
+    // A buffer for each agent would keep the garbage collector busier than the encoding does.
+    const text = texts.join('');
+    const block = toBytes(text);
+    const isAscii = block.byteLength === text.length;
+    for (const one of texts) this.#agentLengths.push(isAscii ? one.length : toBytes(one).byteLength);
+    this.#blocks.push(block);
+    return this.#agentLengths.length < this.#agents.length;
+  }
+
+  /** Encodes the rest, and returns the snapshot's data in pieces. Works once, because the encoder keeps no copy. */
+  takePieces(): Uint8Array[] {
+    this.encodeAgents(this.#agents.length);
+    const lengths: Lengths = {
+      agents: this.#agentLengths,
+      kv: this.#kv.map(([key, { index, value }]) => [key, index, value.byteLength]),
+    };
+    const head = toBytes(`${this.#head.slice(0, -1)},${JSON.stringify(lengths).slice(1)}`);
+    const length = new Uint8Array(lengthBytes);
+    new DataView(length.buffer).setUint32(0, head.byteLength);
+    return [length, head, ...this.#blocks.splice(0), ...this.#kv.map(([, { value }]) => value)];
+  }
+}
+
+/** Encodes the whole state at once. */
+export const encodeState = (state: ClusterState): Uint8Array => joined(new StateEncoder(state).takePieces());
 
 /** Replaces the content of a state by what `encodeState` encoded. Throws on other bytes. */
 export function loadState(state: ClusterState, bytes: Uint8Array): void {
   const headBytes = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(0);
-  const head = fromJson(fromBytes(bytes.subarray(lengthBytes, lengthBytes + headBytes))) as Head;
+  const head = fromJson(fromBytes(bytes.subarray(lengthBytes, lengthBytes + headBytes))) as Head & Lengths;
   state.index = head.index;
   state.placementCount = head.turn;
   state.placedIndex = head.placedIndex;
@@ -150,26 +186,25 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.voterNote = head.voterNote;
   state.rebalance = head.rebalance;
   state.audit.load(head.audit);
+  state.logVersion = head.logVersion ?? 1;
+  state.names.forget();
   let at = lengthBytes + headBytes;
   const next = (length: number): Uint8Array => {
     at += length;
-    return bytes.slice(at - length, at);
+    return bytes.subarray(at - length, at);
   };
-  const agents = head.agents.map((length) => decodeAgent(next(length)));
+  const agents = head.agents.map((length) => JSON.parse(fromBytes(next(length))) as AgentRecord);
   fill(
     state.agents,
     agents.map((agent) => [agent.id, agent]),
   );
   state.reservations.load(agents);
-  const records = head.kv.map(([key, index, length]): [string, KvRecord] => [key, { value: next(length), index }]);
+  const records = head.kv.map(([key, index, length]): [string, KvRecord] => [
+    key,
+    { value: next(length).slice(), index },
+  ]);
   fill(state.kv, records);
   state.kvBytes = records.reduce((sum, [key, { value }]) => sum + key.length + value.byteLength, 0);
-}
-
-function decodeAgent(bytes: Uint8Array): AgentRecord {
-  const agent = JSON.parse(fromBytes(bytes)) as AgentRecord;
-  encoded.set(agent, bytes);
-  return agent;
 }
 
 function fill<V>(map: Map<string, V>, entries: readonly [string, V][]): void {

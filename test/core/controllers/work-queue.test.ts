@@ -83,3 +83,24 @@ test.each(['silence', 'engine'])(
     }
   },
 );
+
+describe('the holders in a large cluster', () => {
+  const holdersBy = ({ state }: LeaderAlone, host: string): Set<string> =>
+    new Set(state.agents.on([host]).flatMap(({ placement }) => (placement?.host === host ? placement.holders : [])));
+
+  test('all agents of a host have their replicas on its four neighbours', () => {
+    const leader = new LeaderAlone(30, (number) => `node-${number + 9}`);
+    leader.deploy(600);
+    const near = [18, 19, 20, 21, 22].map((number) => `node-${number}`);
+    expect(near).toEqual(expect.arrayContaining([...holdersBy(leader, 'node-20')]));
+    const counts = [...leader.state.agents.countsByHolder.values()];
+    expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(4);
+  });
+
+  test('a node on another site is a holder for every host, however far away it is on the ring', () => {
+    const leader = new LeaderAlone(100);
+    leader.join('remote', 'other-site');
+    leader.deploy(101);
+    expect([...leader.state.agents.values()].every(isOn('remote'))).toBe(true);
+  });
+});

@@ -11,7 +11,7 @@ const nothingStored = {
   base: undefined,
   snapshot: undefined,
   committed: undefined,
-  snapshotParts: 0,
+  snapshotKeys: [],
 };
 const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {} };
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { GoneMembers } from '../../../node/core/membership/gone-members.ts';
-import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { defaultSettings, limits, logVersion } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
@@ -34,7 +34,7 @@ class Log {
   }
 
   join(node: string, boot = 1) {
-    const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10 };
+    const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10, logVersion };
     return this.apply({ kind: 'memberJoin', node, boot, start: `${node}-${boot}`, profile });
   }
 
