@@ -1,7 +1,10 @@
-import { type CryptoKey, importSPKI, errors as joseErrors, jwtVerify } from 'jose';
+import { type CryptoKey, importSPKI, type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
 import { errors } from '../core/model/errors.ts';
+import { type Caller, roles } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
+/** The audience of tokens that allow everything. Older nodes know no roles, and accept only this one. */
+const adminAudience = 'conclave-admin';
 
 /**
  * The claims that a token must have (RFC 8725, sections 3.1, 3.8, 3.9 and 3.11; RFC 9068 for `typ`). Both algorithm
@@ -11,15 +14,15 @@ const expected = {
   algorithms: ['EdDSA', 'Ed25519'],
   typ: 'at+jwt',
   issuer: 'conclave',
-  audience: 'conclave-admin',
+  audience: [adminAudience, 'conclave'],
   requiredClaims: ['exp'],
 };
 
 /** Checks the bearer tokens of the HTTP API against one public key. */
 export class BearerCheck {
   readonly #key: CryptoKey;
-  /** Expiry times of tokens with a verified signature, ms since 1970. Each signature is verified only once. */
-  readonly #good = new Map<string, number>();
+  /** The callers of tokens with a verified signature. Each signature is verified only once. */
+  readonly #good = new Map<string, Caller>();
 
   private constructor(key: CryptoKey) {
     this.#key = key;
@@ -30,30 +33,40 @@ export class BearerCheck {
     return new BearerCheck(await importSPKI(pem, 'EdDSA'));
   }
 
-  /** Whether the token of an `Authorization` header was verified before and has not expired since. */
-  knows(header: string | undefined): boolean {
-    const expiresMs = this.#good.get(tokenOf(header) ?? '');
-    return expiresMs !== undefined && Date.now() < expiresMs;
+  /** The caller of an `Authorization` header whose token was verified before and has not expired since. */
+  known(header: string | undefined): Caller | undefined {
+    const caller = this.#good.get(tokenOf(header) ?? '');
+    return caller !== undefined && Date.now() < caller.expiresMs ? caller : undefined;
   }
 
   /**
    * Checks an `Authorization` header. Throws `tokenMissing` or `tokenInvalid`; neither error contains any part of the
    * token.
    */
-  async check(header: string | undefined): Promise<void> {
+  async check(header: string | undefined): Promise<Caller> {
     const token = tokenOf(header);
     if (token === undefined) throw errors.tokenMissing({});
-    if (this.knows(header)) return;
     this.#good.delete(token);
-    let exp: number | undefined;
-    try {
-      ({ exp } = (await jwtVerify(token, this.#key, expected)).payload);
-    } catch (error) {
+    const { payload } = await jwtVerify(token, this.#key, expected).catch((error: unknown) => {
       throw errors.tokenInvalid({ reason: reasonOf(error) });
-    }
+    });
+    const caller = callerOf(payload);
     if (this.#good.size >= tokensRememberedMax) this.#good.clear();
-    this.#good.set(token, Number(exp) * 1_000);
+    this.#good.set(token, caller);
+    return caller;
   }
+}
+
+/** Throws `tokenInvalid` for claims that limit the token in a way that this node does not understand. */
+function callerOf({ sub, aud, exp, role: claimed, agent, agent_type: type }: JWTPayload): Caller {
+  const caller = { name: typeof sub === 'string' ? sub : '', expiresMs: Number(exp) * 1_000 };
+  if ([aud].flat().includes(adminAudience)) return { ...caller, role: 'admin' };
+  const role = roles.find((one) => one === claimed);
+  if (role === undefined) throw errors.tokenInvalid({ reason: `its "role" is none of ${roles.join(', ')}` });
+  if (agent === undefined && type === undefined) return { ...caller, role };
+  if (typeof agent === 'string' && type === undefined) return { ...caller, role, agent };
+  if (typeof type === 'string' && agent === undefined) return { ...caller, role, type };
+  throw errors.tokenInvalid({ reason: 'it may have one name, either as "agent" or as "agent_type"' });
 }
 
 const tokenOf = (header: string | undefined): string | undefined => /^Bearer +([^\s]+) *$/i.exec(header ?? '')?.[1];

@@ -5,6 +5,7 @@ import type { NodeId } from '../core/wire/message.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
+import { guard } from './guard.ts';
 import { contentHash } from './json/content-hash.ts';
 import { mayBeLeftOut, readJsonBodies } from './json/json-body.ts';
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
@@ -78,6 +79,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     },
   });
   server.decorateRequest('contentHash', 0);
+  server.decorateRequest('caller', null);
   server.removeContentTypeParser('text/plain');
   readJsonBodies(server);
   server.setReplySerializer(toSafeJson);
@@ -159,23 +161,14 @@ function noteContent(request: FastifyRequest): void {
 }
 
 function register(server: FastifyInstance, route: Route, api: Api, bearer: BearerCheck): void {
-  const { method, url, open, takesKey, takesTicket, params, body, querystring } = route;
+  const { method, url, open, takesKey, params, body, querystring } = route;
   const isOptional = body !== undefined && mayBeLeftOut(body);
   server.route({
     method,
     url,
     schema: { ...(params && { params }), ...(body && { body }), ...(querystring && { querystring }) },
     // The token is checked before the body is read, so that unauthorised clients cannot fill the node's memory.
-    ...(!open && {
-      onRequest: ({ headers: { authorization }, query }, _reply, done) => {
-        const { ticket } = query as { ticket?: string };
-        const isTicket = takesTicket === true && authorization === undefined;
-        if (isTicket && ticket !== undefined) void admit(() => api.tickets.check(ticket), done);
-        // Known tokens, which most are, need no asynchronous check.
-        else if (bearer.knows(authorization)) done();
-        else void admit(() => bearer.check(authorization), done);
-      },
-    }),
+    ...(!open && { onRequest: guard(route, api, bearer) }),
     ...((takesKey || isOptional) && {
       preValidation: (request, _reply, done) => {
         if (takesKey) noteContent(request);
@@ -191,16 +184,6 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
       return reply.send(answer);
     },
   });
-}
-
-async function admit(check: () => Promise<void>, done: (error?: Error) => void): Promise<void> {
-  let refusal: Error | undefined;
-  try {
-    await check();
-  } catch (error) {
-    refusal = error as Error;
-  }
-  done(refusal);
 }
 
 function send(reply: FastifyReply, problem: Problem): void {

@@ -19,10 +19,9 @@ import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
 import { registerSimCommand } from './commands/sim.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
+import { registerToken } from './commands/token.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
 import { readVersion } from './commands/version.ts';
-import { homeDirectory, openHome } from './local-cluster/home.ts';
-import { signToken } from './local-cluster/token.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
@@ -182,19 +181,7 @@ function registerFleetCommands(program: Command, session: Session): void {
       const { name, json } = session.globals;
       session.exitCode = await logs(wanted, { name, json, lines }, console);
     });
-  program
-    .command('token')
-    .description('print a bearer token for the HTTP API, valid for 12 hours')
-    .addHelpText(
-      'after',
-      '\nExample:\n  curl -H "Authorization: Bearer $(conclave token)" http://127.0.0.1:8000/api/v1/cluster/status',
-    )
-    .action(() =>
-      session.run(async ({ name, json }) => {
-        const token = await signToken(openHome(homeDirectory(name)));
-        print(console, json, { token }, () => token);
-      }),
-    );
+  registerToken(program, session);
 }
 
 interface Reading {

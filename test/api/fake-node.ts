@@ -31,6 +31,7 @@ export interface TokenParts {
   issuer?: string;
   audience?: string;
   expires?: string | undefined;
+  claims?: Record<string, unknown>;
 }
 
 /** A token like those of `conclave token`, except for what `parts` changes. */
@@ -38,7 +39,7 @@ export async function makeToken(parts: TokenParts = {}): Promise<string> {
   const { key = privateKey, alg = 'EdDSA', issuer = 'conclave', audience = 'conclave-admin' } = parts;
   const typ = 'typ' in parts ? parts.typ : 'at+jwt';
   const expires = 'expires' in parts ? parts.expires : '1h';
-  const token = new SignJWT()
+  const token = new SignJWT(parts.claims)
     .setProtectedHeader({ alg, ...(typ === undefined ? {} : { typ }) })
     .setIssuer(issuer)
     .setAudience(audience)

@@ -153,6 +153,7 @@ export const agentRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/agents/:agent/recover`,
+    role: 'admin',
     summary: 'Recovers a stuck agent from one surviving replica and accepts the loss of later steps',
     description:
       'The agent continues from the named survivor, and every later step is lost. `stuck` of the agent lists the survivors.',

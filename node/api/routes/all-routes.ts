@@ -13,6 +13,7 @@ import { planRoutes } from './plan-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
 import type { Route } from './route.ts';
 import { taskRoutes } from './task-routes.ts';
+import { tokenRoutes } from './token-routes.ts';
 import { typeRoutes } from './type-routes.ts';
 
 /** Every route with JSON bodies. The values of keys are raw bytes and have routes of their own (`kvRoutes`). */
@@ -29,6 +30,7 @@ export const allRoutes: readonly Route[] = [
   ...typeRoutes,
   ...groupRoutes,
   ...eventRoutes,
+  ...tokenRoutes,
   {
     method: 'GET',
     url: '/openapi.json',

@@ -46,6 +46,7 @@ export const eventRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/events/ticket`,
+    role: 'read',
     summary: 'Issues a ticket, with which a browser can read the events without a token',
     description:
       'The ticket works at any node as `?ticket=` of the events, and for nothing else. It expires soon, because proxies ' +

@@ -47,6 +47,7 @@ export const forkRoutes: readonly Route[] = [
   {
     method: 'DELETE',
     url: `${url}/:fork`,
+    role: 'admin',
     summary: 'Deletes a fork for good',
     answer: Type.Object({ agent: text(), fork: text() }),
     errors: ['forkUnknown'],

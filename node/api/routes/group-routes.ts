@@ -178,6 +178,7 @@ export const groupRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/types/:type/compare`,
+    role: 'read',
     summary: 'Compares code with the code that the agents of a type run',
     description: 'Changes nothing.',
     answer: Type.Object({

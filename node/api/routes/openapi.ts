@@ -1,6 +1,7 @@
 import { meaningOf, statusOf } from '../../core/model/errors.ts';
 import { ErrorAnswer } from '../json/answers.ts';
 import { mayBeLeftOut } from '../json/json-body.ts';
+import { roleOf } from './access.ts';
 import type { Route } from './route.ts';
 
 type Described = Pick<Route, 'method' | 'url' | 'summary'> & Partial<Route>;
@@ -14,7 +15,7 @@ interface Schema {
 /** The groups of routes in the order of docs/api.md, each with the paths that belong to it. */
 const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
-  ['Cluster and nodes', /\/cluster\/(status|nodes|rebalance|plan)/],
+  ['Cluster and nodes', /\/cluster\/(status|token|nodes|rebalance|plan)/],
   ['Agents', /\/cluster\/agents(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],
@@ -113,7 +114,7 @@ function operationOf(route: Described, schemas: Schemas) {
     tags: [tagOf(url)],
     summary,
     ...(description !== undefined && { description }),
-    ...(open && { security: [] }),
+    ...(open ? { security: [] } : { 'x-role': roleOf(route) }),
     ...(takesTicket && { security: [{ token: [] }, { ticket: [] }] }),
     parameters: [
       ...parametersIn('path', params),

@@ -36,6 +36,7 @@ export const planRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/plan`,
+    role: 'read',
     summary: 'Plans a change without making it',
     answer: PlanAnswer,
     errors: ['nodeUnknown', 'siteUnknown', 'typeUnknown', 'agentExists', 'strategyUnknown'],

@@ -8,6 +8,7 @@ import type { EventStream } from '../streams/event-stream.ts';
 import type { EventTickets } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
+import type { AccessRules, Caller } from './access.ts';
 
 /** The services that the routes use. */
 export interface Api {
@@ -25,7 +26,14 @@ export interface Api {
   headers(): Record<string, string>;
 }
 
-export interface Route {
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** Null for a route that is `open`, and for a request with a ticket. */
+    caller: Caller | null;
+  }
+}
+
+export interface Route extends AccessRules {
   method: HTTPMethods & ('GET' | 'POST' | 'PUT' | 'DELETE');
   url: string;
   /** What the route does, in one sentence without a full stop: for docs/api.md, `conclave api` and the OpenAPI document. */

@@ -106,6 +106,7 @@ export const taskRoutes: readonly Route[] = [
   {
     method: 'POST',
     url,
+    role: 'task',
     summary: 'Gives an agent a task and returns its result',
     description:
       "Answers once the resulting state is on a majority of the agent's holders. From then on the task is not lost, and the " +
@@ -146,6 +147,7 @@ export const taskRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${url}/:task/retry`,
+    role: 'task',
     summary: 'Retries a dead-lettered task once',
     description: 'If the task fails again, it stays dead-lettered.',
     answer: TaskAnswer,
@@ -164,6 +166,7 @@ export const taskRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/topics/:topic`,
+    role: 'task',
     summary: 'Gives a task to every agent with a topic',
     description:
       'Answers when each agent has answered, or its time was up. The entry node sends the task to each agent by itself. If ' +
@@ -186,6 +189,7 @@ export const taskRoutes: readonly Route[] = [
   {
     method: 'DELETE',
     url: `${url}/:task`,
+    role: 'task',
     summary: 'Cancels a task without an effect',
     description:
       'The cancellation is durable: clients that wait for the task, or send it again, get `taskCancelled`. `taskOver`: the ' +

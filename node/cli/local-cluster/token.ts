@@ -1,17 +1,27 @@
 import { importPKCS8, SignJWT } from 'jose';
 import { FleetError } from '../../../docker/fleet.ts';
+import type { Role } from '../../api/routes/access.ts';
 import { type Home, openHome, othersText } from './home.ts';
 
-const validFor = '12h';
+const validMsDefault = 12 * 3_600_000;
 /** Age at which a token is replaced, because some commands run for days. */
 const signAfterMs = 3_600_000;
 
+export interface TokenClaims {
+  name?: string | undefined;
+  role?: Role | undefined;
+  validMs?: number | undefined;
+  /** The only agent, or the only type with its agents, for which the token is valid. */
+  agent?: string | undefined;
+  type?: string | undefined;
+}
+
 /**
  * Signs a bearer token for the HTTP API of the cluster with the state directory `home`: a JWT access token (RFC 9068)
- * that is valid for 12 hours, signed with the key that `up` created there. Throws `FleetError` when there is no such
- * key.
+ * signed with the key that `up` created there. By default it allows everything for 12 hours. Throws `FleetError` when
+ * there is no such key.
  */
-export async function signToken(home: Home | string): Promise<string> {
+export async function signToken(home: Home | string, claims: TokenClaims = {}): Promise<string> {
   const opened = typeof home === 'string' ? openHome(home) : home;
   const pem = await opened.tokenPrivateKey();
   if (pem === undefined) {
@@ -21,13 +31,16 @@ export async function signToken(home: Home | string): Promise<string> {
         `give both "--admin" and "--token".${await othersText(opened)}`,
     );
   }
-  return new SignJWT()
+  const { name = 'operator', role = 'admin', validMs = validMsDefault, agent, type } = claims;
+  // Older nodes know no limits. They refuse the other audience, and so never take a limited token for an admin's.
+  const isLimited = role !== 'admin' || agent !== undefined || type !== undefined;
+  return new SignJWT(isLimited ? { role, agent, agent_type: type } : {})
     .setProtectedHeader({ alg: 'EdDSA', typ: 'at+jwt' })
     .setIssuer('conclave')
-    .setAudience('conclave-admin')
-    .setSubject('operator')
+    .setAudience(isLimited ? 'conclave' : 'conclave-admin')
+    .setSubject(name)
     .setIssuedAt()
-    .setExpirationTime(validFor)
+    .setExpirationTime(new Date(Date.now() + validMs))
     .sign(await importPKCS8(pem, 'EdDSA'));
 }
 

@@ -39,6 +39,19 @@ const definitions = {
     'the token is expired, forged or meant for something else',
     (d) => `The bearer token is not valid: ${d.reason}. Nothing was changed. Get a new one with "conclave token".`,
   ),
+  roleForbids: define<{ name: string; role: string; needed: string }>(
+    403,
+    "the token's role does not allow the request",
+    (d) =>
+      `The token "${d.name}" has the role ${d.role}, and this request needs ${d.needed}. Nothing was changed. Use a token from ` +
+      `"conclave token --role ${d.needed}".`,
+  ),
+  scopeForbids: define<{ name: string; scope: string }>(
+    403,
+    'the token is for another agent or type',
+    (d) =>
+      `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the path, or use another token.`,
+  ),
   // Requests.
   routeUnknown: define<{ method: string; path: string }>(
     404,

@@ -1,0 +1,40 @@
+import type { FastifyRequest, onRequestHookHandler } from 'fastify';
+import type { Outcome } from '../core/interface/operation.ts';
+import { ConclaveError } from '../core/model/errors.ts';
+import { validate } from '../core/requests/operation-table.ts';
+import type { BearerCheck } from './bearer.ts';
+import { checkRole, checkScope, hasScope } from './routes/access.ts';
+import type { Api, Route } from './routes/route.ts';
+
+/** The type of an agent; undefined when there is none of that name. Throws when the cluster cannot tell. */
+async function typeOf(api: Api, agent: string): Promise<string | undefined> {
+  const operation = { type: 'agent', agent } as const;
+  if (validate(operation) !== undefined) return undefined;
+  const outcome = (await api.ask(operation)) as Outcome<'agent'>;
+  if (outcome.ok) return outcome.result.type;
+  const { code, message, details } = outcome.error;
+  if (code === 'agentUnknown') return undefined;
+  throw new ConclaveError(code, 0, message, details);
+}
+
+/** Returns the hook that refuses a request unless its token, or its ticket, allows the route. */
+export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHookHandler {
+  const check = async (request: FastifyRequest): Promise<void> => {
+    const { authorization } = request.headers;
+    const { ticket } = request.query as { ticket?: string };
+    if (route.takesTicket && authorization === undefined && ticket !== undefined) return api.tickets.check(ticket);
+    const caller = bearer.known(authorization) ?? (await bearer.check(authorization));
+    checkRole(caller, route);
+    if (hasScope(caller) && !route.isForAnyScope)
+      await checkScope(caller, request.params as object, (agent) => typeOf(api, agent));
+    request.caller = caller;
+  };
+  return (request, _reply, done) => {
+    const caller = bearer.known(request.headers.authorization);
+    if (caller === undefined || hasScope(caller)) return void check(request).then(() => done(), done);
+    // Known tokens, which most are, need no asynchronous check.
+    checkRole(caller, route);
+    request.caller = caller;
+    done();
+  };
+}

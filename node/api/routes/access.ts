@@ -1,0 +1,51 @@
+import { errors } from '../../core/model/errors.ts';
+
+/** Each role may do all that the roles before it may. */
+export const roles = ['read', 'task', 'operate', 'admin'] as const;
+export type Role = (typeof roles)[number];
+
+/** The sender of a request, as its token describes it. */
+export interface Caller {
+  name: string;
+  role: Role;
+  /** The only agent, or the only type with its agents, for which the token is valid. */
+  agent?: string;
+  type?: string;
+  /** End of the token, ms since 1970. */
+  expiresMs: number;
+}
+
+export interface AccessRules {
+  method: string;
+  /** The lowest role that may use the route: `read` for `GET`, and `operate` otherwise, when omitted. */
+  role?: Role;
+  /** The route says nothing about the cluster, so it also serves tokens for one agent or type. */
+  isForAnyScope?: boolean;
+}
+
+export const roleOf = ({ method, role }: AccessRules): Role => role ?? (method === 'GET' ? 'read' : 'operate');
+
+/** Throws `roleForbids` unless the caller's role is at least that of the route. */
+export function checkRole({ name, role }: Caller, route: AccessRules): void {
+  const needed = roleOf(route);
+  if (roles.indexOf(role) < roles.indexOf(needed)) throw errors.roleForbids({ name, role, needed });
+}
+
+export const hasScope = ({ agent, type }: Caller): boolean => agent !== undefined || type !== undefined;
+
+/**
+ * Throws `scopeForbids` unless the path of a request names the caller's agent, its type, or an agent of that type.
+ * `typeOf` returns undefined for an unknown agent, which is refused like any other: the caller must not learn what exists.
+ */
+export async function checkScope(
+  { name, agent, type }: Caller,
+  path: { agent?: string; type?: string },
+  typeOf: (agent: string) => Promise<string | undefined>,
+): Promise<void> {
+  if (agent !== undefined) {
+    if (path.agent !== agent) throw errors.scopeForbids({ name, scope: `the agent "${agent}"` });
+    return;
+  }
+  const named = path.agent === undefined ? path.type : await typeOf(path.agent);
+  if (named !== type) throw errors.scopeForbids({ name, scope: `the type "${type}" and its agents` });
+}

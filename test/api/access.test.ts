@@ -1,0 +1,128 @@
+import { describe, expect, it } from 'vitest';
+import { allRoutes } from '../../node/api/routes/all-routes.ts';
+import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
+import type { Route } from '../../node/api/routes/route.ts';
+import { errors } from '../../node/core/model/errors.ts';
+import { agentView, makeToken } from './fake-node.ts';
+import { Served } from './served.ts';
+
+const served = new Served('');
+const cluster = '/api/v1/cluster';
+const guarded = [...allRoutes, ...kvRoutes].filter(({ open }) => !open);
+const nameOf = ({ method, url }: Route): string => `${method} ${url.replace(cluster, '')}`;
+
+const limited = (claims: Record<string, unknown>): Promise<string> => makeToken({ audience: 'conclave', claims });
+
+async function ask(token: string, method: Route['method'], url: string) {
+  return served.server.inject({ method, url, headers: { authorization: `Bearer ${token}` } });
+}
+
+/** The routes that a token may use, with `a` for every name in a path. */
+async function allowedFor(token: string): Promise<string[]> {
+  const allowed: string[] = [];
+  for (const route of guarded) {
+    const url = route.url.replaceAll(/:\w+|\*/g, 'a') + (route.url.endsWith('/events') ? '?follow=false' : '');
+    const asked = served.node.asked.length;
+    const { statusCode } = await ask(token, route.method, url);
+    expect(statusCode, nameOf(route)).not.toBe(401);
+    if (statusCode !== 403) allowed.push(nameOf(route));
+    else expect(served.node.asked.slice(asked).filter(({ type }) => type !== 'agent')).toEqual([]);
+  }
+  return allowed.sort();
+}
+
+/** Written out, so that a new route that changes something fails here until somebody has chosen its role. */
+const read = [
+  ...guarded.filter(({ method }) => method === 'GET').map(nameOf),
+  'POST /events/ticket',
+  'POST /plan',
+  'POST /types/:type/compare',
+];
+const task = [
+  ...read,
+  'POST /agents/:agent/tasks',
+  'POST /agents/:agent/tasks/:task/retry',
+  'DELETE /agents/:agent/tasks/:task',
+  'POST /topics/:topic',
+];
+const operate = [
+  ...task,
+  'POST /agents/deploy',
+  'DELETE /agents/:agent',
+  'POST /agents/:agent/migrate',
+  'DELETE /agents/:agent/migration',
+  'PUT /agents/:agent/topics',
+  'POST /types/:type/upgrade',
+  'DELETE /types/:type/upgrade',
+  'PUT /groups/:group',
+  'DELETE /groups/:group',
+  'POST /nodes/:node/drain',
+  'DELETE /nodes/:node/drain',
+  'POST /nodes/:node/lead',
+  'POST /plan/apply',
+  'PUT /rebalance',
+  'POST /rebalance',
+  'PUT /api/v1/kv/*',
+  'DELETE /api/v1/kv/*',
+];
+const admin = [...operate, 'POST /agents/:agent/recover', 'DELETE /agents/:agent/forks/:fork'];
+
+describe('roles', () => {
+  it.each(Object.entries({ read, task, operate, admin }))(
+    'the role %s has its routes and no others',
+    async (role, routes) => {
+      expect(await allowedFor(await limited({ role }))).toEqual(routes.toSorted());
+    },
+  );
+
+  it('a token of the first release may use every route, whatever other claims it has', async () => {
+    expect(await allowedFor(await makeToken({ claims: { role: 'billing' } }))).toEqual(guarded.map(nameOf).sort());
+  });
+
+  it('a refusal names the role that is needed', async () => {
+    const { error } = (await ask(await limited({ role: 'task' }), 'DELETE', `${cluster}/agents/a`)).json();
+    expect(error).toMatchObject({ code: 'roleForbids', details: { role: 'task', needed: 'operate' } });
+  });
+
+  it.each([{}, { role: 'root' }, { role: 'read', agent: ['a'] }, { role: 'read', agent: 'a', agent_type: 't' }])(
+    'a limited token with the claims %j is invalid',
+    async (claims) => {
+      expect((await ask(await limited(claims), 'GET', `${cluster}/status`)).statusCode).toBe(401);
+    },
+  );
+
+  it('a caller learns its own name, role and limits', async () => {
+    const answer = await ask(await limited({ role: 'task', agent: 'a' }), 'GET', `${cluster}/token`);
+    expect(answer.json()).toEqual({
+      name: 'operator',
+      role: 'task',
+      agent: 'a',
+      type: null,
+      expires_ms: expect.any(Number),
+    });
+  });
+});
+
+describe('a token for one agent or type', () => {
+  const naming = (routes: string[], part: RegExp): string[] =>
+    ['GET /token', ...routes.filter((one) => part.test(one))].sort();
+
+  it('a token for an agent has the routes of its role that name this agent', async () => {
+    expect(await allowedFor(await limited({ role: 'task', agent: 'a' }))).toEqual(naming(task, /:agent/));
+    expect(await allowedFor(await limited({ role: 'admin', agent: 'b' }))).toEqual(['GET /token']);
+  });
+
+  it('a token for a type has the routes that name this type or one of its agents', async () => {
+    served.node.answers.agent = () => agentView('a', { type: 'a' });
+    expect(await allowedFor(await limited({ role: 'operate', agent_type: 'a' }))).toEqual(
+      naming(operate, /:agent|:type/),
+    );
+    expect(await allowedFor(await limited({ role: 'admin', agent_type: 'b' }))).toEqual(['GET /token']);
+  });
+
+  it('a token for a type does not tell an unknown agent from one of another type', async () => {
+    served.node.answers.agent = () => errors.agentUnknown({ agent: 'a' });
+    const answer = await ask(await limited({ role: 'read', agent_type: 't' }), 'GET', `${cluster}/agents/a`);
+    expect(answer.json().error.code).toBe('scopeForbids');
+  });
+});
