@@ -33,6 +33,7 @@ const orders = {
     'threads',
     'worker-process',
   ],
+  web: ['client', 'parts', 'time', 'agents', 'what-if', 'cluster', 'api-document'],
   sim: [
     'engine',
     'realm',
@@ -55,7 +56,7 @@ const orderRules = Object.entries(orders).flatMap(([folder, names]) =>
     comment: `The order in ${folder}/: ${names.join(', ')}; files beside these folders wire them together.`,
     severity: 'error',
     from: { path: `^${folder}/${name}/` },
-    to: { path: `^${folder}/(${[...names.slice(at + 1).map((above) => `${above}/`), '[^/]+\\.ts$'].join('|')})` },
+    to: { path: `^${folder}/(${[...names.slice(at + 1).map((above) => `${above}/`), '[^/]+\\.tsx?$'].join('|')})` },
   })),
 );
 
@@ -203,7 +204,7 @@ module.exports = {
     doNotFollow: { path: '(^|/)node_modules/' },
     exclude: { path: '(^|/)dist/' },
     enhancedResolveOptions: {
-      extensions: ['.ts', '.js', '.mjs', '.cjs', '.json', '.d.ts'],
+      extensions: ['.ts', '.tsx', '.js', '.mjs', '.cjs', '.json', '.d.ts'],
       conditionNames: ['import', 'node', 'default', 'types'],
       exportsFields: ['exports'],
     },

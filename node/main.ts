@@ -339,6 +339,7 @@ function openServer(
     ticketKey,
     corsOrigins,
     builtinTypes,
+    pageDirectory: new URL('./web/', import.meta.url),
     log: (text, details) => log.info(details, text),
   });
 }

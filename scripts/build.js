@@ -1,6 +1,6 @@
-// Builds dist/: the node program, the command line, the agents' thread, the modules for authors of agents, the script
-// of the report page, and the agent types of examples/. The output runs without node_modules; only the command line
-// needs esbuild, for a user's own agents.
+// Builds dist/: the node program, the command line, the agents' thread, the modules for authors of agents, the page, the
+// script of the report page, and the agent types of examples/. The output runs without node_modules; only the command
+// line needs esbuild, for a user's own agents.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -133,6 +133,14 @@ function bundles() {
       outfile: 'dist/report-viewer.js',
       minify: true,
     },
+    {
+      ...shared,
+      platform: 'browser',
+      target: 'es2023',
+      entryPoints: ['web/main.tsx'],
+      outfile: 'dist/web/page.js',
+      minify: true,
+    },
     ...agents,
   ].filter(({ entryPoints: [source] }) => existsSync(join(root, source)));
 }
@@ -206,6 +214,7 @@ export async function buildAll() {
   for (const { outputFiles } of made) {
     for (const { path, contents } of outputFiles) files.set(relative(dist, path), contents);
   }
+  for (const name of ['web/index.html', 'web/icon.svg']) files.set(name, readFileSync(join(root, name)));
   for (const [name, bytes] of readNativeLevels()) files.set(name, bytes);
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   // After the files of the hash, because no node runs them.
@@ -219,7 +228,7 @@ export async function buildAll() {
 export function isStale() {
   const builtAtMs = statSync(note, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const sources = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.types.json', 'scripts'];
-  for (const room of ['consensus', 'strategies', 'node', 'docker', 'examples', 'sim', 'scripts']) {
+  for (const room of ['consensus', 'strategies', 'node', 'docker', 'examples', 'sim', 'web', 'scripts']) {
     sources.push(room, ...readdirSync(join(root, room), { recursive: true }).map((name) => join(room, name)));
   }
   return sources.some((name) => (statSync(join(root, name), { throwIfNoEntry: false })?.mtimeMs ?? 0) > builtAtMs);

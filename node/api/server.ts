@@ -11,6 +11,7 @@ import { mayBeLeftOut, readJsonBodies } from './json/json-body.ts';
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
 import { toSafeJson } from './json/views.ts';
 import { buildLazyValidator } from './lazy-validation.ts';
+import { servePage } from './page-files.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -33,6 +34,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'reports' | 'ready' | 'met
   ticketKey: Uint8Array;
   /** Origins whose pages may use the API from a browser. */
   corsOrigins?: readonly string[];
+  /** Directory of the built page, with a slash at its end. Without one, the server has no page. */
+  pageDirectory?: URL;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
 }
@@ -101,6 +104,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     send(reply, problem);
   });
   for (const route of allRoutes) register(server, route, api, bearer);
+  if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
     // Values are raw bytes, whatever their content type is.
     raw.removeAllContentTypeParsers();

@@ -1,0 +1,22 @@
+// The answers of the HTTP API, as the schemas of the node describe them.
+import type { Static } from 'typebox';
+import type {
+  AgentAnswer,
+  DecisionAnswer,
+  EventAnswer,
+  NodeAnswer,
+  StateAnswer,
+  TasksAnswer,
+} from '../../node/api/json/answers.ts';
+import type { PlanAnswer, PlanBody } from '../../node/api/json/plan-json.ts';
+import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
+
+export type Agent = Static<typeof AgentAnswer>;
+export type AgentState = Static<typeof StateAnswer>;
+export type Change = PlanBody;
+export type ClusterEvent = Static<typeof EventAnswer>;
+export type ClusterNode = Static<typeof NodeAnswer>;
+export type Decision = Static<typeof DecisionAnswer>;
+export type Explanation = Static<typeof ExplanationAnswer>;
+export type Plan = Static<typeof PlanAnswer>;
+export type Tasks = Static<typeof TasksAnswer>;

@@ -1,0 +1,33 @@
+const grouped = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+
+export const numberText = (value: number): string => grouped.format(value);
+
+/** A count with its noun: "1 agent", "1,200 agents". */
+export const countText = (count: number, noun: string, plural = `${noun}s`): string =>
+  `${numberText(count)} ${count === 1 ? noun : plural}`;
+
+export function bytesText(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const value = bytes / 1024 ** power;
+  return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB'][power]}`;
+}
+
+export function durationText(ms: number): string {
+  if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
+  if (ms < 120_000) return `${(ms / 1_000).toFixed(ms < 10_000 ? 1 : 0)} s`;
+  if (ms < 7_200_000) return `${Math.round(ms / 60_000)} min`;
+  return ms < 172_800_000 ? `${Math.round(ms / 3_600_000)} h` : `${Math.round(ms / 86_400_000)} days`;
+}
+
+/** A moment in the browser's time zone, with the date unless it is today. */
+export function timeText(atMs: number): string {
+  const at = new Date(atMs);
+  const time = at.toTimeString().slice(0, 8);
+  return at.toDateString() === new Date().toDateString() ? time : `${at.toDateString().slice(4, 10)} ${time}`;
+}
+
+/** The first few names, and how many follow. */
+export function namesText(names: readonly string[], shownMax = 3): string {
+  const more = names.length - shownMax;
+  return names.slice(0, shownMax).join(', ') + (more > 0 ? ` and ${numberText(more)} more` : '');
+}
