@@ -29,9 +29,13 @@ export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHoo
       await checkScope(caller, request.params as object, (agent) => typeOf(api, agent));
     request.caller = caller;
   };
+  const admit = async (request: FastifyRequest, done: (refusal?: Error) => void): Promise<void> => {
+    const refusal = await check(request).catch((error: Error) => error);
+    done(refusal ?? undefined);
+  };
   return (request, _reply, done) => {
     const caller = bearer.known(request.headers.authorization);
-    if (caller === undefined || hasScope(caller)) return void check(request).then(() => done(), done);
+    if (caller === undefined || hasScope(caller)) return void admit(request, done);
     // Known tokens, which most are, need no asynchronous check.
     checkRole(caller, route);
     request.caller = caller;
