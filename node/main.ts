@@ -331,6 +331,7 @@ function openServer(
   return createServer({
     ask: (operation, progress) => host.ask(operation, progress),
     reports,
+    isRevoked: (id) => host.node?.isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
     metrics: () => host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
     leader: () => host.node?.leader(),

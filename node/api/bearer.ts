@@ -1,8 +1,11 @@
 import { type CryptoKey, importSPKI, type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
 import { errors } from '../core/model/errors.ts';
-import { type Caller, roles } from './routes/access.ts';
+import { roles } from '../core/model/listed-token.ts';
+import type { Caller } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
+/** A forged token is checked against every key. */
+const keysMax = 4;
 /** The audience of tokens that allow everything. Older nodes know no roles, and accept only this one. */
 const adminAudience = 'conclave-admin';
 
@@ -18,19 +21,21 @@ const expected = {
   requiredClaims: ['exp'],
 };
 
-/** Checks the bearer tokens of the HTTP API against one public key. */
+/** Checks the bearer tokens of the HTTP API against the public keys of the cluster. */
 export class BearerCheck {
-  readonly #key: CryptoKey;
+  readonly #keys: readonly CryptoKey[];
   /** The callers of tokens with a verified signature. Each signature is verified only once. */
   readonly #good = new Map<string, Caller>();
 
-  private constructor(key: CryptoKey) {
-    this.#key = key;
+  private constructor(keys: readonly CryptoKey[]) {
+    this.#keys = keys;
   }
 
-  /** `pem`: the public key (SPKI, Ed25519). Throws if it is invalid. */
+  /** `pem`: one public key (SPKI, Ed25519), or several while one replaces another. Throws if any is invalid. */
   static async create(pem: string): Promise<BearerCheck> {
-    return new BearerCheck(await importSPKI(pem, 'EdDSA'));
+    const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => block.trim() !== '');
+    if (blocks.length === 0 || blocks.length > keysMax) throw new RangeError(`There must be 1 to ${keysMax} keys.`);
+    return new BearerCheck(await Promise.all(blocks.map((block) => importSPKI(block, 'EdDSA'))));
   }
 
   /** The caller of an `Authorization` header whose token was verified before and has not expired since. */
@@ -47,19 +52,33 @@ export class BearerCheck {
     const token = tokenOf(header);
     if (token === undefined) throw errors.tokenMissing({});
     this.#good.delete(token);
-    const { payload } = await jwtVerify(token, this.#key, expected).catch((error: unknown) => {
-      throw errors.tokenInvalid({ reason: reasonOf(error) });
-    });
-    const caller = callerOf(payload);
+    const caller = callerOf(await this.#claimsOf(token));
     if (this.#good.size >= tokensRememberedMax) this.#good.clear();
     this.#good.set(token, caller);
     return caller;
   }
+
+  async #claimsOf(token: string): Promise<JWTPayload> {
+    let refusal: unknown;
+    for (const key of this.#keys) {
+      try {
+        return (await jwtVerify(token, key, expected)).payload;
+      } catch (error) {
+        refusal = error;
+        if (!(error instanceof joseErrors.JWSSignatureVerificationFailed)) break;
+      }
+    }
+    throw errors.tokenInvalid({ reason: reasonOf(refusal) });
+  }
 }
 
 /** Throws `tokenInvalid` for claims that limit the token in a way that this node does not understand. */
-function callerOf({ sub, aud, exp, role: claimed, agent, agent_type: type }: JWTPayload): Caller {
-  const caller = { name: typeof sub === 'string' ? sub : '', expiresMs: Number(exp) * 1_000 };
+function callerOf({ jti, sub, aud, exp, role: claimed, agent, agent_type: type }: JWTPayload): Caller {
+  const caller = {
+    ...(typeof jti === 'string' && { id: jti }),
+    name: typeof sub === 'string' ? sub : '',
+    expiresMs: Number(exp) * 1_000,
+  };
   if ([aud].flat().includes(adminAudience)) return { ...caller, role: 'admin' };
   const role = roles.find((one) => one === claimed);
   if (role === undefined) throw errors.tokenInvalid({ reason: `its "role" is none of ${roles.join(', ')}` });

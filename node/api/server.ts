@@ -19,12 +19,12 @@ import { EventStream, type EventStreamLimits, eventStreamLimits } from './stream
 import { EventTickets } from './streams/event-tickets.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 
-export interface ServerInit extends Pick<Api, 'ask' | 'reports' | 'ready' | 'metrics'> {
+export interface ServerInit extends Pick<Api, 'ask' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
   /** Id of this node, which every response names. */
   self: NodeId;
   /** The leader that this node knows of, which every response names. */
   leader(): LeaderView | undefined;
-  /** Public key (SPKI, PEM) that bearer tokens are checked against. */
+  /** Public keys (SPKI, PEM) that bearer tokens are checked against. */
   tokenPublicKeyPem: string;
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
@@ -60,10 +60,10 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
       'cache-control': 'no-store',
     };
   };
-  const { ask, reports, ready, metrics, builtinTypes } = init;
+  const { ask, isRevoked, reports, ready, metrics, builtinTypes } = init;
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
   const tickets = new EventTickets(init.ticketKey);
-  const api: Api = { ask, reports, ready, metrics, builtinTypes, events, taskStreams, tickets, headers };
+  const api: Api = { ask, isRevoked, reports, ready, metrics, builtinTypes, events, taskStreams, tickets, headers };
   const server = Fastify({
     logger: false,
     bodyLimit: bodyBytesMax,

@@ -52,7 +52,7 @@ Examples:
 
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
-  'Local cluster': ['up', 'down', 'kill', 'logs', 'token'],
+  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens'],
   'Cluster and nodes': ['status', 'nodes', 'agents', 'events', 'drain', 'lead', 'rebalance', 'plan', 'api'],
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],

@@ -238,6 +238,11 @@ export class Node {
     return { ready: reason === '', reason };
   }
 
+  /** Whether the token with this id is revoked, as far as this node has applied the log. */
+  isRevoked(id: string): boolean {
+    return this.#decisions.state.tokens.get(id)?.revokedMs !== undefined;
+  }
+
   leader(): LeaderView | undefined {
     return this.#views.leader();
   }

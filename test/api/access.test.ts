@@ -1,9 +1,10 @@
+import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { allRoutes } from '../../node/api/routes/all-routes.ts';
 import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
 import type { Route } from '../../node/api/routes/route.ts';
 import { errors } from '../../node/core/model/errors.ts';
-import { agentView, makeToken } from './fake-node.ts';
+import { agentView, makeToken, publicKeyPem } from './fake-node.ts';
 import { Served } from './served.ts';
 
 const served = new Served('');
@@ -33,7 +34,10 @@ async function allowedFor(token: string): Promise<string[]> {
 
 /** Written out, so that a new route that changes something fails here until somebody has chosen its role. */
 const read = [
-  ...guarded.filter(({ method }) => method === 'GET').map(nameOf),
+  ...guarded
+    .filter(({ method }) => method === 'GET')
+    .map(nameOf)
+    .filter((name) => name !== 'GET /tokens'),
   'POST /events/ticket',
   'POST /plan',
   'POST /types/:type/compare',
@@ -65,7 +69,14 @@ const operate = [
   'PUT /api/v1/kv/*',
   'DELETE /api/v1/kv/*',
 ];
-const admin = [...operate, 'POST /agents/:agent/recover', 'DELETE /agents/:agent/forks/:fork'];
+const admin = [
+  ...operate,
+  'POST /agents/:agent/recover',
+  'DELETE /agents/:agent/forks/:fork',
+  'GET /tokens',
+  'POST /tokens',
+  'DELETE /tokens/:token',
+];
 
 describe('roles', () => {
   it.each(Object.entries({ read, task, operate, admin }))(
@@ -100,6 +111,32 @@ describe('roles', () => {
       type: null,
       expires_ms: expect.any(Number),
     });
+  });
+});
+
+describe('tokens that end early', () => {
+  it('a token that was accepted is refused once it is revoked', async () => {
+    const revoked = new Set<string>();
+    await served.server.close();
+    served.server = await served.node.serve({ isRevoked: (id) => revoked.has(id) });
+    const token = await limited({ role: 'read', jti: 'one' });
+    expect((await ask(token, 'GET', `${cluster}/status`)).statusCode).toBe(200);
+    revoked.add('one');
+    expect((await ask(token, 'GET', `${cluster}/status`)).json().error.message).toContain('it was revoked');
+  });
+
+  it('a node with two public keys accepts the tokens of both, and no others', async () => {
+    const [next, other] = [generateKeyPairSync('ed25519'), generateKeyPairSync('ed25519')];
+    const tokenPublicKeyPem = `${publicKeyPem}\r\n${next.publicKey.export({ type: 'spki', format: 'pem' })}`;
+    await served.server.close();
+    served.server = await served.node.serve({ tokenPublicKeyPem });
+    const tokens = await Promise.all([
+      makeToken(),
+      makeToken({ key: next.privateKey }),
+      makeToken({ key: other.privateKey }),
+    ]);
+    const answers = await Promise.all(tokens.map((token) => ask(token, 'GET', `${cluster}/status`)));
+    expect(answers.map(({ statusCode }) => statusCode)).toEqual([200, 200, 401]);
   });
 });
 

@@ -289,6 +289,9 @@ const defaults: Required<Answers> = {
   applyPlan: ({ moves }) => ({ index: 43, moves: moves.length }),
   undrain: ({ node }) => ({ node: nodeView(3, { id: node }) }),
   rebalance: () => rebalanceView(),
+  tokens: () => [],
+  listToken: ({ token }) => [token],
+  revokeToken: () => [],
   orderRebalance: ({ wish }) =>
     rebalanceView(wish === 'suspend' ? { phase: 'suspended', text: 'suspended by an operator' } : {}),
   task: ({ agent, task }) => ({ agent, task, value: new TextEncoder().encode('{"totalCount":3}') }),
@@ -335,6 +338,7 @@ export class FakeNode {
           if (said !== undefined) progress?.(i + 1, new TextEncoder().encode(said));
         return this.#answer(operation);
       },
+      isRevoked: (id) => id === 'revoked',
       reports: this.reports,
       ready: () => this.readiness,
       metrics: () => metrics,

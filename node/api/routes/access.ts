@@ -1,11 +1,10 @@
 import { errors } from '../../core/model/errors.ts';
-
-/** Each role may do all that the roles before it may. */
-export const roles = ['read', 'task', 'operate', 'admin'] as const;
-export type Role = (typeof roles)[number];
+import { type Role, roles } from '../../core/model/listed-token.ts';
 
 /** The sender of a request, as its token describes it. */
 export interface Caller {
+  /** The id under which the cluster may list the token. */
+  id?: string;
   name: string;
   role: Role;
   /** The only agent, or the only type with its agents, for which the token is valid. */

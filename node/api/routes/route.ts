@@ -18,6 +18,8 @@ export interface Api {
   events: EventStream;
   taskStreams: TaskStreams;
   tickets: EventTickets;
+  /** Whether the token with this id is revoked, as far as this node has applied the log. */
+  isRevoked(id: string): boolean;
   ready(): { ready: boolean; reason: string };
   /** The metrics of this process. */
   metrics(): readonly Metric[];

@@ -1,25 +1,119 @@
-import { Type } from 'typebox';
-import { number, orNull, text } from '../json/fields.ts';
-import { type Caller, roles } from './access.ts';
-import { base, type Route } from './route.ts';
+import type { FastifyRequest } from 'fastify';
+import { type Static, Type } from 'typebox';
+import { type ListedToken, roles, tokenNameLengthMax } from '../../core/model/listed-token.ts';
+import { list, number, orNull, text } from '../json/fields.ts';
+import { idPattern } from '../json/schemas.ts';
+import type { Caller } from './access.ts';
+import { base, perform, type Route, read } from './route.ts';
 
-/** The routes about the caller's token. */
+const claims = {
+  name: text(),
+  role: text(roles.map((role) => `\`${role}\``).join(', ')),
+  agent: orNull(text(), 'the only agent for which the token is valid'),
+  type: orNull(text(), 'the only type for which the token is valid, with its agents'),
+  expires_ms: number(),
+};
+
+const TokensAnswer = Type.Object({
+  tokens: list(
+    Type.Object({
+      id: text('the claim `jti`'),
+      ...claims,
+      listed_by: text('name of the token with which this one was listed'),
+      revoked_ms: orNull(number()),
+    }),
+  ),
+});
+export type TokensAnswer = Static<typeof TokensAnswer>;
+
+const Id = Type.String({ pattern: idPattern });
+const TokenName = Type.String({ minLength: 1, maxLength: tokenNameLengthMax });
+const TokenBody = Type.Object(
+  {
+    id: Id,
+    name: TokenName,
+    role: Type.Enum([...roles]),
+    agent: Type.Optional(Id),
+    type: Type.Optional(Id),
+    expires_ms: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }),
+  },
+  { additionalProperties: false },
+);
+
+const tokensJson = (tokens: readonly ListedToken[]): TokensAnswer => ({
+  tokens: tokens.map(({ id, name, role, agent, agentType, expiresMs, listedBy, revokedMs }) => ({
+    id,
+    name,
+    role,
+    agent: agent ?? null,
+    type: agentType ?? null,
+    expires_ms: expiresMs,
+    listed_by: listedBy,
+    revoked_ms: revokedMs ?? null,
+  })),
+});
+
+const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
+
+/** The routes about the caller's token, and about the list of those that can be revoked. */
 export const tokenRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: `${base}/token`,
     summary: "Returns the name, role and end of the request's token",
-    answer: Type.Object({
-      name: text(),
-      role: text(roles.map((role) => `\`${role}\``).join(', ')),
-      agent: orNull(text(), 'the only agent for which the token is valid'),
-      type: orNull(text(), 'the only type for which the token is valid, with its agents'),
-      expires_ms: number(),
-    }),
+    answer: Type.Object(claims),
     isForAnyScope: true,
     handle(_api, request) {
       const { name, role, agent = null, type = null, expiresMs } = request.caller as Caller;
       return { name, role, agent, type, expires_ms: expiresMs };
+    },
+  },
+  {
+    method: 'GET',
+    url: `${base}/tokens`,
+    role: 'admin',
+    summary: 'Lists the tokens that can be revoked',
+    answer: TokensAnswer,
+    handle: async (api, _request, reply) =>
+      tokensJson(await read(api, { type: 'tokens', consistency: 'leader' }, reply)),
+  },
+  {
+    method: 'POST',
+    url: `${base}/tokens`,
+    role: 'admin',
+    summary: 'Adds a token to the list, so that it can be revoked',
+    description:
+      'The cluster has no signing key and makes no token: `id` is the claim `jti` of one that the caller has signed. ' +
+      'The other fields only describe it; its own claims decide what it may do.',
+    body: TokenBody,
+    answer: TokensAnswer,
+    async handle(api, request) {
+      const {
+        id,
+        name,
+        role,
+        agent,
+        type: agentType,
+        expires_ms: expiresMs,
+      } = request.body as Static<typeof TokenBody>;
+      const token = { id, name, role, agent, agentType, expiresMs, listedBy: nameOfCaller(request) };
+      return tokensJson(await perform(api, { type: 'listToken', token }));
+    },
+  },
+  {
+    method: 'DELETE',
+    url: `${base}/tokens/:token`,
+    role: 'admin',
+    summary: 'Revokes the token with an id, or all tokens with a name',
+    description:
+      'Each node refuses the token once it has applied the decision. A node that is cut off accepts it until it hears ' +
+      'a leader again, and an open stream of events continues.',
+    params: Type.Object({ token: TokenName }),
+    answer: TokensAnswer,
+    errors: ['tokenUnknown'],
+    async handle(api, request) {
+      const { token } = request.params as { token: string };
+      return tokensJson(await perform(api, { type: 'revokeToken', token, revokedBy: nameOfCaller(request) }));
     },
   },
 ];

@@ -1,13 +1,15 @@
 import { importPKCS8, SignJWT } from 'jose';
 import { FleetError } from '../../../docker/fleet.ts';
-import type { Role } from '../../api/routes/access.ts';
+import type { Role } from '../../core/model/listed-token.ts';
 import { type Home, openHome, othersText } from './home.ts';
 
-const validMsDefault = 12 * 3_600_000;
+export const validMsDefault = 12 * 3_600_000;
 /** Age at which a token is replaced, because some commands run for days. */
 const signAfterMs = 3_600_000;
 
 export interface TokenClaims {
+  /** The id under which the cluster lists the token, so that it can be revoked. */
+  id?: string | undefined;
   name?: string | undefined;
   role?: Role | undefined;
   validMs?: number | undefined;
@@ -31,10 +33,10 @@ export async function signToken(home: Home | string, claims: TokenClaims = {}): 
         `give both "--admin" and "--token".${await othersText(opened)}`,
     );
   }
-  const { name = 'operator', role = 'admin', validMs = validMsDefault, agent, type } = claims;
+  const { id, name = 'operator', role = 'admin', validMs = validMsDefault, agent, type } = claims;
   // Older nodes know no limits. They refuse the other audience, and so never take a limited token for an admin's.
-  const isLimited = role !== 'admin' || agent !== undefined || type !== undefined;
-  return new SignJWT(isLimited ? { role, agent, agent_type: type } : {})
+  const isLimited = role !== 'admin' || (id ?? agent ?? type) !== undefined;
+  return new SignJWT(isLimited ? { role, agent, agent_type: type, ...(id !== undefined && { jti: id }) } : {})
     .setProtectedHeader({ alg: 'EdDSA', typ: 'at+jwt' })
     .setIssuer('conclave')
     .setAudience(isLimited ? 'conclave' : 'conclave-admin')

@@ -2,6 +2,7 @@ import { isCapability } from '../../../strategies/capability.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
+import { type Role, roles, tokenNameLengthMax } from '../model/listed-token.ts';
 import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
 import { limits } from '../model/settings.ts';
@@ -210,6 +211,19 @@ export function checkApplyPlan({ request, contentHash, version, drain, moves }: 
   const isMove = (move: unknown): boolean => isObject(move) && isId(move.agent) && isId(move.to);
   return isListOf(moves, plannedMax, isMove) ? undefined : `moves: at most ${plannedMax}, each of an agent to a node`;
 }
+
+export const checkListToken: Check = ({ token }) => {
+  if (!isObject(token)) return 'token';
+  const { id, name, role, agent = 'any', agentType = 'any', expiresMs, listedBy } = token;
+  const hasNames =
+    [id, agent, agentType].every(isId) && [name, listedBy].every((one) => isText(one, tokenNameLengthMax));
+  return hasNames && roles.includes(role as Role) && isWhole(expiresMs, 0, Number.MAX_SAFE_INTEGER)
+    ? undefined
+    : 'token';
+};
+
+export const checkRevokeToken: Check = ({ token, revokedBy }) =>
+  isText(token, tokenNameLengthMax) && isText(revokedBy, tokenNameLengthMax) ? undefined : 'token';
 
 export const checkRebalanceWish: Check = (f) =>
   rebalanceWishes.includes(f.wish as RebalanceWish) ? undefined : 'wish';

@@ -13,6 +13,7 @@ import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupCondition, GroupSpec, GroupView } from '../model/group.ts';
 import type { HealthView } from '../model/health-score.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../model/holder-views.ts';
+import type { ListedToken } from '../model/listed-token.ts';
 import type { BranchOutputs } from '../model/mailbox.ts';
 import type { MigrationEnd, MigrationView } from '../model/migration.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../model/plan.ts';
@@ -94,6 +95,10 @@ export type Operation =
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
+  | { type: 'tokens'; consistency: 'leader' }
+  | { type: 'listToken'; token: ListedToken }
+  /** `token`: an id, or the name of any number of tokens. */
+  | { type: 'revokeToken'; token: string; revokedBy: string }
   /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
   | ({ type: 'reportEvent' } & Omit<EventCommand, 'kind'>)
   /** Transfers leadership to the given voter. Answered once the voter was told to stand for election. */
@@ -367,6 +372,9 @@ export interface Results {
   applyPlan: PlanApplied;
   rebalance: RebalanceView;
   orderRebalance: RebalanceView;
+  tokens: ListedToken[];
+  listToken: ListedToken[];
+  revokeToken: ListedToken[];
   reportEvent: { event: string };
   /** `from`: the previous leader; the same node when it was the leader already. */
   lead: { node: NodeId; from: NodeId };

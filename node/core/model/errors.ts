@@ -52,6 +52,13 @@ const definitions = {
     (d) =>
       `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the path, or use another token.`,
   ),
+  tokenUnknown: define<{ token: string }>(
+    404,
+    'no listed token has this name or id',
+    (d) =>
+      `No listed token has the name or id "${d.token}". Nothing was changed. "conclave tokens" shows the list; a token ` +
+      'without a name is not on it, and stays valid until its end.',
+  ),
   // Requests.
   routeUnknown: define<{ method: string; path: string }>(
     404,

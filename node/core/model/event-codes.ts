@@ -145,6 +145,8 @@ export const eventCodes = {
   planApplied: cluster('info', 'a plan is being carried out'),
   rebalanceAsked: cluster('info', 'an operator started a rebalance'),
   rebalanceSuspended: cluster('info', 'rebalancing is suspended'),
+  tokenListed: cluster('info', 'a token with a name was made'),
+  tokenRevoked: cluster('info', 'a token was revoked'),
   rebalanceResumed: cluster('info', 'rebalancing is allowed again'),
   rebalanceBegun: reported('info', 'agents move to emptier nodes'),
   rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),

@@ -319,7 +319,7 @@ export const agentPriorityDefault = 5;
  */
 export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 300_000 } as const;
 
-/** Version of the rules by which this program applies the log. Version 2 raised the limits of members and agents. */
+/** Version of the rules by which this program applies the log. Version 2 has higher limits, and the list of tokens. */
 export const logVersion = 2;
 
 /** Limits on what a node stores. Beyond them, a node refuses requests instead of using more memory. */
@@ -347,6 +347,7 @@ export const limits = {
   /** Number of audit events kept in the cluster state: members that joined or left, changes of voters, recoveries. */
   auditMax: 500,
   auditDetailsMax: 2_000,
+  tokensMax: 1_000,
   typesMax: 256,
   groupsMax: 1_000,
   /** Number of versions of a type's code that agents run or may be rolled back to. */

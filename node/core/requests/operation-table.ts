@@ -23,6 +23,7 @@ import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
+import { listToken, revokeToken, tokensIn } from './tokens.ts';
 import type { Views } from './views.ts';
 
 type QueryTypeOf<O extends Operation> = O extends Operation
@@ -237,6 +238,12 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
   undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
+  tokens: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
+    ok: true,
+    result: tokensIn(decisions.state),
+  })),
+  listToken: command(check.checkListToken, ({ decisions }, ...info) => listToken(decisions, ...info)),
+  revokeToken: command(check.checkRevokeToken, ({ decisions }, ...info) => revokeToken(decisions, ...info)),
   orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
   reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),
   forkDelete: command(check.checkFork, ({ operator }, ...info) => operator.deleteFork(...info)),

@@ -37,6 +37,7 @@ import { notePlans, planAppliers, whyOutdated } from './plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { rebalanceAppliers } from './rebalance-apply.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './rollout-apply.ts';
+import { tokenAppliers } from './token-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
 
@@ -67,6 +68,7 @@ const appliers: Appliers = {
   ...planAppliers,
   ...groupAppliers,
   ...rebalanceAppliers,
+  ...tokenAppliers,
   ...goneMembersAppliers,
   ...exitReasonAppliers,
   agentRecover: applyAcceptLoss,

@@ -13,10 +13,12 @@ const rare: ReadonlySet<string> = new Set([
   'drainUndone',
   'drainDone',
   'agentRecovered',
+  'tokenListed',
+  'tokenRevoked',
 ]);
 
 /**
- * The history of the cluster itself, which outlives the compacted log: members, voters, drains and recoveries. When it
+ * The history of the cluster itself, which outlives the compacted log: members, voters, drains, recoveries and tokens. When it
  * is full, the oldest reports are removed first, and those of cluster recoveries last.
  */
 export class Audit {

@@ -9,13 +9,16 @@ const firstLimits: ClusterLimits = { agentsMax: 50_000, membersMax: 1_000 };
 
 const isPresentVersion = (profile: Profile): boolean => (profile.logVersion ?? 1) >= logVersion;
 
-/** The limits that all members apply. A dead member counts, since it may come back with the program that it had. */
-export function limitsOf(state: ClusterState): ClusterLimits {
-  if (state.logVersion >= logVersion) return limits;
+/** Whether all members apply the present rules. A dead member counts: it may come back with the program that it had. */
+export function haveAllPresentVersion(state: ClusterState): boolean {
+  if (state.logVersion >= logVersion) return true;
   for (const { membership, profile } of state.members.values())
-    if (membership !== 'left' && !isPresentVersion(profile)) return firstLimits;
-  return limits;
+    if (membership !== 'left' && !isPresentVersion(profile)) return false;
+  return true;
 }
+
+/** The limits that all members apply. */
+export const limitsOf = (state: ClusterState): ClusterLimits => (haveAllPresentVersion(state) ? limits : firstLimits);
 
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>
@@ -25,8 +28,8 @@ export const roomForAgents = (state: ClusterState): number =>
 export function whyNoMember(state: ClusterState, profile: Profile, isNew: boolean): string | undefined {
   if (state.logVersion >= logVersion && !isPresentVersion(profile)) {
     return (
-      `the cluster has had more than ${firstLimits.membersMax} members or ${firstLimits.agentsMax} agents, and the ` +
-      'program of this node is too old to read its log. Start the node with the program of the others'
+      `the cluster has had named tokens, or more than ${firstLimits.membersMax} members or ${firstLimits.agentsMax} agents, ` +
+      'and the program of this node is too old to read its log. Start the node with the program of the others'
     );
   }
   if (!isNew || state.members.size < firstLimits.membersMax) return undefined;

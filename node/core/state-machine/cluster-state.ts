@@ -3,6 +3,7 @@ import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupRecord } from '../model/group.ts';
+import type { ListedToken } from '../model/listed-token.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
 import type { Rollout, RolloutEnd } from '../model/rollout.ts';
@@ -117,6 +118,8 @@ export class ClusterState {
    * `limits.requestsRememberedMax`.
    */
   readonly requests = new Map<string, RememberedRequest>();
+  /** The tokens that can be revoked, by id. */
+  readonly tokens = new Map<string, ListedToken>();
   readonly audit = new Audit();
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;

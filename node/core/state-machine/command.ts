@@ -12,6 +12,7 @@ import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReasonCommand } from '../model/exit-reason.ts';
 import type { GroupCommand, GroupMark } from '../model/group.ts';
 import { decodeKvCommand, encodeKvCommand, isKvCommand, type KvCommand } from '../model/kv-command.ts';
+import type { TokenCommand } from '../model/listed-token.ts';
 import type { MigrationCommand } from '../model/migration.ts';
 import type { PlanCommand } from '../model/plan.ts';
 import type { RebalanceCommand } from '../model/rebalance.ts';
@@ -98,6 +99,7 @@ export type Command = { atMs: number; by?: Serial } & (
   | RolloutCommand
   | CrashLoopCommand
   | RebalanceCommand
+  | TokenCommand
   | KvCommand
   | EventCommand
   | ExitReasonCommand

@@ -1,6 +1,7 @@
 import type { Report } from '../interface/effect.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
+import type { ListedToken } from '../model/listed-token.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
@@ -25,6 +26,8 @@ interface Head {
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
   audit: readonly Report[];
+  /** Left out when there are none. */
+  tokens?: [string, ListedToken][] | undefined;
   /** Left out when it is 1. */
   logVersion?: number | undefined;
 }
@@ -114,6 +117,7 @@ function headOf(state: ClusterState): Head {
     voterNote,
     rebalance,
     audit: audit.reports,
+    tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
   };
 }
@@ -188,6 +192,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.audit.load(head.audit);
   state.logVersion = head.logVersion ?? 1;
   state.names.forget();
+  fill(state.tokens, head.tokens ?? []);
   let at = lengthBytes + headBytes;
   const next = (length: number): Uint8Array => {
     at += length;

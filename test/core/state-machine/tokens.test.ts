@@ -1,0 +1,65 @@
+import { describe, expect, test } from 'vitest';
+import { limits, logVersion } from '../../../node/core/model/settings.ts';
+import { apply } from '../../../node/core/state-machine/apply.ts';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../node/core/state-machine/command.ts';
+import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+
+const dayMs = 86_400_000;
+const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
+
+/** Applies a command; returns the message of its refusal. */
+function refusalOf(state: ClusterState, draft: Draft, atMs = 0): string | undefined {
+  const applied = apply(state, { ...draft, atMs }, ++state.index);
+  return applied.ok ? undefined : applied.error.message;
+}
+
+const list = (id: string, name = id): Draft => ({
+  kind: 'tokenList',
+  token: { id, name, role: 'read', expiresMs: dayMs, listedBy: 'operator' },
+});
+const revoke = (token: string): Draft => ({ kind: 'tokenRevoke', token, revokedBy: 'operator' });
+const revokedIn = ({ tokens }: ClusterState): string[] =>
+  [...tokens.values()].filter(({ revokedMs }) => revokedMs !== undefined).map(({ id }) => id);
+
+describe('the list of tokens', () => {
+  test('a name revokes all of its tokens and an id one, and a snapshot keeps that', () => {
+    const state = new ClusterState();
+    for (const draft of [list('a', 'feed'), list('b', 'feed'), list('c', 'page'), list('d', 'page')])
+      refusalOf(state, draft);
+    for (const token of ['feed', 'c']) expect(refusalOf(state, revoke(token))).toBeUndefined();
+    const copy = new ClusterState();
+    loadState(copy, encodeState(state));
+    expect(revokedIn(copy)).toEqual(['a', 'b', 'c']);
+    expect(refusalOf(copy, revoke('fed'))).toContain('No listed token has the name or id "fed"');
+  });
+
+  test('a revoked token does not become valid by being listed again', () => {
+    const state = new ClusterState();
+    for (const draft of [list('a'), revoke('a'), list('a')]) refusalOf(state, draft);
+    expect(revokedIn(state)).toEqual(['a']);
+  });
+
+  test('a full list takes tokens again a week after others have expired', () => {
+    const state = new ClusterState();
+    for (let n = 0; n < limits.tokensMax; n++) refusalOf(state, list(`t${n}`));
+    expect(refusalOf(state, list('late'), 7 * dayMs)).toContain('lists 1000 tokens');
+    expect(refusalOf(state, list('late'), 9 * dayMs)).toBeUndefined();
+  });
+
+  test('no token is listed beside an old member, and no old node joins after one was', () => {
+    const state = new ClusterState();
+    const join = (boot: number, more = {}): Draft => ({
+      kind: 'memberJoin',
+      node: 'n',
+      boot,
+      start: `${boot}`,
+      profile: { ...profile, ...more },
+    });
+    refusalOf(state, join(1));
+    expect(refusalOf(state, list('a'))).toContain('knows no list of tokens');
+    refusalOf(state, join(2, { logVersion }));
+    expect(refusalOf(state, list('a'))).toBeUndefined();
+    expect(refusalOf(state, join(3))).toContain('too old');
+  });
+});
