@@ -161,7 +161,8 @@ class ContainerFleet implements DockerFleet {
       await startInTurn(missing, {
         ...turns,
         start,
-        hasSettled: (number) => this.#hasSettled(number, isHealthy, 'ready'),
+        look: (number) => this.#look(number),
+        hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${missing.length} nodes started` }),
       });
       const text =
@@ -185,9 +186,8 @@ class ContainerFleet implements DockerFleet {
     return NCPU;
   }
 
-  async #hasSettled(number: number, isHealthy: HealthCheck, check: 'live' | 'ready'): Promise<boolean> {
-    const node = (await this.list()).find((one) => one.number === number);
-    return node?.state !== 'running' || (await isHealthy(node.admin, check));
+  async #look(number: number): Promise<FleetNode | undefined> {
+    return (await this.list()).find((one) => one.number === number);
   }
 
   /** Returns access to the engine, only for nodes that run agents in containers. */
@@ -385,8 +385,8 @@ class ContainerFleet implements DockerFleet {
       if (node.state === 'paused') await this.unpause(node.name);
       else if (node.state !== 'running') await this.start(node.name);
     };
-    const hasSettled = ({ number }: FleetNode): Promise<boolean> => this.#hasSettled(number, isHealthy, 'live');
-    await startInTurn(down, { ...turns, start, hasSettled });
+    const hasSettled = (admin: string): Promise<boolean> => isHealthy(admin, 'live');
+    await startInTurn(down, { ...turns, start, look: ({ number }) => this.#look(number), hasSettled });
     return down.map((node) => node.name);
   }
 

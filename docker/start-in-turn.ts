@@ -1,7 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import type { FleetNode } from './fleet.ts';
 import { inParallel } from './parallel.ts';
 
 const pollMs = 100;
+/** A look at a node costs a container engine far more than a health check costs the node. */
+const lookEveryMs = 1_000;
 /** A node that takes longer to settle most likely waits for something else than the processor. */
 const settlesWithinMs = 15_000;
 
@@ -11,8 +14,10 @@ export interface Starts<T> {
   /** Number of processor cores that the nodes share. */
   cores: number;
   start: (item: T) => Promise<void>;
-  /** Whether a started node needs no more processor time for its start; also true once it has exited. */
-  hasSettled: (item: T) => Promise<boolean>;
+  /** The present state of a started node, and its address; undefined if it is gone. */
+  look: (item: T) => Promise<Pick<FleetNode, 'state' | 'admin'> | undefined>;
+  /** Whether the running node at this address needs no more processor time for its start. */
+  hasSettled: (admin: string) => Promise<boolean>;
   /** Called with the number of started nodes after each start, if there are more than the founders. */
   onStarted?: (count: number) => void;
   signal?: AbortSignal | undefined;
@@ -25,7 +30,7 @@ export interface Starts<T> {
  * others start without waiting.
  */
 export async function startInTurn<T>(items: readonly T[], starts: Starts<T>): Promise<void> {
-  const { founders, cores, start, hasSettled, onStarted, signal } = starts;
+  const { founders, cores, start, look, hasSettled, onStarted, signal } = starts;
   let startedCount = 0;
   let isPatient = true;
   const startNext = async (item: T): Promise<void> => {
@@ -36,7 +41,14 @@ export async function startInTurn<T>(items: readonly T[], starts: Starts<T>): Pr
     startedCount += 1;
     if (items.length > founders) onStarted?.(startedCount);
     const deadlineMs = performance.now() + settlesWithinMs;
-    while (isPatient && startedCount < items.length && !(await hasSettled(item))) {
+    let seen = { admin: '', atMs: Number.NEGATIVE_INFINITY };
+    while (isPatient && startedCount < items.length) {
+      if (performance.now() - seen.atMs >= lookEveryMs) {
+        const node = await look(item);
+        if (node?.state !== 'running') return;
+        seen = { admin: node.admin, atMs: performance.now() };
+      }
+      if (await hasSettled(seen.admin)) return;
       if (performance.now() >= deadlineMs) isPatient = false;
       await delay(pollMs, undefined, signal === undefined ? {} : { signal });
     }

@@ -7,6 +7,7 @@ afterEach(() => void vi.restoreAllMocks());
 function startSeven(start: (node: number) => Promise<void> = async () => {}) {
   const started: number[] = [];
   const settled = new Set<number>();
+  const exited = new Set<number>();
   const ended = startInTurn([1, 2, 3, 4, 5, 6, 7], {
     founders: 2,
     cores: 1,
@@ -14,10 +15,11 @@ function startSeven(start: (node: number) => Promise<void> = async () => {}) {
       await start(node);
       started.push(node);
     },
-    hasSettled: async (node) => settled.has(node),
+    look: async (node) => ({ state: exited.has(node) ? 'exited' : 'running', admin: `${node}` }),
+    hasSettled: async (admin) => settled.has(Number(admin)),
   });
   ended.catch(() => {});
-  return { started, settled, ended };
+  return { started, settled, exited, ended };
 }
 
 it('the founders start together, and each later node when an earlier one has settled', async () => {
@@ -30,6 +32,13 @@ it('the founders start together, and each later node when an earlier one has set
   settled.add(3).add(5);
   await ended;
   expect(started).toEqual([1, 2, 3, 4, 5, 6, 7]);
+});
+
+it('a node that has exited holds up no other', async () => {
+  const { started, exited, ended } = startSeven();
+  for (const node of [1, 2, 3, 4, 5, 6]) exited.add(node);
+  await ended;
+  expect(started).toHaveLength(7);
 });
 
 it('the others start without waiting once a node takes too long to settle', async () => {

@@ -137,17 +137,20 @@ class ProcessFleet implements Fleet {
         ...(await this.#plan(missing, present, portFirst, founders === 0 ? Math.min(count, foundersMax) : founders)),
       );
       const turns = { founders: foundersMax, cores: availableParallelism(), signal };
+      const look = async ({ name }: { name: string }) => this.#look(await this.#record(name));
       // The existing nodes start first, because the new ones cannot join without them.
       const down = (await this.list()).filter((node) => known.has(node.number) && node.state !== 'running');
       await startInTurn(down, {
         ...turns,
         start: (node) => this.#revive(node),
-        hasSettled: (node) => this.#hasSettled(node.name, isHealthy, 'live'),
+        look,
+        hasSettled: (admin) => isHealthy(admin, 'live'),
       });
       await startInTurn(made, {
         ...turns,
         start: (record) => this.#spawn(record),
-        hasSettled: (record) => this.#hasSettled(record.name, isHealthy, 'ready'),
+        look,
+        hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${made.length} processes started` }),
       });
       const revived = down.map((node) => node.name);
@@ -170,11 +173,6 @@ class ProcessFleet implements Fleet {
       if (!hadSecrets) await home.forget();
       throw error;
     }
-  }
-
-  async #hasSettled(name: string, isHealthy: HealthCheck, check: 'live' | 'ready'): Promise<boolean> {
-    const { state, admin } = await this.#look(await this.#record(name));
-    return state !== 'running' || (await isHealthy(admin, check));
   }
 
   /** See `describeKept`. A process gets the current settings when it is restarted. */
