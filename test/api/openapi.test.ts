@@ -1,5 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { patternWords } from '../../node/api/json/schemas.ts';
+import { allRoutes } from '../../node/api/routes/all-routes.ts';
+import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
 import type { openapi } from '../../node/api/routes/openapi.ts';
 import { Served } from './served.ts';
 
@@ -51,6 +54,20 @@ describe('the OpenAPI document', () => {
       const inPath = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
       expect(parameters.filter((parameter) => parameter.in === 'path').map(({ name }) => name)).toEqual(inPath);
     }
+  });
+
+  it('every pattern of a request has words for the error message', () => {
+    const schemas = [...allRoutes, ...kvRoutes].map(({ params, querystring, body }) => [params, querystring, body]);
+    const patterns = [...JSON.stringify(schemas).matchAll(/"pattern":("(?:[^"\\]|\\.)*")/g)];
+    expect(patterns.length).toBeGreaterThan(20);
+    expect(patterns.map(([, text = '']) => JSON.parse(text)).filter((text) => !patternWords.has(text))).toEqual([]);
+  });
+
+  it.each([
+    ['/agents?limit=two', '"limit" must be a whole number from 1 to 1000'],
+    ['/events?level=loud', '"level" must be one of info, warn, error'],
+  ])('the query of %s is refused in plain words', async (path, reason) => {
+    expect((await served.send('GET', path)).json().error.message).toContain(reason);
   });
 
   it('a request with only the required fields of a body is accepted', async () => {

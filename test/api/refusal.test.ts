@@ -95,7 +95,7 @@ describe('access to the API', () => {
 
 const badBodies: [string, string, unknown, RegExp][] = [
   ['deploy without a type', '/agents/deploy', {}, /"agent_type" is missing/],
-  ['deploy of a type with a slash', '/agents/deploy', { agent_type: '../x' }, /"agent_type" must match/],
+  ['deploy of a type with a slash', '/agents/deploy', { agent_type: '../x' }, /"agent_type" must be 1 to 128 letters/],
   ['deploy of none', '/agents/deploy', { agent_type: 'x', count: 0 }, /"count" must be >= 1/],
   ['deploy of too many', '/agents/deploy', { agent_type: 'x', count: 1001 }, /"count" must be <= 1000/],
   ['deploy of one and a half', '/agents/deploy', { agent_type: 'x', count: 1.5 }, /"count" must be integer/],
@@ -121,7 +121,7 @@ const badBodies: [string, string, unknown, RegExp][] = [
   ['a task with no time', '/agents/a/tasks', { payload: 1, ttl_ms: 0 }, /"ttl_ms" must be >= 1/],
   ['a task with too much time', '/agents/a/tasks', { payload: 1, ttl_ms: 600_001 }, /"ttl_ms" must be <= 600000/],
   ['a move to nowhere', '/agents/a/migrate', {}, /"target" is missing/],
-  ['a move of a bad name', '/agents/-a/migrate', { target: 'node-1' }, /"agent" must match/],
+  ['a move of a bad name', '/agents/-a/migrate', { target: 'node-1' }, /"agent" must be 1 to 128 letters/],
 ];
 
 describe('invalid bodies', () => {

@@ -388,3 +388,17 @@ export const ErrorAnswer = Type.Object(
   },
   { title: 'Error' },
 );
+
+const { message, details } = ErrorAnswer.properties.error.properties;
+
+export const ProblemAnswer = Type.Object(
+  {
+    type: text('`about:blank`'),
+    title: text('name of the status'),
+    status: number(),
+    detail: message,
+    code: text('as in `Error`'),
+    details,
+  },
+  { title: 'Problem', description: 'An error as in RFC 9457, for a client that accepts `application/problem+json`' },
+);

@@ -1,5 +1,8 @@
 import { STATUS_CODES } from 'node:http';
+import type { Static } from 'typebox';
 import { ConclaveError, type ErrorBody, errors, statusOf, toErrorBody } from '../../core/model/errors.ts';
+import type { ProblemAnswer } from './answers.ts';
+import { patternWords } from './schemas.ts';
 import { snakeKeys } from './views.ts';
 
 /** Largest request body, bytes. */
@@ -28,9 +31,9 @@ export function problemOf(error: unknown): Problem {
 }
 
 /** The error in the format of RFC 9457, for clients that accept `application/problem+json`. */
-export const problemDetails = ({ status, body }: Problem) => ({
+export const problemDetails = ({ status, body }: Problem): Static<typeof ProblemAnswer> => ({
   type: 'about:blank',
-  title: STATUS_CODES[status],
+  title: STATUS_CODES[status] ?? '',
   status,
   detail: body.error.message,
   code: body.error.code,
@@ -85,5 +88,9 @@ function whichField({ validation, validationContext, message }: FrameworkError):
   const path = first.instancePath.slice(1).replaceAll('/', '.');
   const where = path === '' ? `the ${validationContext === 'querystring' ? 'query' : validationContext}` : `"${path}"`;
   if (typeof unknown === 'string') return `${where} has the unknown field "${unknown}"`;
+  const wanted = patternWords.get(String(first.params['pattern']));
+  if (wanted !== undefined) return `${where} must be ${wanted}`;
+  const allowed = first.params['allowedValues'];
+  if (Array.isArray(allowed)) return `${where} must be one of ${allowed.join(', ')}`;
   return `${where} ${first.message}`;
 }

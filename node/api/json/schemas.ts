@@ -10,6 +10,18 @@ import { StrategyBody } from './strategy-text.ts';
 
 /** Names of agents, types, tasks and nodes. */
 export const idPattern = '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$';
+const numberPattern = '^[0-9]{1,15}$';
+const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
+
+const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
+/** What each pattern of the schemas asks for, in the words of an error message. */
+export const patternWords: ReadonlyMap<string, string> = new Map([
+  [idPattern, idWords],
+  [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
+  [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
+  [numberPattern, 'a whole number of at most 15 digits'],
+  [limitPattern, 'a whole number from 1 to 1000'],
+]);
 
 const Id = Type.String({ pattern: idPattern });
 const idOf = (description: string) => Type.String({ pattern: idPattern, description });
@@ -237,7 +249,7 @@ export type RebalanceBody = Static<typeof RebalanceBody>;
 export const EventsQuery = Type.Object({
   since: Type.Optional(
     Type.String({
-      pattern: '^[0-9]{1,15}$',
+      pattern: numberPattern,
       description: 'only events after this log index; `Last-Event-ID` takes precedence',
     }),
   ),
@@ -249,7 +261,7 @@ export const EventsQuery = Type.Object({
 });
 export type EventsQuery = Static<typeof EventsQuery>;
 
-const numberText = (description: string) => Type.String({ pattern: '^[0-9]{1,15}$', description });
+const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
 const Consistency = Type.Enum([...consistencies], { description: 'how fresh the answer must be' });
 
 export const KvWriteQuery = Type.Object({
@@ -276,7 +288,7 @@ export type ReadQuery = Static<typeof ReadQuery>;
 export const ListQuery = Type.Object({
   limit: Type.Optional(
     Type.String({
-      pattern: '^([1-9][0-9]{0,2}|1000)$',
+      pattern: limitPattern,
       description: 'items in the answer, 1 to 1000; all when omitted',
     }),
   ),

@@ -1,5 +1,5 @@
 import { meaningOf, statusOf } from '../../core/model/errors.ts';
-import { ErrorAnswer } from '../json/answers.ts';
+import { ErrorAnswer, ProblemAnswer } from '../json/answers.ts';
 import { mayBeLeftOut } from '../json/json-body.ts';
 import { roleOf } from './access.ts';
 import type { Route } from './route.ts';
@@ -89,7 +89,10 @@ const keyInPath = {
 
 /** The answers of a route: success, the errors of its own, and all others. */
 function responsesOf({ answer, answerType, status = 200, streams, errors = [] }: Described, schemas: Schemas) {
-  const refusal = { 'application/json': { schema: schemas.of(ErrorAnswer) } };
+  const refusal = {
+    'application/json': { schema: schemas.of(ErrorAnswer) },
+    'application/problem+json': { schema: schemas.of(ProblemAnswer) },
+  };
   const refusals = [...Map.groupBy(errors, statusOf)].map(([refused, codes]) => {
     const description = codes.map((code) => `\`${code}\`: ${meaningOf(code)}`).join('\n\n');
     return [refused, { description, content: refusal }] as const;
