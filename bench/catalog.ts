@@ -12,6 +12,7 @@ import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
 import { largeStateBlock } from './figures/large_state.ts';
 import { leaderFailover } from './figures/leader_failover_ms.ts';
 import { leaderDeploy, leaderIdle, leaderLoss } from './figures/leader_work.ts';
+import { metricsScrape } from './figures/metrics_scrape_ms.ts';
 import { migrationPause } from './figures/migration_pause_ms.ts';
 import { placeGrowth, placeLatency, placeMillion, placePerSecond } from './figures/place.ts';
 import { raftCutoff, raftFailover } from './figures/raft_failover_vs_etcd.ts';
@@ -58,6 +59,7 @@ export const figures: readonly Figure[] = [
   leaderDeploy,
   leaderLoss,
   deploy1000,
+  metricsScrape,
   simConsensus,
   simCluster,
   simCluster100,

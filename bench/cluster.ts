@@ -72,6 +72,13 @@ export class Cluster {
     return index;
   }
 
+  /** Reads the metrics of a node, as Prometheus does. */
+  async scrape(node: FleetNode): Promise<string> {
+    const { status, text } = await this.#client.send('GET', `${node.admin}/metrics`);
+    if (status !== 200) throw new Error(`the scrape of ${node.name} was answered with ${status}: ${text}`);
+    return text;
+  }
+
   /** Deploys agents of the example type. `code` overrides fields of the request, such as the type and its source. */
   async deploy(agents: number, name: string, code?: Partial<Code>): Promise<void> {
     const [node] = await this.fleet.list();

@@ -45,7 +45,13 @@ async function deployOnce(bench: Bench): Promise<number> {
   return seconds;
 }
 
-async function untilAllRun(bench: Bench, cluster: Cluster, leader: FleetNode, deadlineMs: number): Promise<void> {
+/** Waits until all 1,000 agents run. */
+export async function untilAllRun(
+  bench: Bench,
+  cluster: Cluster,
+  leader: FleetNode,
+  deadlineMs: number,
+): Promise<void> {
   for (;;) {
     const { status, text } = await cluster.send(leader, 'GET', '/agents');
     const all = status === 200 ? (JSON.parse(text) as { agents: AgentJson[] }).agents : [];
