@@ -20,6 +20,8 @@ export interface LogChange {
   entries: Entry[];
 }
 
+const bytesOf = (entries: readonly Entry[]): number => entries.reduce((sum, { data }) => sum + data.byteLength, 0);
+
 /**
  * The replicated log in memory, and the changes that are not on disk yet. The log begins after its base, which a
  * snapshot covers: other classes use log indexes, never array positions.
@@ -27,6 +29,7 @@ export interface LogChange {
 export class Log {
   #base: LogBase;
   #entries: Entry[];
+  #bytes: number;
   /** First index that was not yet handed out to be written. */
   #unsavedFrom: number;
   /** First index on disk, if the disk holds any entries. */
@@ -42,6 +45,7 @@ export class Log {
     }
     this.#base = base;
     this.#entries = [...entries];
+    this.#bytes = bytesOf(entries);
     this.#unsavedFrom = this.lastIndex + 1;
     this.#firstOnDisk = base.index + 1;
   }
@@ -52,6 +56,11 @@ export class Log {
 
   get lastIndex(): number {
     return this.#base.index + this.#entries.length;
+  }
+
+  /** Size of the data of all entries. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   get lastTerm(): number {
@@ -81,13 +90,14 @@ export class Log {
     for (const entry of entries) {
       if (entry.index !== this.lastIndex + 1) throw new Error(`entry ${entry.index} behind ${this.lastIndex}`);
       this.#entries.push(entry);
+      this.#bytes += entry.data.byteLength;
     }
   }
 
   /** Removes the entry at an index and all later ones. */
   truncateFrom(index: number): void {
     if (index <= this.#base.index) throw new Error(`cannot cut the log at ${index}`);
-    this.#entries.length = Math.min(this.#entries.length, index - this.#base.index - 1);
+    this.#bytes -= bytesOf(this.#entries.splice(index - this.#base.index - 1));
     if (index < this.#unsavedFrom) {
       this.#cutRange = { from: index, through: this.#cutRange?.through ?? this.#unsavedFrom - 1 };
       this.#unsavedFrom = index;
@@ -99,6 +109,7 @@ export class Log {
     const term = this.termAt(index);
     if (term === undefined) throw new Error(`cannot compact the log to ${index}`);
     if (index === this.#base.index) return;
+    this.#bytes -= bytesOf(this.#entries.slice(0, index - this.#base.index));
     this.#entries = this.#entries.slice(index - this.#base.index);
     this.#base = { index, term };
     this.#dropThrough(Math.min(index, this.#unsavedFrom - 1));
@@ -111,6 +122,7 @@ export class Log {
     this.#dropThrough(Math.max(this.#cutRange?.through ?? 0, this.#unsavedFrom - 1));
     this.#cutRange = undefined;
     this.#entries = [];
+    this.#bytes = 0;
     this.#base = base;
     this.#unsavedFrom = base.index + 1;
     this.#firstOnDisk = base.index + 1;

@@ -349,6 +349,11 @@ export class Raft {
     return this.#state.snapshot?.index ?? 0;
   }
 
+  /** Size of the data of the entries that the log holds. */
+  get logBytes(): number {
+    return this.#state.log.bytes;
+  }
+
   /** Size of the snapshot's data; 0 when there is no snapshot. */
   get snapshotBytes(): number {
     return this.#state.snapshot?.data.byteLength ?? 0;

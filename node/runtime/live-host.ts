@@ -286,6 +286,7 @@ export class LiveHost {
       case 'sendBeside':
         return this.#encoded(effect, (bytes) => transport.sendBeside(effect.to, bytes));
       case 'publish':
+        this.#metrics.onGossip('sent');
         return this.#encoded(effect, (bytes) => transport.publish(effect.topic, bytes));
       case 'dial':
         return transport.dial(effect.node, effect.addresses);
@@ -319,6 +320,7 @@ export class LiveHost {
         return openRequest?.resolve(effect.outcome);
       }
       case 'report':
+        if (effect.report.kind === 'agentFailed' && effect.report.index === 0) this.#metrics.onAgentFailed();
         return this.#init.onReport(effect.report);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
@@ -385,6 +387,7 @@ export class LiveHost {
   }
 
   #onGossip(from: NodeId, topic: Topic, bytes: Uint8Array): void {
+    this.#metrics.onGossip('received');
     const decoded = this.#decoded(from, bytes);
     if (decoded !== undefined) this.#gather({ type: 'gossip', from, topic, ...decoded });
   }

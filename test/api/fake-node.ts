@@ -2,8 +2,10 @@ import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SignJWT } from 'jose';
 import { createServer, type ServerInit } from '../../node/api/server.ts';
 import { ReportLog } from '../../node/api/streams/report-log.ts';
+import { Histogram } from '../../node/core/interface/histogram.ts';
 import type {
   AgentView,
+  CountsView,
   ExplanationView,
   LeaderView,
   NodeView,
@@ -207,6 +209,25 @@ type Answers = {
   ) => Results[T] | ConclaveError | Promise<Results[T]>;
 };
 
+export const counts: CountsView = {
+  cluster: 'c1',
+  mode: 'quorum',
+  self: nodeView(1).id,
+  leader,
+  nodes: [nodeView(1), nodeView(2), nodeView(3, { membership: 'dead', status: 'inactive' })],
+  index: 42,
+  agents: { pending: 1, recovering: 0, active: 2, crash_looping: 0 },
+  replicasMissing: 3,
+  log: {
+    entries: 40,
+    bytes: 9_000,
+    snapshotBytes: 700,
+    termChanges: 2,
+    commitTimes: new Histogram().value(),
+    moves: { planned: 4, unplanned: 1 },
+  },
+};
+
 const defaults: Required<Answers> = {
   reportEvent: ({ event }) => ({ event }),
   lead: ({ node }) => ({ node, from: nodeView(1).id }),
@@ -219,6 +240,7 @@ const defaults: Required<Answers> = {
     agents: [agentView('counter')],
     index: 42,
   }),
+  counts: () => counts,
   nodes: () => [nodeView(1), nodeView(2), nodeView(3)],
   agents: () => [agentView('counter')],
   agent: ({ agent }) => agentView(agent),

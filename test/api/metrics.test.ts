@@ -1,13 +1,15 @@
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { expositionOf } from '../../node/api/metrics/exposition.ts';
 import { Random } from '../../sim/engine/random.ts';
 import { readExposition } from './exposition-reader.ts';
-import { agentView, leader, nodeView } from './fake-node.ts';
 import { Served } from './served.ts';
 
 const served = new Served('');
 const root = new URL('../..', import.meta.url);
+const promtool = (words: string[], input = '') => spawnSync('promtool', words, { cwd: root, input, encoding: 'utf8' });
+const hasPromtool = promtool(['--version']).status === 0;
 
 async function scrape() {
   const answer = await served.send('GET', '/metrics');
@@ -26,24 +28,14 @@ async function valuesOf(name: string): Promise<Record<string, number>> {
 
 describe('GET /metrics', () => {
   it('the state of the cluster is counted as the node sees it', async () => {
-    const [one, two, three] = [nodeView(1), nodeView(2), nodeView(3, { membership: 'dead', status: 'inactive' })];
-    served.node.answers.status = () => ({
-      cluster: 'c1',
-      mode: 'quorum',
-      self: one.id,
-      leader,
-      nodes: [one, two, three],
-      agents: [
-        agentView('a', { host: one.id, holders: [one.id, two.id, three.id] }),
-        agentView('b', { holders: [two.id], status: 'pending', host: undefined }),
-      ],
-      index: 12,
-    });
     expect(await valuesOf('conclave_nodes')).toEqual({ registering: 0, active: 2, inactive: 1, draining: 0, left: 0 });
-    expect(await valuesOf('conclave_agents')).toEqual({ pending: 1, recovering: 0, active: 1, crash_looping: 0 });
+    expect(await valuesOf('conclave_agents')).toEqual({ pending: 1, recovering: 0, active: 2, crash_looping: 0 });
     expect(await valuesOf('conclave_agents_here')).toEqual({ '': 1 });
     expect(await valuesOf('conclave_replicas_missing')).toEqual({ '': 3 });
     expect(await valuesOf('conclave_term')).toEqual({ '': 7 });
+    expect(await valuesOf('conclave_log_size_bytes')).toEqual({ '': 9_000 });
+    expect(await valuesOf('conclave_snapshot_size_bytes')).toEqual({ '': 700 });
+    expect(await valuesOf('conclave_agent_moves_total')).toEqual({ planned: 4, unplanned: 1 });
   });
 
   it('events are counted by code, without those from before the start', async () => {
@@ -65,6 +57,19 @@ describe('GET /metrics', () => {
       expect(buckets).toEqual(buckets.toSorted((a, b) => a - b));
       expect(buckets.at(-1)).toBe(samples.find((sample) => sample.name === `${name}_count`)?.value);
     }
+  });
+
+  it.skipIf(!hasPromtool)('promtool finds no fault in the metrics and the alerts', async () => {
+    const { payload } = await served.send('GET', '/metrics');
+    expect(promtool(['check', 'metrics'], payload)).toMatchObject({ status: 0, stderr: '' });
+    expect(promtool(['check', 'rules', 'docs/alerts.yml'])).toMatchObject({ status: 0, stderr: '' });
+  });
+
+  it('every row and panel of the dashboard has an explanation', () => {
+    const text = readFileSync(new URL('docs/grafana/conclave.json', root), 'utf8');
+    const { panels } = JSON.parse(text) as { panels: { title: string; description?: string }[] };
+    expect(panels.length).toBeGreaterThan(10);
+    expect(panels.filter(({ description = '' }) => !description.endsWith('.')).map(({ title }) => title)).toEqual([]);
   });
 
   it('a scrape needs a token', async () => {

@@ -1,33 +1,41 @@
-import { gauge, type Metric } from '../../core/interface/metric.ts';
-import type { AgentView, NodeView, StatusView } from '../../core/interface/operation.ts';
+import type { LogCounts } from '../../core/interface/counts.ts';
+import { counter, gauge, histogram, labelled, type Metric } from '../../core/interface/metric.ts';
+import type { CountsView, NodeView } from '../../core/interface/operation.ts';
 
-const nodeStates: readonly NodeView['status'][] = ['registering', 'active', 'inactive', 'draining', 'left'];
-const agentStates: readonly AgentView['status'][] = ['pending', 'recovering', 'active', 'crash_looping'];
+const byState = (name: string, help: string, counts: Readonly<Record<string, number>>): Metric => ({
+  name,
+  help,
+  type: 'gauge',
+  values: labelled('state', counts),
+});
 
-/** One value for each state, also for those that nothing is in: an alert cannot compare a value that is absent. */
-function byState<S extends string>(
-  name: string,
-  help: string,
-  states: readonly S[],
-  all: readonly { status: S }[],
-): Metric {
-  const counts = new Map(states.map((state) => [state, 0]));
-  for (const { status } of all) counts.set(status, (counts.get(status) ?? 0) + 1);
-  return { name, help, type: 'gauge', values: [...counts].map(([state, value]) => ({ value, labels: { state } })) };
+/** Every state has a count, also 0: an alert cannot compare a value that is absent. */
+function countNodes(nodes: readonly NodeView[]): Record<NodeView['status'], number> {
+  const counts = { registering: 0, active: 0, inactive: 0, draining: 0, left: 0 };
+  for (const { status } of nodes) counts[status] += 1;
+  return counts;
 }
 
-/** Number of replicas of agent states that are wanted and not there, or on a node that is not alive. */
-function missingReplicas({ nodes, agents }: StatusView): number {
-  const alive = new Set(nodes.filter(({ membership }) => membership === 'alive').map(({ id }) => id));
-  const missing = agents.map(({ holders, holdersWanted }) =>
-    Math.max(0, holdersWanted - holders.filter((holder) => alive.has(holder)).length),
-  );
-  return missing.reduce((sum, count) => sum + count, 0);
-}
+const logMetrics = ({ entries, bytes, snapshotBytes, termChanges, commitTimes, moves }: LogCounts): Metric[] => [
+  counter('conclave_term_changes_total', 'Changes of the Raft term that this node saw', termChanges),
+  histogram(
+    'conclave_commit_duration_seconds',
+    'Time from the proposal of a command until it is committed and applied, while this node leads',
+    commitTimes,
+  ),
+  gauge('conclave_log_entries', 'Entries that the log of this node holds', entries),
+  gauge('conclave_log_size_bytes', 'Size of the commands in the log of this node', bytes),
+  gauge('conclave_snapshot_size_bytes', 'Size of the latest snapshot of this node; 0 before the first', snapshotBytes),
+  counter(
+    'conclave_agent_moves_total',
+    'Agents of the cluster that got another host: planned by a migration, unplanned after the loss of the host',
+    labelled('cause', moves),
+  ),
+];
 
 /** What this node knows of the cluster. */
-export function clusterMetrics(status: StatusView, isReady: boolean): Metric[] {
-  const { cluster, mode, self, leader, nodes, agents, index } = status;
+export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
+  const { cluster, mode, self, leader, nodes, agents, replicasMissing, index } = counts;
   const own = nodes.find(({ id }) => id === self);
   const labels = { cluster, id: self, name: own?.name ?? '', site: own?.site ?? '' };
   return [
@@ -43,11 +51,12 @@ export function clusterMetrics(status: StatusView, isReady: boolean): Metric[] {
       values: leader === undefined ? [] : [{ value: leader.term }],
     },
     gauge('conclave_log_index', 'Log index up to which this node has applied the log', index),
-    byState('conclave_nodes', 'Nodes by state, as this node sees them', nodeStates, nodes),
+    ...logMetrics(counts.log),
+    byState('conclave_nodes', 'Nodes by state, as this node sees them', countNodes(nodes)),
     gauge('conclave_voters', 'Nodes that vote', nodes.filter(({ voter }) => voter).length),
-    byState('conclave_agents', 'Agents by state', agentStates, agents),
-    gauge('conclave_agents_here', 'Agents on this node', agents.filter(({ host }) => host === self).length),
+    byState('conclave_agents', 'Agents by state', agents),
+    gauge('conclave_agents_here', 'Agents on this node', own?.agents ?? 0),
     gauge('conclave_tasks_waiting', 'Tasks that wait for the agents on this node', own?.load?.queueDepth ?? 0),
-    gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', missingReplicas(status)),
+    gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', replicasMissing),
   ];
 }

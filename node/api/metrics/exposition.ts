@@ -12,12 +12,12 @@ function labelsText(labels: Readonly<Record<string, string>>): string {
 
 const line = (name: string, { value, labels = {} }: MetricValue): string => `${name}${labelsText(labels)} ${value}`;
 
-function histogramLines(name: string, { labels = {}, buckets, sum, count }: Distribution): string[] {
+function histogramLines(name: string, { buckets, sum, count }: Distribution): string[] {
   return [
-    ...buckets.map(([bound, value]) => line(`${name}_bucket`, { value, labels: { ...labels, le: String(bound) } })),
-    line(`${name}_bucket`, { value: count, labels: { ...labels, le: '+Inf' } }),
-    line(`${name}_sum`, { value: sum, labels }),
-    line(`${name}_count`, { value: count, labels }),
+    ...buckets.map(([bound, value]) => line(`${name}_bucket`, { value, labels: { le: String(bound) } })),
+    line(`${name}_bucket`, { value: count, labels: { le: '+Inf' } }),
+    line(`${name}_sum`, { value: sum }),
+    line(`${name}_count`, { value: count }),
   ];
 }
 
@@ -26,9 +26,7 @@ export function expositionOf(metrics: readonly Metric[]): string {
   const lines = metrics.flatMap((metric) => {
     const { name, help, type } = metric;
     const values =
-      metric.type === 'histogram'
-        ? metric.values.flatMap((each) => histogramLines(name, each))
-        : metric.values.map((each) => line(name, each));
+      metric.type === 'histogram' ? histogramLines(name, metric.value) : metric.values.map((each) => line(name, each));
     return [`# HELP ${name} ${escaped(help)}`, `# TYPE ${name} ${type}`, ...values];
   });
   return `${lines.join('\n')}\n`;

@@ -17,9 +17,9 @@ export const metricsRoutes: readonly Route[] = [
         type: 'counter',
         values: [...api.reports.counts()].map(([code, value]) => ({ value, labels: { code } })),
       };
-      const status = await perform(api, { type: 'status' });
+      const counts = await perform(api, { type: 'counts' });
       reply.type(expositionType);
-      return expositionOf([...clusterMetrics(status, api.ready().ready), events, ...api.metrics()]);
+      return expositionOf([...clusterMetrics(counts, api.ready().ready), events, ...api.metrics()]);
     },
   },
 ];

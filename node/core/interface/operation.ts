@@ -20,6 +20,7 @@ import type { Plan, PlanApplied, PlanOperation } from '../model/plan.ts';
 import type { RebalanceView, RebalanceWish } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';
 import type { NodeId } from '../wire/message.ts';
+import type { LogCounts } from './counts.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -34,6 +35,8 @@ export interface Page {
 export type Operation =
   /** Without `consistency`, the result comes from the local state of the node that was asked. */
   | { type: 'status'; consistency?: Consistency }
+  /** The status in numbers, for the metrics of the node that was asked. */
+  | { type: 'counts' }
   | ({ type: 'nodes'; consistency?: Consistency } & Page)
   | ({ type: 'agents'; consistency?: Consistency } & Page)
   /**
@@ -344,8 +347,17 @@ export interface StatusView {
   index: number;
 }
 
+/** The status with numbers in place of the agents. */
+export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
+  agents: Record<AgentView['status'], number>;
+  /** Replicas of agent states that are wanted and have no node, or a node that is not alive. */
+  replicasMissing: number;
+  log: LogCounts;
+}
+
 export interface Results {
   status: StatusView;
+  counts: CountsView;
   nodes: NodeView[];
   agents: AgentView[];
   agent: AgentView;

@@ -15,6 +15,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import { loadState } from '../state-machine/state-snapshot.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Compaction } from './compaction.ts';
+import { LogCounter } from './log-counter.ts';
 import { LogFreshness } from './log-freshness.ts';
 import { LogRecords, type StoredLog } from './log-records.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
@@ -41,10 +42,11 @@ export class Decisions {
   decidedIndex = 0;
   raft: Raft;
   readonly freshness: LogFreshness;
+  readonly counter = new LogCounter();
   readonly #context: Context;
   readonly #events: DecisionEvents;
   /** Proposals of this leadership that are not applied yet, by log index. Bounded by the log's backlog. */
-  readonly #proposals = new Map<number, { term: number; done: OnResult }>();
+  readonly #proposals = new Map<number, { term: number; atMs: number; done: OnResult | undefined }>();
   /** What `proposeOnce` proposed in this term and is not applied yet: names by topic. */
   #underWay = { term: 0, topics: new Map<string, Set<string>>() };
   readonly #records: LogRecords;
@@ -128,7 +130,7 @@ export class Decisions {
     const command = { ...draft, atMs: this.#context.wallMs };
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs);
     if (outcome.ok) {
-      if (done !== undefined) this.#proposals.set(outcome.index, { term: outcome.term, done });
+      this.#proposals.set(outcome.index, { term: outcome.term, atMs: this.#context.nowMs, done });
       return;
     }
     done?.(refusal(this.#whyRefused(outcome.reason)));
@@ -251,7 +253,7 @@ export class Decisions {
     for (const [place, { done }] of this.#proposals) {
       if (place > index) continue;
       this.#proposals.delete(place);
-      done(refusal(errors.leaderUnknown({})));
+      done?.(refusal(errors.leaderUnknown({})));
     }
     this.#events.snapshotInstalled();
   }
@@ -280,23 +282,27 @@ export class Decisions {
     if (proposed === undefined) return;
     this.#proposals.delete(entry.index);
     // An entry of another leader has this index, so the proposal that was made here was never committed at it.
-    if (proposed.term !== entry.term) proposed.done(refusal(errors.leaderUnknown({})));
+    if (proposed.term !== entry.term) proposed.done?.(refusal(errors.leaderUnknown({})));
   }
 
   #applyCommand(entry: Entry): void {
     const command = decodeCommand(entry.data);
     if (command.kind !== 'kvPut' && command.kind !== 'kvDelete') this.decidedIndex = entry.index;
+    const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, entry.index);
     if (news !== undefined) {
       if (command.kind === 'eventReported') this.#reportSeen(entry.index, command, news);
       else this.#report(entry, command.atMs, news.kind, news.text, news.details);
+      if (command.kind === 'agentPlace' && !this.#isHistory({ index: entry.index, atMs: command.atMs }))
+        this.counter.onPlaced(command, from);
       this.#events.applied(news);
       if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
     }
     const proposed = this.#proposals.get(entry.index);
     if (proposed === undefined || proposed.term !== entry.term) return;
     this.#proposals.delete(entry.index);
-    proposed.done(result);
+    this.counter.onCommitted(this.#context.nowMs - proposed.atMs);
+    proposed.done?.(result);
   }
 
   #report(entry: Entry, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
@@ -330,7 +336,7 @@ export class Decisions {
    * Of the others, those whose entries were on disk at the start are older, and so are those that the leader's clock
    * dates before the start. That clock may be wrong, so it is checked last.
    */
-  #isHistory({ index, atMs }: Report): boolean {
+  #isHistory({ index, atMs }: Pick<Report, 'index' | 'atMs'>): boolean {
     const { self, start } = this.#context;
     const session = this.state.sessionOf(self, start);
     if (session !== undefined && index >= Number(session)) return false;
@@ -342,6 +348,7 @@ export class Decisions {
     const before = this.#lastLeadership;
     if (now.leader === before.leader && now.ready === before.ready && now.term === before.term) return;
     this.#lastLeadership = now;
+    if (before.term > 0 && now.term !== before.term) this.counter.onTermChanged();
     if (before.leader === this.#context.self && now.leader !== this.#context.self) this.#loseProposals();
     this.#events.leadershipChanged();
   }
@@ -352,7 +359,7 @@ export class Decisions {
   #loseProposals(): void {
     const lost = [...this.#proposals.values()];
     this.#proposals.clear();
-    for (const { done } of lost) done(refusal(errors.leaderUnknown({})));
+    for (const { done } of lost) done?.(refusal(errors.leaderUnknown({})));
   }
 }
 

@@ -176,6 +176,14 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     ok: true,
     result: views.status(context.out.cluster),
   })),
+  counts: {
+    check: () => undefined,
+    target: 'self',
+    does: 'other',
+    // A scrape must show a disk that hangs, so it cannot wait for that disk.
+    isUrgent: true,
+    handle: (_, { context, views }, _info, done) => done({ ok: true, result: views.counts(context.out.cluster) }),
+  },
   nodes: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.nodes(page) })),
   agents: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.agents(page) })),
   agent: {

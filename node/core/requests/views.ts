@@ -10,6 +10,7 @@ import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import type {
   AgentView,
+  CountsView,
   ExplanationView,
   LeaderView,
   LoadView,
@@ -37,6 +38,7 @@ import { offerOf } from '../state-machine/offer.ts';
 import { priorityOf } from '../state-machine/priority.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
+import { AgentCensus } from './agent-census.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
 import { typeView, typeViews } from './type-views.ts';
 
@@ -93,6 +95,8 @@ export class Views {
   readonly #autonomy: ViewSources['autonomy'];
   /** Why a node's process ended, as far as this node knows. */
   readonly #exits: ViewSources['exits'];
+  /** Begins with the first scrape, so a node that nobody scrapes does not pay for it. */
+  #census: AgentCensus | undefined;
 
   constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits }: ViewSources) {
     this.#voters = manager.voters;
@@ -115,14 +119,30 @@ export class Views {
   }
 
   status(cluster: string): StatusView {
+    return { ...this.#summary(cluster), agents: this.agents(), autonomy: this.#autonomy.view() };
+  }
+
+  counts(cluster: string): CountsView {
+    const { state, raft, counter } = this.#decisions;
+    this.#census ??= new AgentCensus(state);
+    return {
+      ...this.#summary(cluster),
+      agents: this.#census.byStatus((agent) => {
+        const status = statusOfAgent(state, agent);
+        return status === 'active' ? (this.#withoutEngine(agent)?.status ?? status) : status;
+      }),
+      replicasMissing: this.#census.missingReplicas(),
+      log: counter.counts(raft),
+    };
+  }
+
+  #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
     return {
       cluster,
       mode: this.#decisions.hearsQuorum() ? 'quorum' : 'autonomous',
       self: this.#self,
       leader: this.leader(),
       nodes: this.nodes(),
-      agents: this.agents(),
-      autonomy: this.#autonomy.view(),
       index: this.#decisions.state.index,
     };
   }
@@ -295,13 +315,14 @@ function migrationView(state: ClusterState, migration: Migration, progress: Hand
   };
 }
 
-function statusOfAgent(state: ClusterState, agent: AgentRecord, isActive: boolean): AgentView['status'] {
+/** `AgentCensus` has to know each field of the record that is read here. */
+function statusOfAgent(state: ClusterState, agent: AgentRecord): AgentView['status'] {
   const { placement, crashLoop, gaveWay, decision } = agent;
   // The agent's host is gone, and no other node can take the agent.
   const isStranded = placement !== undefined && !state.stands(placement) && decision !== undefined && !decision.node;
   if (placement === undefined || gaveWay !== undefined || isStranded) return 'pending';
   if (crashLoop !== undefined) return 'crash_looping';
-  return isActive ? 'active' : 'recovering';
+  return agent.active?.epoch === placement.epoch && state.stands(placement) ? 'active' : 'recovering';
 }
 
 function agentView(
@@ -312,12 +333,11 @@ function agentView(
 ): Omit<AgentView, 'failures' | 'size' | 'stuck'> {
   const { placement } = agent;
   const host = agent.gaveWay === undefined ? placement?.host : undefined;
-  const active = placement !== undefined && agent.active?.epoch === placement.epoch && state.stands(placement);
   return {
     id: agent.id,
     type: agent.type,
     strategy: agent.strategy,
-    status: statusOfAgent(state, agent, active),
+    status: statusOfAgent(state, agent),
     host,
     hostName: host && state.members.get(host)?.profile.name,
     epoch: placement?.epoch ?? 0,

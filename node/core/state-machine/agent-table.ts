@@ -170,6 +170,12 @@ export class AgentTable extends Map<string, AgentRecord> {
     return changes;
   }
 
+  /** Tells a reader that lives as long as this table of all present agents, and then of every change. */
+  follow(reader: Derived): void {
+    for (const [id, agent] of this) reader.update(id, undefined, agent);
+    this.#derived.push(reader);
+  }
+
   /** The existing agents among these ids, each once, oldest first. */
   named(...ids: Iterable<string>[]): AgentRecord[] {
     const found = new Set<AgentRecord>();

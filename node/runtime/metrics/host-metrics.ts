@@ -1,6 +1,6 @@
-import { gauge, type Metric } from '../../core/interface/metric.ts';
+import { Histogram } from '../../core/interface/histogram.ts';
+import { counter, gauge, histogram, labelled, type Metric } from '../../core/interface/metric.ts';
 import type { Outcome } from '../../core/interface/operation.ts';
-import { Histogram } from './histogram.ts';
 import { Tally } from './tally.ts';
 
 /** Present values that others know. */
@@ -17,6 +17,8 @@ export class HostMetrics {
   readonly #received = new Tally<'type'>();
   #sentBytes = 0;
   #receivedBytes = 0;
+  readonly #gossip = { sent: 0, received: 0 };
+  #restarts = 0;
   readonly #requests = new Tally<'operation' | 'code'>();
   readonly #taskTimes = new Histogram();
   readonly #writeTimes = new Histogram();
@@ -30,6 +32,15 @@ export class HostMetrics {
   onReceived(type: string, bytes: number): void {
     this.#received.add({ type });
     this.#receivedBytes += bytes;
+  }
+
+  onGossip(direction: 'sent' | 'received'): void {
+    this.#gossip[direction] += 1;
+  }
+
+  /** Records that the code of an agent on this node ended or did not start. */
+  onAgentFailed(): void {
+    this.#restarts += 1;
   }
 
   /** Records the answer to a request of a client. */
@@ -60,32 +71,44 @@ export class HostMetrics {
       histogram(
         'conclave_task_duration_seconds',
         'Time from a task to its result, as its entry node sees it',
-        this.#taskTimes,
+        this.#taskTimes.value(),
       ),
-      histogram('conclave_disk_write_duration_seconds', 'Time until a batch is durable on disk', this.#writeTimes),
+      histogram(
+        'conclave_disk_write_duration_seconds',
+        'Time until a batch is durable on disk',
+        this.#writeTimes.value(),
+      ),
       histogram(
         'conclave_event_loop_delay_seconds',
         'Longest delay of the event loop in each second; delays keep the node from its heartbeats',
-        this.#loopDelays,
+        this.#loopDelays.value(),
       ),
       gauge('conclave_connections', 'Connected nodes', connections),
       counter('conclave_messages_sent_total', 'Messages to other nodes', this.#sent.values()),
       counter('conclave_messages_received_total', 'Messages from other nodes', this.#received.values()),
-      counter('conclave_sent_bytes_total', 'Size of these messages before encryption', [{ value: this.#sentBytes }]),
-      counter('conclave_received_bytes_total', 'Size of these messages before encryption', [
-        { value: this.#receivedBytes },
-      ]),
-      counter('conclave_agents_cpu_seconds_total', 'Processor time of the process for agents in threads', [
-        { value: agents.cpuMs / 1_000 },
-      ]),
+      counter('conclave_sent_bytes_total', 'Size of these messages before encryption', this.#sentBytes),
+      counter('conclave_received_bytes_total', 'Size of these messages before encryption', this.#receivedBytes),
+      counter(
+        'conclave_gossip_messages_total',
+        'Those of these messages that this node published or received by gossip',
+        labelled('direction', this.#gossip),
+      ),
+      counter(
+        'conclave_agent_restarts_total',
+        'Times that the code of an agent on this node ended or did not start, and had to be started again',
+        this.#restarts,
+      ),
+      counter(
+        'conclave_agents_cpu_seconds_total',
+        'Processor time of the process for agents in threads',
+        agents.cpuMs / 1_000,
+      ),
       gauge(
         'conclave_agents_resident_memory_bytes',
         'Resident memory of the process for agents in threads',
         agents.residentBytes,
       ),
-      counter('process_cpu_seconds_total', 'Processor time of the process of the node', [
-        { value: (user + system) / 1e6 },
-      ]),
+      counter('process_cpu_seconds_total', 'Processor time of the process of the node', (user + system) / 1e6),
       gauge('process_resident_memory_bytes', 'Resident memory of the process of the node', process.memoryUsage.rss()),
       gauge(
         'process_start_time_seconds',
@@ -95,21 +118,3 @@ export class HostMetrics {
     ];
   }
 }
-
-const counter = (
-  name: string,
-  help: string,
-  values: Extract<Metric, { type: 'counter' | 'gauge' }>['values'],
-): Metric => ({
-  name,
-  help,
-  type: 'counter',
-  values,
-});
-
-const histogram = (name: string, help: string, measured: Histogram): Metric => ({
-  name,
-  help,
-  type: 'histogram',
-  values: [measured.value()],
-});
