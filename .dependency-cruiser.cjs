@@ -1,5 +1,5 @@
 // Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
-const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sim|strategies|test|web)/';
+const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sim|strategies|test|timeline|web)/';
 
 /** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
 const orders = {
@@ -33,6 +33,7 @@ const orders = {
     'threads',
     'worker-process',
   ],
+  timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'what-if', 'cluster', 'api-document'],
   sim: [
     'engine',
@@ -85,6 +86,19 @@ module.exports = {
       to: { path: ours, pathNot: '^$1/' },
     },
     {
+      name: 'timeline-knows-nobody',
+      comment: 'The report of the simulator and the page show the same component, which runs in a browser.',
+      severity: 'error',
+      from: { path: '^timeline/' },
+      to: { pathNot: '^timeline/' },
+    },
+    {
+      name: 'timeline-in-browsers-only',
+      severity: 'error',
+      from: { path: '^(docker|node|sim)/', pathNot: '^sim/report/' },
+      to: { path: '^timeline/' },
+    },
+    {
       name: 'core-knows-leaves-only',
       severity: 'error',
       from: { path: '^node/core/' },
@@ -95,7 +109,7 @@ module.exports = {
       comment: 'The runtime, the API and the simulator are hosts of the same core and do not know each other.',
       severity: 'error',
       from: { path: '^(node/runtime|node/api|sim)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/store|consensus|strategies)/' },
+      to: { path: ours, pathNot: '^($1|node/core|node/store|consensus|strategies|timeline)/' },
     },
     {
       name: 'store-knows-core-only',
@@ -142,7 +156,7 @@ module.exports = {
       comment: 'docker/ and web/ speak to a node over Docker and HTTP.',
       severity: 'error',
       from: { path: '^(docker|web)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/api)/' },
+      to: { path: ours, pathNot: '^($1|node/core|node/api|timeline)/' },
     },
     {
       name: 'cli-stays-outside',

@@ -228,7 +228,7 @@ export async function buildAll() {
 export function isStale() {
   const builtAtMs = statSync(note, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const sources = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.types.json', 'scripts'];
-  for (const room of ['consensus', 'strategies', 'node', 'docker', 'examples', 'sim', 'web', 'scripts']) {
+  for (const room of ['consensus', 'strategies', 'node', 'docker', 'examples', 'sim', 'timeline', 'web', 'scripts']) {
     sources.push(room, ...readdirSync(join(root, room), { recursive: true }).map((name) => join(room, name)));
   }
   return sources.some((name) => (statSync(join(root, name), { throwIfNoEntry: false })?.mtimeMs ?? 0) > builtAtMs);

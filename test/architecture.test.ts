@@ -84,6 +84,13 @@ const imports: Import[] = [
   { from: 'examples/e9/agent.ts', to: 'node/runtime/store/store.ts', how: 'type' },
   { from: 'examples/f1/agent.ts', to: 'node/runtime/store/store.ts', forbiddenBy: 'examples-take-types-only' },
   { from: 'sim/f2.ts', to: 'test/world.ts', forbiddenBy: 'product-without-tests' },
+  // the timeline
+  { from: 'sim/report/h1.ts', to: 'timeline/timeline.ts' },
+  { from: 'web/time/h2.ts', to: 'timeline/timeline.ts' },
+  { from: 'timeline/h3.ts', to: 'sim/run/run.ts', how: 'type', forbiddenBy: 'timeline-knows-nobody' },
+  { from: 'timeline/h4.ts', to: 'node/core/node.ts', how: 'type', forbiddenBy: 'timeline-knows-nobody' },
+  { from: 'timeline/h5.ts', to: 'node:fs', forbiddenBy: 'timeline-knows-nobody' },
+  { from: 'node/api/h6.ts', to: 'timeline/timeline.ts', forbiddenBy: 'timeline-in-browsers-only' },
   // inside a room
   { from: 'node/core/membership/g1.ts', to: 'node/core/model/errors.ts' },
   { from: 'node/core/model/g2.ts', to: 'node/core/membership/peers.ts', forbiddenBy: 'folders-know-those-before' },
@@ -119,7 +126,7 @@ function plant(): Result {
   }
   write('sim/loop.ts', "import type { B } from './loop-back.ts';\nexport interface A { b: B }\n");
   write('sim/loop-back.ts', "import type { A } from './loop.ts';\nexport interface B { a: A }\n");
-  return cruise(planted, ['consensus', 'strategies', 'node', 'sim', 'docker', 'web', 'examples', 'test']);
+  return cruise(planted, ['consensus', 'strategies', 'node', 'sim', 'docker', 'timeline', 'web', 'examples', 'test']);
 }
 
 describe('the import rule', () => {

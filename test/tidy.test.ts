@@ -19,7 +19,7 @@ function readTree(folder = root): [string, string][] {
 }
 
 const tree = readTree().filter(([file]) => file !== generated);
-const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|web)\/.*\.tsx?$/.test(file));
+const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|timeline|web)\/.*\.tsx?$/.test(file));
 const pure = product.filter(([file]) => /^(consensus|strategies|node\/core)\//.test(file));
 const insideNode = product.filter(([file]) => /^node\/(?!cli\/|main\.ts$)/.test(file));
 

@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
+
+import { byId, element, icon } from '../../timeline/element.ts';
+import { formatMs } from '../../timeline/model/clock.ts';
 import type { Recording } from '../run/recording.ts';
-import { formatMs } from './chart/scale.ts';
-import { byId, element, icon } from './element.ts';
 
 const tick = 'M-6.5 0.2-4.6-1.7-1.8 1.1 4.6-5.3 6.5-3.4-1.8 5Z';
 const cross = 'M-6.5-4.4-4.4-6.5 0-2.1 4.4-6.5 6.5-4.4 2.1 0 6.5 4.4 4.4 6.5 0 2.1-4.4 6.5-6.5 4.4-2.1 0Z';

@@ -104,7 +104,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the report page in a browser (needs 
 
   const range = (page: Page): Promise<string> => page.locator('#range').innerText();
   const picture = (page: Page, id: string): Promise<string> =>
-    page.evaluate((name) => (document.getElementById(name) as HTMLCanvasElement).toDataURL(), id);
+    page.locator(`#${id}`).evaluate((canvas: HTMLCanvasElement) => canvas.toDataURL());
   async function changed(page: Page, before: string): Promise<void> {
     await expect.poll(() => range(page)).not.toBe(before);
   }
@@ -287,8 +287,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the report page in a browser (needs 
     expect(await page.locator('.row').count()).toBeLessThan(100);
     await page.click('#whole');
     await page.check('#messages');
-    const frames = await page.evaluate(async () => {
-      const lanes = document.getElementById('lanes') as HTMLCanvasElement;
+    const frames = await page.locator('#lanes').evaluate(async (lanes) => {
       const { left, top } = lanes.getBoundingClientRect();
       let drawn = 0;
       for (; drawn < 20; drawn++) {
@@ -299,7 +298,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the report page in a browser (needs 
       return drawn;
     });
     expect(frames).toBe(20);
-    await page.evaluate(() => document.getElementById('scroller')?.scrollTo(0, 1e6));
+    await page.locator('#scroller').evaluate((scroller) => scroller.scrollTo(0, 1e6));
     await page.locator('#names li').last().waitFor();
   });
 });
