@@ -4,6 +4,7 @@ import { Outbox } from '../node/core/interface/outbox.ts';
 import { Decisions } from '../node/core/log/decisions.ts';
 import type { Detector } from '../node/core/membership/detector.ts';
 import { LoadBoard } from '../node/core/membership/load-board.ts';
+import { pastStates } from '../node/core/model/inspection.ts';
 import { defaultSettings, limits, logVersion } from '../node/core/model/settings.ts';
 import { Holder } from '../node/core/replication/holder.ts';
 import { restore } from '../node/core/replication/restored.ts';
@@ -69,6 +70,7 @@ export class LeaderAlone {
       start: 'start',
       profile: profileOf(self),
       queuedBytes: queuedBytes(),
+      pastStates: pastStates(),
       settings: { ...defaultSettings, rebalanceEveryMs: 0 },
       out: new Outbox(),
       random: () => 0.5,

@@ -164,13 +164,16 @@ type Parts = Awaited<ReturnType<typeof openParts>>;
 function createRunner(
   environment: Environment,
   parts: Parts,
-  events: RunnerEvents,
+  { events, printed }: { events: RunnerEvents; printed: (agent: string, line: string) => void },
   logger: Logger,
   reportEvent: ReportEvent,
 ): Runner {
   const { dataDirectory, interpreters, containers } = environment;
   const { transport, admission, agentVariables: variables } = parts;
-  const log = (agent: string | undefined, line: string): void => logger.info({ agent }, line);
+  const log = (agent: string | undefined, line: string): void => {
+    logger.info({ agent }, line);
+    if (agent !== undefined) printed(agent, line);
+  };
   const trouble = (reason: string): void =>
     logger.warn({ reason }, 'containers of agents that are not needed cannot be removed: tried again later');
   const warned = (warning: string): void => logger.warn({ warning }, `the container engine warns: ${warning}`);
@@ -244,8 +247,8 @@ function createHost(
   return new LiveHost({
     transport,
     store,
-    createRunner: (events) => {
-      runner = createRunner(environment, parts, events, log, reportEvent);
+    createRunner: (events, printed) => {
+      runner = createRunner(environment, parts, { events, printed }, log, reportEvent);
       return runner;
     },
     createNode: (at) => {

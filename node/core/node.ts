@@ -21,6 +21,7 @@ import { Membership } from './membership/membership.ts';
 import { type PeerFacts, Peers } from './membership/peers.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
+import { pastStates } from './model/inspection.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
@@ -117,6 +118,7 @@ const contextOf = ({ id, start, profile, settings, at, random }: NodeInit, boot:
   start,
   profile,
   queuedBytes: queuedBytes(),
+  pastStates: pastStates(),
   settings: { ...defaultSettings, ...settings },
   out,
   random,

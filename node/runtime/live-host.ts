@@ -14,8 +14,8 @@ import type { Runner, RunnerEvents, Store, Transport, TransportEvents } from './
 export interface LiveHostInit {
   transport: Transport;
   store: Store;
-  /** Creates the runner, which reports to `events`. */
-  createRunner(events: RunnerEvents): Runner;
+  /** Creates the runner, which reports to `events`, and passes each line that an agent prints to `printed`. */
+  createRunner(events: RunnerEvents, printed: (agent: string, line: string) => void): Runner;
   /** Creates the node. `at`: time of its start. */
   createNode(at: Instant): Node;
   onReport(report: Report): void;
@@ -79,7 +79,7 @@ export class LiveHost {
   constructor(init: LiveHostInit) {
     this.#init = init;
     this.#foundBatch = init.store.batch;
-    this.#runner = init.createRunner({
+    const events: RunnerEvents = {
       chunk: (agent, epoch, bytes) => this.#gather({ type: 'stateChunk', agent, epoch, bytes }),
       started: (agent, epoch, state) => this.dispatch({ type: 'agentStarted', agent, epoch, state }),
       ran: (agent, epoch, task, ok, value, state, outputs) =>
@@ -89,7 +89,13 @@ export class LiveHost {
       prepared: (agent, migration, reason) => this.dispatch({ type: 'agentPrepared', agent, migration, reason }),
       failed: (agent, epoch, reason, innocent, atRest) =>
         this.dispatch({ type: 'agentFailed', agent, epoch, reason, innocent, atRest }),
-    });
+    };
+    this.#runner = init.createRunner(events, (agent, line) => this.#onPrinted(agent, line));
+  }
+
+  /** A line waits for the next event, so that printing wakes nothing. A request for the output is such an event. */
+  #onPrinted(agent: string, line: string): void {
+    if (!this.#isStopped) this.#inbox.push({ type: 'agentPrinted', agent, atMs: now().wallMs, line });
   }
 
   /** The node; undefined until `start` has found out under which addresses it can be reached. */

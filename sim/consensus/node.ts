@@ -122,6 +122,7 @@ export class ConsensusNode implements SimNode {
     agentFailed: () => {},
     seen: () => {},
     agentPrepared: () => {},
+    agentPrinted: () => {},
   };
 
   #ask({ request, operation }: EventOf<'request'>): void {

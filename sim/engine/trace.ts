@@ -116,6 +116,7 @@ export class Trace {
       this.#mixMove(agent, migration);
       this.#mixText(reason);
     },
+    agentPrinted: ({ line }) => this.#mixText(line),
     agentFailed: (event) => {
       this.#mixInstance(event, undefined);
       this.#mixText(event.reason);

@@ -18,8 +18,10 @@ import type { BranchEntry } from '../../node/core/model/branch.ts';
 import type { DrainView } from '../../node/core/model/drain.ts';
 import { type ConclaveError, toErrorBody } from '../../node/core/model/errors.ts';
 import type { GroupView } from '../../node/core/model/group.ts';
+import { encodeMailbox } from '../../node/core/model/mailbox.ts';
 import type { RebalanceView } from '../../node/core/model/rebalance.ts';
 import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 
 const keys = generateKeyPairSync('ed25519');
@@ -318,6 +320,25 @@ const defaults: Required<Answers> = {
     rebalanceView(wish === 'suspend' ? { phase: 'suspended', text: 'suspended by an operator' } : {}),
   task: ({ agent, task }) => ({ agent, task, value: new TextEncoder().encode('{"totalCount":3}') }),
   state: ({ agent }) => ({ agent, epoch: 12, sequence: 5, state: new TextEncoder().encode('{"totalCount":3}') }),
+  history: ({ agent }) => ({
+    agent,
+    hostName: 'node-2',
+    begins: 'arrival',
+    steps: [
+      { epoch: 12, sequence: 5, task: 'order-5', atMs: 2_000, bytes: 16, state: toBytes('{"totalCount":3}') },
+      { epoch: 9, sequence: 4, task: '', atMs: 1_000, bytes: 16, state: toBytes('{"totalCount":2}') },
+    ],
+  }),
+  output: ({ agent }) => ({ agent, hostName: 'node-2', begins: 'creation', lines: [{ atMs: 1_000, text: 'ready' }] }),
+  mailbox: ({ agent }) => ({
+    agent,
+    hostName: 'node-2',
+    mailbox: encodeMailbox({
+      letters: [{ id: '~m:c:7-4-0-0', sequence: 4, to: 'ledger', task: { credit: 5 }, priority: 5, key: agent }],
+      timers: [{ name: 'close', id: '~t:c:7-4-0', atMs: 60_000, task: { close: true } }],
+    }),
+    deliveries: ['sent'],
+  }),
   fork: ({ agent, fork, number }) => {
     const bytes = new TextEncoder().encode('{"totalCount":3}');
     const message = {

@@ -45,7 +45,7 @@ describeWithDocker('agents as containers beside three processes', () => {
         const add = async (task: string, by: string): Promise<unknown> => {
           let result: unknown;
           await testbed.until(`task ${task} is done`, async () => {
-            const body = { id: task, payload: { add: 1 }, ttl_ms: 5_000 };
+            const body = { id: task, payload: { add: 1, print: `${task}\n` }, ttl_ms: 5_000 };
             const answer = await testbed.call(by, '/agents/boxed/tasks', body, 10_000).catch(() => undefined);
             if (answer?.status !== 200) return false;
             ({ result } = answer.body as TaskJson);
@@ -57,6 +57,8 @@ describeWithDocker('agents as containers beside three processes', () => {
         const before: StatusJson = await testbed.status();
         const host = before.nodes.find(({ id }) => id === before.agents[0]?.host)?.name ?? '';
         const other = testbed.nodes.find(({ name }) => name !== host)?.admin ?? '';
+        const output = async () => (await testbed.call(other, '/agents/boxed/output')).body;
+        await expect.poll(output, { timeout: 30_000 }).toMatchObject({ lines: [{ node: host, text: 't1' }] });
         await testbed.fleet.kill(host);
         expect(await add('t2', other)).toBe(2);
         // The dead host's container still exists: no other node may remove it.

@@ -1,5 +1,6 @@
 import { type Context, queuedBytes } from '../../node/core/interface/context.ts';
 import { Outbox } from '../../node/core/interface/outbox.ts';
+import { pastStates } from '../../node/core/model/inspection.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { Profile } from '../../node/core/wire/message.ts';
 
@@ -15,5 +16,6 @@ export const nodeContext = (changes: Partial<Context> = {}): Context => ({
   nowMs: 0,
   wallMs: 0,
   queuedBytes: queuedBytes(),
+  pastStates: pastStates(),
   ...changes,
 });

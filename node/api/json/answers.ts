@@ -279,7 +279,7 @@ export const StatusAnswer = Type.Object({
   index: number('log index of the answer'),
 });
 
-const provisional = {
+export const provisional = {
   provisional: Type.Optional(flag('a branch answered, which has yet to be reconciled')),
   branch: Type.Optional(text()),
 };

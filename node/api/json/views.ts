@@ -390,13 +390,13 @@ export function branchOutputsJson({ letters, timers, takenBack }: BranchOutputs)
   };
 }
 
-function withRaw(head: Record<string, unknown>, key: string, raw: string): string {
+export function withRaw(head: Record<string, unknown>, key: string, raw: string): string {
   return `${toSafeJson(head).slice(0, -1)},${JSON.stringify(key)}:${raw}}`;
 }
 
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-function jsonOrBase64(bytes: Uint8Array): { encoding: 'json' | 'base64'; text: string } {
+export function jsonOrBase64(bytes: Uint8Array): { encoding: 'json' | 'base64'; text: string } {
   try {
     const text = strictDecoder.decode(bytes);
     JSON.parse(text);

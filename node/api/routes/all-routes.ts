@@ -5,6 +5,7 @@ import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
+import { inspectionRoutes } from './inspection-routes.ts';
 import { kvRoutes } from './kv-routes.ts';
 import { metricsRoutes } from './metrics-routes.ts';
 import { nodeRoutes } from './node-routes.ts';
@@ -25,6 +26,7 @@ export const allRoutes: readonly Route[] = [
   ...rebalanceRoutes,
   ...agentRoutes,
   ...explainRoutes,
+  ...inspectionRoutes,
   ...forkRoutes,
   ...taskRoutes,
   ...typeRoutes,

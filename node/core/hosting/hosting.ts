@@ -1,7 +1,9 @@
 import type { Context } from '../interface/context.ts';
 import type { EventOf } from '../interface/event.ts';
 import { isOvertaken, restoredAtIndexOf } from '../model/agent-loss.ts';
+import { printedLines } from '../model/inspection.ts';
 import { limits } from '../model/settings.ts';
+import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
@@ -47,6 +49,8 @@ export class Hosting {
   readonly #senders: MessageSenders;
   readonly #reserve: ThreadReserve;
   readonly reports: HolderReports;
+  /** The latest output of the agents. It outlasts their instances, since it often tells why these have ended. */
+  readonly output = printedLines();
   readonly #instances = new Map<string, Instance>();
   /**
    * Tasks that arrived before the log entry that places their agent here. Their number, bytes and waiting time are
@@ -93,6 +97,7 @@ export class Hosting {
     const epoch = this.#epochHere(agent);
     this.#preparations.onDecided(id);
     this.#leftovers.onDecided(id, agent);
+    if (!this.#isHereOrComing(agent)) this.output.delete(id);
     if (agent === undefined || epoch === undefined) {
       if (instance !== undefined) this.#end(instance);
       return;
@@ -104,6 +109,11 @@ export class Hosting {
     this.#instances.get(id)?.onMigration(agent.migration);
     if (agent.upgrade?.settled === false) return;
     this.#instances.get(id)?.onUpgradeSettled();
+  }
+
+  #isHereOrComing(agent: AgentRecord | undefined): boolean {
+    const { self } = this.#context;
+    return agent?.placement?.host === self || agent?.migration?.target === self;
   }
 
   /** The epoch in which this boot of the node has to run the agent; undefined when it has not. */
@@ -158,6 +168,7 @@ export class Hosting {
   /** Removes and ends an instance that `host` added. */
   release(instance: Instance): void {
     if (this.#instances.get(instance.name) === instance) this.#instances.delete(instance.name);
+    this.output.delete(instance.name);
     instance.depose();
   }
 
@@ -255,6 +266,12 @@ export class Hosting {
     this.#by(agent, epoch)?.onProgress(task, value);
   }
 
+  onPrinted({ agent, atMs, line }: EventOf<'agentPrinted'>): void {
+    // Code that was stopped may still print, and its lines must not be taken for those of a later agent of that name.
+    if (!this.#instances.has(agent) && !this.#isHereOrComing(this.#state.agents.get(agent))) return;
+    this.output.add(agent, { atMs, text: toBytes(line) });
+  }
+
   onFailed({ agent, epoch, reason, innocent, atRest }: EventOf<'agentFailed'>): void {
     this.#by(agent, epoch)?.onFailed(reason, innocent, atRest);
   }
@@ -314,6 +331,7 @@ export const runnerEvents = (hosting: () => Hosting) => ({
   taskRan: (event: EventOf<'taskRan'>) => hosting().onRan(event),
   tasksReturned: (event: EventOf<'tasksReturned'>) => hosting().onReturned(event),
   taskProgress: (event: EventOf<'taskProgress'>) => hosting().onProgress(event),
+  agentPrinted: (event: EventOf<'agentPrinted'>) => hosting().onPrinted(event),
   agentFailed: (event: EventOf<'agentFailed'>) => hosting().onFailed(event),
   agentPrepared: (event: EventOf<'agentPrepared'>) => hosting().onPrepared(event),
 });

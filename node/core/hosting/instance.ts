@@ -1,6 +1,7 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { AgentTasksView } from '../interface/operation.ts';
 import type { StateSize } from '../model/holder-views.ts';
+import type { Delivery } from '../model/inspection.ts';
 import { isEmpty, type Mailbox } from '../model/mailbox.ts';
 import { answeredLateBy } from '../model/message-id.ts';
 import type { Migration } from '../model/migration.ts';
@@ -32,6 +33,7 @@ import { BranchMerges, type MergeHost } from './branch-merges.ts';
 import { Handover } from './handover.ts';
 import type { InstanceEvents } from './instance-events.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
+import { StateHistory } from './state-history.ts';
 import { type StateRead, StateReads } from './state-reads.ts';
 import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
 
@@ -87,6 +89,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   readonly runner: InstanceRunner;
   /** Merges branches of the agent into its state. */
   readonly merges: BranchMerges;
+  /** The latest states, for people. */
+  readonly states: StateHistory;
   #epoch: Epoch;
   /** The last epoch of which the leader was told that a majority of its holders has the state. */
   #copiedEpoch: Epoch | undefined;
@@ -116,6 +120,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
       clients: events,
     });
     this.#history = new AgentHistory(context.settings, this.#tasks, partition === 'autonomous');
+    this.states = new StateHistory(context, this.name, this.#history.state);
     this.#mail = new Mail(context, { agent, sender: this.#rules.sender }, this, events);
     this.merges = new BranchMerges(context, this, this.#history, this.#tasks, this.#mail);
     this.#sizeWarning = new StateSizeWarning(context, agent);
@@ -140,6 +145,11 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   get mailbox(): Mailbox {
     return this.#history.state.mailbox;
+  }
+
+  /** How far each message of the mailbox is. */
+  deliveries(): Delivery[] {
+    return this.#mail.deliveries();
   }
 
   /** Sequence number of the newest step. */
@@ -316,6 +326,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     } catch (error) {
       return this.runner.giveUp(`its stored state cannot be read: ${String(error)}`);
     }
+    this.states.begin(best, false);
     this.#stepEpoch = assignment.epoch;
     // After a planned move with the same version, the code is trusted at once. Otherwise the epoch waits until the code
     // has started, and its first tasks run one at a time.
@@ -384,6 +395,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     if (problem !== undefined && (isNew || this.#isOfOtherVersion)) return this.runner.giveUp(problem);
     if (isNew) {
       this.#history.begin(state, version);
+      this.states.begin({ epoch, sequence: 0 }, true);
       this.#stepEpoch = epoch;
     } else this.#onConverted(state);
     if (this.#phase === 'starting') {
@@ -562,6 +574,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     const before = changes?.mailbox ?? this.#mail.over(step.tries === undefined ? step.task : '');
     const { aside } = this.#tasks.results.get(step.task) ?? {};
     const mailbox = this.#mail.withLateAnswer(before, this.sequence + 1, step, aside);
+    if (changes?.own !== undefined) this.states.beforeChange(this.assignment.epoch, this.sequence + 1, step.task);
     const result = this.#history.add(step, { ...changes, own: changes?.own, mailbox }, this.durableSequence());
     if (!this.merges.isTakingOver && this.#phase !== 'sealing') this.replication.pump();
     return result;
@@ -680,6 +693,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     this.runner.stop();
     this.#epoch.reads.end();
     this.#mail.clear();
+    this.states.end();
     return this.#endTasks();
   }
 

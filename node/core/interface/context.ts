@@ -1,6 +1,8 @@
 import type { EventCode } from '../model/event-codes.ts';
+import type { PastState } from '../model/inspection.ts';
 import { limits, type Settings } from '../model/settings.ts';
 import { FairQuota } from '../primitives/fair-quota.ts';
+import type { RecentLists } from '../primitives/recent-lists.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { Outbox } from './outbox.ts';
 
@@ -20,6 +22,8 @@ export interface Context {
   readonly random: () => number;
   /** Quota for the bytes of the tasks that are queued at the agents on this node. */
   readonly queuedBytes: FairQuota;
+  /** The earlier states of the agents on this node, which share one limit. */
+  readonly pastStates: RecentLists<PastState>;
   /** Monotonic time of the event being handled, ms. */
   nowMs: number;
   /** Wall clock of the event being handled, ms since 1970: for people only. */

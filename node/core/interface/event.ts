@@ -62,6 +62,8 @@ export type Event =
   | { type: 'tasksReturned'; agent: string; epoch: number; tasks: string[] }
   /** Intermediate output of a running task, JSON. */
   | { type: 'taskProgress'; agent: string; epoch: number; task: string; value: Uint8Array }
+  /** A line that an agent printed. `atMs`: wall clock, since the host may pass the event on later. */
+  | { type: 'agentPrinted'; agent: string; atMs: number; line: string }
   /** The environment for a migration is ready; with a non-empty `reason`, preparing it failed. */
   | { type: 'agentPrepared'; agent: string; migration: number; reason: string }
   /** The host saw an event that all nodes should know, and has reported it to its own users. */

@@ -13,6 +13,7 @@ import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupCondition, GroupSpec, GroupView } from '../model/group.ts';
 import type { HealthView } from '../model/health-score.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../model/holder-views.ts';
+import type { Beginning, ChangingStep, Delivery } from '../model/inspection.ts';
 import type { ListedToken } from '../model/listed-token.ts';
 import type { BranchOutputs } from '../model/mailbox.ts';
 import type { MigrationEnd, MigrationView } from '../model/migration.ts';
@@ -119,6 +120,12 @@ export type Operation =
    */
   | { type: 'doorTasks'; agent: string; task: string; cancelled: boolean }
   | { type: 'state'; agent: string; ttlMs: number }
+  /** Reads the latest states of an agent, as far as its host remembers them. */
+  | { type: 'history'; agent: string; ttlMs: number }
+  /** Reads the latest lines that an agent printed on its host. */
+  | { type: 'output'; agent: string; ttlMs: number }
+  /** Reads an agent's pending messages and its timers. */
+  | { type: 'mailbox'; agent: string; ttlMs: number }
   /** Reads the state of a fork, from a node that keeps it. */
   | { type: 'fork'; agent: string; fork: string; number: number }
   | { type: 'forkDelete'; agent: string; fork: string; number: number }
@@ -355,6 +362,13 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   log: LogCounts;
 }
 
+/** The origin of an answer that only an agent's host can give. `branch`: a branch of the agent answered. */
+export interface FromHost {
+  agent: string;
+  hostName: string;
+  branch?: string;
+}
+
 export interface Results {
   status: StatusView;
   counts: CountsView;
@@ -401,6 +415,12 @@ export interface Results {
   taskCancel: { agent: string; task: string; was: 'waiting' | 'running' | 'setAside' | 'cancelled' };
   /** `state`: the agent's checkpoint, JSON bytes for agents without their own `checkpoint`. */
   state: { agent: string; epoch: number; sequence: number; state: Uint8Array; provisional?: true; branch?: string };
+  /** `steps`: newest first, without `state` where it is too large. */
+  history: FromHost & { begins: Beginning; steps: (ChangingStep & { bytes: number; state?: Uint8Array })[] };
+  /** `lines`: oldest first. */
+  output: FromHost & { begins: Beginning; lines: { atMs: number; text: string }[] };
+  /** `mailbox`: from `encodeMailbox`, which keeps users' JSON exact. `deliveries`: one for each of its messages. */
+  mailbox: FromHost & { mailbox: Uint8Array; deliveries: Delivery[] };
   fork: {
     agent: string;
     fork: string;

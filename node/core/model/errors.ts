@@ -100,6 +100,13 @@ const definitions = {
       `The state of agent "${d.agent}" has ${d.bytes} bytes, and an answer can have at most ${d.bytesMax}. Nothing was changed. ` +
       'Send the agent a task that returns the part you need.',
   ),
+  hostTooOld: define<{ agent: string; node: string; what: string }>(
+    501,
+    "the agent's host runs an older version, which does not know the request",
+    (d) =>
+      `${d.node} runs an older version of Conclave, which cannot report the ${d.what} of agent "${d.agent}". Nothing was changed. ` +
+      'Upgrade that node, or move the agent to a newer one with "conclave migrate".',
+  ),
   agentUnknown: define<{ agent: string }>(
     404,
     'there is no agent of that name',

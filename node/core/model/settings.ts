@@ -366,6 +366,18 @@ export const limits = {
   stateMessageBytesMax: 2 * 1024 * 1024,
   /** Size of a state in one answer of the API. */
   readStateBytesMax: 1024 * 1024,
+  /**
+   * An agent's history in the memory of its host: number of states, size of one, size of the earlier ones together; and
+   * their size for all agents there.
+   */
+  historyStepsMax: 20,
+  historyStateBytesMax: 256 * 1024,
+  historyBytesMax: 1024 * 1024,
+  hostHistoryBytesMax: 8 * 1024 * 1024,
+  /** Number and size of the printed lines that a host keeps of an agent; and their size for all agents there. */
+  outputLinesMax: 500,
+  outputBytesMax: 256 * 1024,
+  hostOutputBytesMax: 4 * 1024 * 1024,
   /** Number of parts of a state, and size of one part; both exceed what any node creates. */
   statePartsMax: 262_144,
   statePartBytesMax: 1024 * 1024,

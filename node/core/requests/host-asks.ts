@@ -2,29 +2,38 @@ import type { Autonomy } from '../branches/autonomy.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { stateOutcome } from '../hosting/state-reads.ts';
-import type { AgentTasksView, Done, OperationOf } from '../interface/operation.ts';
+import type { Context } from '../interface/context.ts';
+import type { AgentTasksView, Done, FromHost, OperationOf, Results } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { encodeMailbox } from '../model/mailbox.ts';
 import { limits } from '../model/settings.ts';
+import { fromBytes } from '../primitives/text.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { Cancelled } from '../tasks/task-host.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { EntryNodeAnswers, EntryNodes } from './entry-nodes.ts';
 
 interface HostAsksInit {
-  hosting: Pick<Hosting, 'get'>;
+  context: Pick<Context, 'self'>;
+  hosting: Pick<Hosting, 'get' | 'output'>;
   autonomy: Pick<Autonomy, 'instance'>;
   decisions: Pick<Decisions, 'state'>;
 }
 
-/** Operations that only the agent's host can carry out: read the agent's state, list its tasks, cancel a task. */
+/**
+ * Operations that only the agent's host can carry out: read the agent's state, history, output or mailbox, list its
+ * tasks, cancel a task.
+ */
 export class HostAsks {
-  readonly #hosting: Pick<Hosting, 'get'>;
+  readonly #self: NodeId;
+  readonly #hosting: Pick<Hosting, 'get' | 'output'>;
   readonly #autonomy: Pick<Autonomy, 'instance'>;
   readonly #decisions: Pick<Decisions, 'state'>;
   readonly #entryNodes: EntryNodes;
 
-  constructor({ hosting, autonomy, decisions }: HostAsksInit, entryNodes: EntryNodes) {
+  constructor({ context, hosting, autonomy, decisions }: HostAsksInit, entryNodes: EntryNodes) {
+    this.#self = context.self;
     this.#hosting = hosting;
     this.#autonomy = autonomy;
     this.#decisions = decisions;
@@ -38,6 +47,55 @@ export class HostAsks {
     const notReady = refusal(errors.agentNotReady({ agent }));
     const began = instance?.read((read) => done(read ? stateOutcome(agent, read, provisional) : notReady));
     if (began !== true) done(notReady);
+  }
+
+  readHistory(agent: string, done: Done<'history'>): void {
+    this.#readAcknowledged<'history'>(agent, done, (instance) => {
+      const history = instance.states.snapshot();
+      return () => ({ ...this.#origin(agent, instance), ...history() });
+    });
+  }
+
+  readMailbox(agent: string, done: Done<'mailbox'>): void {
+    this.#readAcknowledged<'mailbox'>(agent, done, (instance) => {
+      const { mailbox } = instance;
+      const deliveries = instance.deliveries();
+      return () => ({ ...this.#origin(agent, instance), mailbox: encodeMailbox(mailbox), deliveries });
+    });
+  }
+
+  /**
+   * Takes a snapshot of the instance now, and answers with it when a read of the state would: once all steps so far are
+   * durable and the holders have confirmed the epoch. So the answer shows no step that may still be lost.
+   */
+  #readAcknowledged<T extends 'history' | 'mailbox'>(
+    agent: string,
+    done: Done<T>,
+    snapshotOf: (instance: Instance) => () => Results[T],
+  ): void {
+    const instance = this.#instance(agent);
+    const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+    if (instance === undefined) return refuse();
+    const result = snapshotOf(instance);
+    if (!instance.read((read) => (read ? done({ ok: true, result: result() }) : refuse()))) refuse();
+  }
+
+  /** Needs neither a running instance nor its holders: output matters most when the agent does not answer. */
+  readOutput(agent: string, done: Done<'output'>): void {
+    const instance = this.#instance(agent);
+    const isHost = instance !== undefined || this.#decisions.state.agents.get(agent)?.placement?.host === this.#self;
+    if (!isHost) return done(refusal(errors.agentNotReady({ agent })));
+    const { output } = this.#hosting;
+    const name = instance?.name ?? agent;
+    const lines = output.of(name).map(({ atMs, text }) => ({ atMs, text: fromBytes(text) }));
+    const start = instance?.states.isFromCreation === true ? 'creation' : 'arrival';
+    const begins = output.isCut(name) ? 'limit' : start;
+    done({ ok: true, result: { ...this.#origin(agent, instance), begins, lines } });
+  }
+
+  #origin(agent: string, instance: Instance | undefined): FromHost {
+    const branch = instance?.assignment.branch?.id;
+    return { agent, hostName: nameOf(this.#decisions.state, this.#self), ...(branch !== undefined && { branch }) };
   }
 
   #instance(agent: string): Instance | undefined {

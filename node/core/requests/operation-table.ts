@@ -289,6 +289,24 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'readsAgent',
     handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readState(agent, done)),
   },
+  history: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readHistory(agent, done)),
+  },
+  output: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readOutput(agent, done)),
+  },
+  mailbox: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readMailbox(agent, done)),
+  },
   tasks: {
     check: check.checkRead,
     target: hostOf,

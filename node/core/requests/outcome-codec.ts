@@ -37,6 +37,16 @@ export function tooLargeToTell(operation: Operation): Outcome {
   return refusal(error);
 }
 
+/**
+ * Explains the refusal of an older node that does not know a read of an agent. That node calls the request malformed,
+ * but the user has made no mistake.
+ */
+export function explainOlderHost(outcome: Outcome, operation: Operation, node: string): Outcome {
+  if (outcome.ok || outcome.error.code !== 'bodyMalformed' || whatDoes(operation) !== 'readsAgent') return outcome;
+  if (!outcome.error.message.includes('unknown operation') || !('agent' in operation)) return outcome;
+  return refusal(errors.hostTooOld({ agent: operation.agent, node, what: operation.type }));
+}
+
 export const unknownTask = ({ agent, task }: { agent: string; task: string }): ConclaveError =>
   errors.outcomeUnknown({ what: `task "${task}" of agent "${agent}"` });
 

@@ -10,6 +10,7 @@ import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/er
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
@@ -26,7 +27,14 @@ import {
   targetOf,
   taskHostOf,
 } from './operation-table.ts';
-import { decodeOutcome, encodeOutcome, outcomeOf, tooLargeToTell, unknownTask } from './outcome-codec.ts';
+import {
+  decodeOutcome,
+  encodeOutcome,
+  explainOlderHost,
+  outcomeOf,
+  tooLargeToTell,
+  unknownTask,
+} from './outcome-codec.ts';
 import { outcomeUnknown, whyOverdue } from './overdue.ts';
 import { RequestRoom } from './request-room.ts';
 
@@ -482,7 +490,8 @@ export class Requests {
     const pending = this.#pendingOperations.get(request);
     if (this.#entryNodes.onAnswer(from, request, outcome) || pending?.sentTo !== from) return;
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
-    if (outcome !== undefined) this.#onOutcome(pending, outcome);
+    if (outcome === undefined) return;
+    this.#onOutcome(pending, explainOlderHost(outcome, pending.operation, nameOf(this.#decisions.state, from)));
   }
 
   /** An agent's host answers a task. */

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Outcome, TaskOperation } from '../interface/operation.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
+import type { Delivery } from '../model/inspection.ts';
 import {
   type AgentMessage,
   encodeMailbox,
@@ -332,6 +333,14 @@ export class Mail {
     const message = answeredBy(task);
     if (message !== undefined) return this.#answers.has(message) || !isDeadLettered(payload);
     return !isTimerTask(task) || this.#instance.mailbox.timers.some(({ id }) => id === task);
+  }
+
+  /** How far each message of the mailbox is. */
+  deliveries(): Delivery[] {
+    return this.#instance.mailbox.letters.map(({ id }) => {
+      if (this.#answers.has(id)) return 'answered';
+      return this.#inFlight.has(id) ? 'sent' : 'waiting';
+    });
   }
 
   // ---- sending ----

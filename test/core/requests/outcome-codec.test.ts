@@ -3,7 +3,13 @@ import { frameBytesMax } from '../../../node/core/interface/codec.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { limits } from '../../../node/core/model/settings.ts';
-import { decodeOutcome, encodeOutcome, tooLargeToTell } from '../../../node/core/requests/outcome-codec.ts';
+import { validate } from '../../../node/core/requests/operation-table.ts';
+import {
+  decodeOutcome,
+  encodeOutcome,
+  explainOlderHost,
+  tooLargeToTell,
+} from '../../../node/core/requests/outcome-codec.ts';
 
 const codeOf = (outcome: Outcome): string => (outcome.ok ? 'ok' : outcome.error.code);
 
@@ -22,4 +28,17 @@ test('an outcome that is too large is reported as such, never as a failed comman
   expect(codeOf(tooLargeToTell(put))).toBe('outcomeUnknown');
   expect(encodeOutcome(tooLargeToTell(put)).byteLength).toBeLessThan(limits.answerBytesMax);
   expect(limits.answerBytesMax).toBeLessThan(frameBytesMax);
+});
+
+test('a host that does not know a read of an agent is reported as too old', () => {
+  const read: Operation = { type: 'history', agent: 'a', ttlMs: 1 };
+  const refusalOf = (operation: object) =>
+    refusal(errors.bodyMalformed({ reason: validate(operation as Operation) ?? '' }));
+  expect(explainOlderHost(refusalOf({ type: 'of a later version' }), read, 'node-2')).toMatchObject({
+    error: {
+      code: 'hostTooOld',
+      message: expect.stringMatching(/^node-2 runs an older version.*history of agent "a"/),
+    },
+  });
+  expect(codeOf(explainOlderHost(refusalOf({ ...read, ttlMs: -1 }), read, 'node-2'))).toBe('bodyMalformed');
 });

@@ -1,0 +1,63 @@
+import type { ErrorCode } from '../../core/model/errors.ts';
+import { limits } from '../../core/model/settings.ts';
+import {
+  HistoryAnswer,
+  historyText,
+  MailboxAnswer,
+  mailboxJson,
+  OutputAnswer,
+  outputJson,
+} from '../json/inspection-json.ts';
+import { AgentParams } from '../json/schemas.ts';
+import { agentOf, base, perform, type Route } from './route.ts';
+
+const url = `${base}/agents/:agent`;
+/** Time limit of a request: long enough for a failover, short enough for a person who looks at a page. */
+const ttlMs = 5_000;
+const errors: readonly ErrorCode[] = ['agentUnknown', 'agentNotReady', 'hostTooOld'];
+const kib = (bytes: number): string => `${(bytes / 1024).toLocaleString('en')} KiB`;
+
+/** The routes that look into an agent. Its host answers them. */
+export const inspectionRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    url: `${url}/history`,
+    summary: "Returns an agent's latest states",
+    description:
+      "Only acknowledged steps that changed the state are shown. The agent's host keeps them in memory, so the history " +
+      `begins anew after a move or a restart. It has at most ${limits.historyStepsMax} steps; the earlier states take at most ` +
+      `${kib(limits.historyBytesMax)} for an agent and ${kib(limits.hostHistoryBytesMax)} for a node. Of a state above ` +
+      `${kib(limits.historyStateBytesMax)} only the size is shown.`,
+    answer: HistoryAnswer,
+    errors,
+    params: AgentParams,
+    handle: async (api, request) =>
+      historyText(await perform(api, { type: 'history', agent: agentOf(request), ttlMs })),
+  },
+  {
+    method: 'GET',
+    url: `${url}/output`,
+    summary: 'Returns the latest lines that an agent printed',
+    description:
+      `The agent's host keeps at most ${limits.outputLinesMax} lines in memory: ${kib(limits.outputBytesMax)} for an agent and ` +
+      `${kib(limits.hostOutputBytesMax)} for a node. The lines outlast a crash of the agent's code, but not a move or a ` +
+      'restart of the node. They include those of tasks that failed or were never acknowledged.',
+    answer: OutputAnswer,
+    errors,
+    params: AgentParams,
+    handle: async (api, request) => outputJson(await perform(api, { type: 'output', agent: agentOf(request), ttlMs })),
+  },
+  {
+    method: 'GET',
+    url: `${url}/mailbox`,
+    summary: "Lists an agent's pending messages and its timers",
+    description:
+      'Only messages and timers of acknowledged steps are shown. They are part of the replicated state, so they move with ' +
+      'the agent. Messages that the agent has received are among its tasks.',
+    answer: MailboxAnswer,
+    errors,
+    params: AgentParams,
+    handle: async (api, request) =>
+      mailboxJson(await perform(api, { type: 'mailbox', agent: agentOf(request), ttlMs })),
+  },
+];
