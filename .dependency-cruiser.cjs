@@ -167,11 +167,11 @@ module.exports = {
     {
       name: 'outside-takes-types-only',
       severity: 'error',
-      comment: 'How numbers and files are read is the same on both sides.',
+      comment: 'How numbers and files are read, and states compared, is the same on all sides.',
       from: { path: '^(docker|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover)|sim)/',
-        pathNot: '^node/core/primitives/(exact-json|file-text)\\.ts$',
+        pathNot: '^node/core/primitives/(exact-json|file-text|json-differences)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

@@ -13,7 +13,7 @@ import { registerHelp } from './commands/help.ts';
 import { kill } from './commands/kill.ts';
 import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
-import { logs } from './commands/logs.ts';
+import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { registerPlan } from './commands/plan.ts';
 import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
@@ -176,9 +176,14 @@ function registerFleetCommands(program: Command, session: Session): void {
     .argument('<agent-or-node>')
     .description('print the output of an agent, or the log of a node')
     .option('--lines <n>', 'number of lines, from the end', whole(1, 10_000), 100)
-    .addHelpText('after', '\nExamples:\n  conclave logs trading-1\n  conclave logs node-2 --lines 20')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  conclave logs trading-1\n  conclave logs node-2 --lines 20\n' +
+        '  conclave logs trading-1 --admin 10.0.0.5:8000   # the latest lines on its host',
+    )
     .action(async (wanted: string, { lines }: { lines: number }) => {
       const { name, json } = session.globals;
+      if (await isRemote(wanted, session.globals)) return remoteLogs(session, wanted, lines);
       session.exitCode = await logs(wanted, { name, json, lines }, console);
     });
   registerToken(program, session);

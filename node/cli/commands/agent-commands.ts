@@ -11,8 +11,9 @@ import { registerExplain } from './explain.ts';
 import { registerForks } from './forks.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerRecoverAgent } from './recover-agent.ts';
+import { registerState } from './state.ts';
 import { agentsTable, agentText } from './status.ts';
-import { printProvisional, registerTaskCommands } from './task-commands.ts';
+import { registerTaskCommands } from './task-commands.ts';
 import { registerTopics } from './topics-command.ts';
 import { registerUpgrade } from './upgrade.ts';
 
@@ -42,18 +43,7 @@ export function registerAgentCommands(program: Command, session: Session): void 
         print(console, json, answer, () => agentText(answer));
       }),
     );
-  program
-    .command('state')
-    .argument('<agent>')
-    .description("print an agent's state (in base64 if it is not JSON)")
-    .action((agent: string) =>
-      session.withClient(async (client, { json }) => {
-        const answer = await client.get<{ encoding: string; state: unknown; branch?: string }>(pathOf(agent, '/state'));
-        const { encoding, state } = answer;
-        printProvisional(session, json, answer);
-        print(console, json, answer, () => (encoding === 'base64' ? String(state) : JSON.stringify(state, null, 2)));
-      }),
-    );
+  registerState(program, session);
   program
     .command('delete')
     .argument('<agent>')

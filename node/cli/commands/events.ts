@@ -3,16 +3,11 @@ import type { EventLevel } from '../../core/model/event-codes.ts';
 import type { Client } from '../client/client.ts';
 import { readServerEvents } from '../local-cluster/http-request.ts';
 import { type Console, colors } from '../output/output.ts';
+import { printable } from '../output/printable.ts';
 
 export type ReportJson = ReturnType<typeof reportJson>;
 /** Nodes of an earlier version omit the level. */
 type EventJson = Omit<ReportJson, 'level'> & { level?: EventLevel };
-
-/**
- * Replaces control characters: an agent may have written the text, which must not break the line or control the
- * terminal.
- */
-const printable = (text: string): string => text.replaceAll(/\p{Cc}/gu, ' ');
 
 const timeLength = '2026-01-31 23:59:59.999'.length;
 const levelColors = { info: colors.gray, warn: colors.yellow, error: colors.red };

@@ -1,7 +1,13 @@
 import { type Fleet, FleetError, type FleetNode } from '../../../docker/fleet.ts';
+import type { OutputJson } from '../../api/json/inspection-json.ts';
+import { readAddresses } from '../client/access.ts';
+import { pathOf } from '../client/agent-path.ts';
+import type { Globals, Session } from '../client/session.ts';
 import { openFleet } from '../local-cluster/fleet.ts';
-import { othersText } from '../local-cluster/home.ts';
+import { homeDirectory, openHome, othersText } from '../local-cluster/home.ts';
+import { CallRefused, CommandRefused } from '../output/command-error.ts';
 import { type Console, guarded, standardConsole } from '../output/output.ts';
+import { printable } from '../output/printable.ts';
 import { type ClusterOptions, fleetOptions } from './up.ts';
 
 export interface LogsOptions extends ClusterOptions {
@@ -46,6 +52,45 @@ export async function logs(wanted: string, options: LogsOptions, console = stand
     const lines = found.slice(-options.lines);
     if (options.json) console.out.write(`${JSON.stringify({ ok: true, lines: lines.map(asJson) })}\n`);
     else for (const line of lines) console.out.write(`${textOf(line, node === undefined)}\n`);
+  });
+}
+
+/**
+ * Whether the user names a cluster by addresses, and its logs are not on this machine. The logs are preferred, since
+ * they also have the lines from before a move.
+ */
+export async function isRemote(wanted: string, { name, admin }: Globals): Promise<boolean> {
+  const given = admin ?? (process.env['CONCLAVE_ADMIN'] || undefined);
+  if (given === undefined) return false;
+  try {
+    if ((await openHome(homeDirectory(name)).note()) === undefined) return true;
+    const addresses = readAddresses(given);
+    const nodes = await (await openFleet({ name })).fleet.list();
+    return !nodes.some((node) => node.name === wanted || addresses.includes(node.admin));
+  } catch {
+    // The request to the addresses needs no local cluster, and reports an invalid address itself.
+    return true;
+  }
+}
+
+/** `conclave logs <agent> --admin …`: prints the lines that the agent's host keeps in memory. */
+export function remoteLogs(session: Session, agent: string, count: number): Promise<void> {
+  return session.withClient(async (client, { json }) => {
+    const answer = await client.get<OutputJson>(pathOf(agent, '/output')).catch(async (error: unknown) => {
+      if (!(error instanceof CallRefused) || error.body.code !== 'agentUnknown') throw error;
+      const { nodes } = await client.get<{ nodes: { name: string }[] }>('/nodes');
+      if (!nodes.some(({ name }) => name === agent)) throw error;
+      throw new CommandRefused(
+        `"${agent}" is a node, and its log cannot be read through --admin. Read it on the machine of that node.`,
+      );
+    });
+    const { out, err } = session.console;
+    const lines = answer.lines.slice(-count).map(({ at_ms: atMs, node, text }) => ({ node, atMs, agent, text }));
+    if (json)
+      return void out.write(`${JSON.stringify({ ok: true, begins: answer.begins, lines: lines.map(asJson) })}\n`);
+    if (answer.begins !== 'creation' && lines.length < count) err.write(`${printable(answer.note)}\n`);
+    else if (lines.length === 0) err.write(`${agent} has printed nothing.\n`);
+    for (const line of lines) out.write(`${printable(textOf(line, true))}\n`);
   });
 }
 
