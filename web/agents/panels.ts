@@ -1,4 +1,7 @@
 import type { ComponentType } from 'preact';
+import { HistoryPanel } from './history-panel.tsx';
+import { MailboxPanel } from './mailbox-panel.tsx';
+import { OutputPanel } from './output-panel.tsx';
 import { StatePanel } from './state-panel.tsx';
 
 /** A tab in the details of an agent. */
@@ -13,4 +16,7 @@ interface Panel {
 export const panels: readonly Panel[] = [
   // The first one is shown when the address names none.
   { name: 'state', title: 'State', Content: StatePanel },
+  { name: 'history', title: 'History', Content: HistoryPanel },
+  { name: 'output', title: 'Output', Content: OutputPanel },
+  { name: 'mailbox', title: 'Messages and timers', Content: MailboxPanel },
 ];
