@@ -23,6 +23,7 @@ import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
 import { pastStates } from './model/inspection.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
+import { withValidTrace } from './model/trace-context.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
@@ -386,7 +387,7 @@ export class Node {
       if (batch !== undefined) this.#disks.onDurable(batch);
       this.#context.out.persisted(id);
     },
-    request: ({ request, operation }) => {
+    request: ({ request, operation, trace }) => {
       const reason = validate(operation);
       if (reason !== undefined) {
         this.#context.out.reply(request, refusal(errors.bodyMalformed({ reason })));
@@ -395,6 +396,7 @@ export class Node {
           operation,
           (outcome) => this.#context.out.reply(request, outcome, isUrgent(operation)),
           (number, value) => this.#context.out.push({ type: 'progress', request, number, value }),
+          trace,
         );
       }
     },
@@ -472,10 +474,11 @@ export class Node {
     refusing: (from, body) => this.#manager.rollouts.onRefusing(from, body),
     fenceAsk: (from, body) => this.#hosting.hasLeft(body) && this.#sendTo(from, { type: 'fenceOver', body }),
     fenceOver: (from, body) => this.#manager.lossDelay.onOver(from, body),
-    taskAsk: (from, ask) => isTaskAsk(ask) && this.#submit(from, { ...ask, payload: ask.payload.slice() }),
+    taskAsk: (from, ask) =>
+      isTaskAsk(ask) && this.#submit(from, { ...withValidTrace(ask), payload: ask.payload.slice() }),
     taskAnswer: (from, body) => this.#requests.onTaskAnswer(from, body),
     taskProgress: (from, body) => this.#requests.onTaskProgress(from, body),
-    forward: (from, body) => this.#requests.onForward(from, body),
+    forward: (from, body) => this.#requests.onForward(from, withValidTrace(body)),
     answer: (from, body) => this.#requests.onAnswer(from, body),
     autonomy: (from, body) => this.#autonomy.onReport(from, body),
     branchOrder: (from, body) => this.#autonomy.onOrder(from, body),
@@ -525,7 +528,8 @@ export class Node {
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
     resolve: (to, unsent) => this.#addressing.resolve(to, unsent),
-    ask: (operation, done) => this.#requests.ask(operation, done as (outcome: Outcome) => void),
+    ask: (operation, done, trace) =>
+      this.#requests.ask(operation, done as (outcome: Outcome) => void, undefined, trace),
   };
 
   readonly #taskEvents: TaskEvents = {

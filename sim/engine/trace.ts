@@ -163,6 +163,8 @@ export class Trace {
       this.#mixWord(report.index);
       this.#mixText(report.text);
     },
+    startSpan: ({ span }) => this.#mixWord(span),
+    endSpan: ({ span }) => this.#mixWord(span),
     wakeAt: ({ atMs }) => this.#mixNumber(atMs),
     exit: ({ code, reason }) => {
       this.#mixWord(code);

@@ -3,7 +3,7 @@ import { type Effect, type EffectOf, passesWrites, type Write } from '../../node
 import type { Event } from '../../node/core/interface/event.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import type { Instant, NodeInit } from '../../node/core/node.ts';
-import type { Message, NodeId, Profile } from '../../node/core/wire/message.ts';
+import type { Message, NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
 import { Clock } from '../engine/clock.ts';
 import { type Disk, DiskDamaged, type Unsynced } from '../engine/disk.ts';
 import { Inbox } from '../engine/inbox.ts';
@@ -225,8 +225,8 @@ export class Host {
     for (const { run, ms } of this.#inbox.resume()) this.#later(0, run, ms);
   }
 
-  request(request: string, operation: Operation): void {
-    this.#later(0, () => this.#gather({ type: 'request', request, operation }));
+  request(request: string, operation: Operation, trace?: TraceContext): void {
+    this.#later(0, () => this.#gather({ type: 'request', request, operation, ...(trace && { trace }) }));
   }
 
   /** Asks the process to stop, as a signal would. */
@@ -373,6 +373,8 @@ export class Host {
       dialAddress: ({ address }) => network.dialAddress(id, address),
       hangUp: ({ node }) => network.hangUp(id, node),
       progress: nothing,
+      startSpan: nothing,
+      endSpan: nothing,
       ...runnerEffects(() => this.#runner),
       exit: ({ code, reason }) => this.#exit('exit', code, reason),
     };

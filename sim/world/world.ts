@@ -1,7 +1,7 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { Node } from '../../node/core/node.ts';
-import type { NodeId, Profile } from '../../node/core/wire/message.ts';
+import type { NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
 import { stepsAside } from '../../node/store/quarantine.ts';
 import { addressIndexOf, addressOf, profileOf } from '../engine/addresses.ts';
 import { type Observer, Violation, type WorldAct } from '../engine/checker.ts';
@@ -403,7 +403,7 @@ export class World {
   // ---- users ----
 
   /** Sends an operation to a node, as its HTTP API would. The outcome is set as time goes on. */
-  request(node: NodeId, operation: Operation, done?: (asked: Asked) => void): Asked {
+  request(node: NodeId, operation: Operation, done?: (asked: Asked) => void, trace?: TraceContext): Asked {
     const id = `q${++this.#requestCount}`;
     const waiting = { state: 'waiting' as const, answeredMs: 0, outcome: undefined };
     const openRequest: Asked = { id, node, operation, askedMs: this.nowMs, ...waiting, done };
@@ -412,7 +412,7 @@ export class World {
     if (host.state === 'off') this.#end(openRequest, 'lost');
     else {
       this.#openRequests.set(id, openRequest);
-      host.request(id, operation);
+      host.request(id, operation, trace);
     }
     return openRequest;
   }

@@ -23,7 +23,7 @@ export class Host implements MailHost {
     nowMs: 0,
     wallMs: 1_000_000,
     settings: defaultSettings,
-    out: { report: (report: Report) => void this.told.push(report) },
+    out: { report: (report: Report) => void this.told.push(report), endSpan: () => {} },
   } as unknown as Context;
   readonly mail: Mail;
   mailbox: Mailbox;

@@ -1,6 +1,7 @@
 import { noWayBack, type Versions } from '../model/version-change.ts';
 import { whyNotJson } from '../primitives/plain-json.ts';
 import { fromBytes, reasonBytes, toBytes } from '../primitives/text.ts';
+import type { TraceContext } from '../wire/message.ts';
 import { decodeMerge } from './merge-payload.ts';
 
 /** The JavaScript realm that an agent's code runs in: that of a thread, or one with built-in prototypes of its own. */
@@ -222,13 +223,12 @@ export class AgentCode {
 
   /**
    * Runs one task, whose payload is JSON. Ends in `ran`, or in `failed` when the state before a refused task cannot be
-   * restored.
+   * restored. The fields of `trace` become fields of the task's context.
    */
-  run(payload: Uint8Array, taskId: string): void {
+  run(payload: Uint8Array, taskId: string, trace?: TraceContext): void {
     const refused = (error: unknown): void => this.#refuseFor(error);
-    const taskContext = this.#there.taskContext(this.#context, taskId, (value) =>
-      this.#reportProgress(taskContext, value),
-    );
+    const fields = trace === undefined ? this.#context : { ...this.#context, ...trace };
+    const taskContext = this.#there.taskContext(fields, taskId, (value) => this.#reportProgress(taskContext, value));
     this.#task = taskContext;
     this.#isLate = false;
     try {

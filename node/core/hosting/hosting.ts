@@ -254,8 +254,8 @@ export class Hosting {
     this.#by(agent, epoch)?.onChunk(bytes);
   }
 
-  onRan({ agent, epoch, task, ok, value, state: update, outputs }: EventOf<'taskRan'>): void {
-    this.#by(agent, epoch)?.onRan({ task, ok, value, update, outputs });
+  onRan({ agent, epoch, task, ok, value, state: update, outputs, trace }: EventOf<'taskRan'>): void {
+    this.#by(agent, epoch)?.onRan({ task, ok, value, update, outputs, trace });
   }
 
   onReturned({ agent, epoch, tasks }: EventOf<'tasksReturned'>): void {

@@ -3,7 +3,7 @@ import type { StepName } from '../model/branch.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
-import type { Message, MessageOf } from '../wire/message.ts';
+import type { Message, MessageOf, TraceContext } from '../wire/message.ts';
 
 /** What an agent's instance reports to its node, and what it requests from it. */
 export interface InstanceEvents {
@@ -27,7 +27,7 @@ export interface InstanceEvents {
   /** The agents to which an address refers now. */
   resolve(to: Address, unsent: Unsent): string[];
   /** Sends a task to another agent. */
-  ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
+  ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */
   mayAcknowledge(): boolean;
   /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */

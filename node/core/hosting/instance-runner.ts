@@ -101,9 +101,9 @@ export class InstanceRunner implements TaskRunner {
     this.#restarts.started(this.#context.nowMs);
   }
 
-  run({ task, payload, deadlineMs, merge }: QueuedTask): void {
+  run({ task, payload, deadlineMs, merge, trace, span }: QueuedTask): void {
     const what = merge === undefined ? { payload } : { payload: merge.payload(), merges: true };
-    this.#context.out.push({ type: 'runTask', ...this.#who, task, deadlineMs, ...what });
+    this.#context.out.push({ type: 'runTask', ...this.#who, task, deadlineMs, ...what, ...(trace && { trace, span }) });
     this.refusals.begun();
   }
 

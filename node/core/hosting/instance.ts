@@ -26,7 +26,7 @@ import { NoRoom } from '../tasks/mailbox-room.ts';
 import { ResultAges } from '../tasks/result-ages.ts';
 import type { Cancelled, StepDraft, TaskHost } from '../tasks/task-host.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
-import type { MessageOf, NodeId, TaskResult } from '../wire/message.ts';
+import type { MessageOf, NodeId, TaskResult, TraceContext } from '../wire/message.ts';
 import { AgentHistory } from './agent-history.ts';
 import { type Assignment, type HistoryRules, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
@@ -67,6 +67,8 @@ export interface Ran {
   update: StateUpdate;
   /** Messages and timers of the task, as its code returned them. */
   outputs: Uint8Array | undefined;
+  /** Context of the span in which the code ran, if this node records traces. */
+  trace?: TraceContext | undefined;
 }
 
 /**
@@ -527,17 +529,19 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
    * The changes of the next step, derived from a runner's report. Returns `wrong` when the report belongs to another
    * state, another text when the outcome can never be stored, and `NoRoom` when it cannot be stored now.
    */
-  #changesBy({ ok, value, update, outputs }: Ran, { task, merge, deadlineMs }: QueuedTask) {
+  #changesBy(ran: Ran, { task, merge, deadlineMs, trace: received }: QueuedTask) {
+    // A node that records no traces passes the context on as it came, so that the trace stays connected.
+    const { ok, value, update, outputs, trace = received } = ran;
     const { state } = this.#history;
     const own = state.changeIn(update, ok);
     if (own === 'wrong') return own;
     const leftMs = deadlineMs - this.#context.nowMs;
     const merged = ok ? merge?.mailbox() : undefined;
-    const mailbox = merged ?? this.#mail.afterTask(this.sequence + 1, task, ok ? outputs : undefined, leftMs);
+    const mailbox = merged ?? this.#mail.afterTask(this.sequence + 1, task, ok ? outputs : undefined, leftMs, trace);
     if (typeof mailbox === 'string' || mailbox instanceof NoRoom) return mailbox;
     const version = ok ? state.convertedTo : undefined;
     const problem = whatIsTooLarge(value, state.lengthAfter(own), this.#rules.mayBeLarge);
-    return problem ?? { own, mailbox, version };
+    return problem ?? { own, mailbox, version, trace };
   }
 
   readonly onReturned = (tasks: readonly string[]): void => this.#tasks.onReturned(tasks);
@@ -573,7 +577,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   record(step: StepDraft, changes?: StepChanges): TaskResult {
     const before = changes?.mailbox ?? this.#mail.over(step.tries === undefined ? step.task : '');
     const { aside } = this.#tasks.results.get(step.task) ?? {};
-    const mailbox = this.#mail.withLateAnswer(before, this.sequence + 1, step, aside);
+    const mailbox = this.#mail.withLateAnswer(before, this.sequence + 1, step, aside, changes?.trace);
     if (changes?.own !== undefined) this.states.beforeChange(this.assignment.epoch, this.sequence + 1, step.task);
     const result = this.#history.add(step, { ...changes, own: changes?.own, mailbox }, this.durableSequence());
     if (!this.merges.isTakingOver && this.#phase !== 'sealing') this.replication.pump();

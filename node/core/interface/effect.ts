@@ -1,6 +1,7 @@
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
-import type { Message, NodeId, Topic } from '../wire/message.ts';
+import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { Outcome } from './operation.ts';
+import type { SpanNumber, SpanParent, SpanWork } from './span.ts';
 
 /** One record of the store: a text key and its bytes, or `undefined` to delete it. */
 export interface Write {
@@ -102,6 +103,9 @@ export type Effect =
       deadlineMs: number;
       /** The task merges a branch: its payload was made by `merge-payload.ts`. */
       merges?: boolean;
+      /** For a traced task: the context that it came with, and its span on this node. */
+      trace?: TraceContext;
+      span?: SpanNumber | undefined;
     }
   /** Takes back those tasks of an instance that its code has not begun. */
   | { type: 'recallTasks'; agent: string; epoch: number }
@@ -114,6 +118,10 @@ export type Effect =
    */
   | { type: 'reply'; request: string; outcome: Outcome; urgent?: boolean }
   | { type: 'report'; report: Report }
+  /** Traced work begins. A host that records no traces ignores this effect and the next one. */
+  | { type: 'startSpan'; span: SpanNumber; parent: SpanParent; work: SpanWork }
+  /** `error`: an error code, or `interrupted`; undefined if the work succeeded. */
+  | { type: 'endSpan'; span: SpanNumber; error: string | undefined }
   /** Requests a `wake` event at this time at the latest; replaces the previous request. */
   | { type: 'wakeAt'; atMs: number }
   /** Ends the process with this exit code: the node has left the cluster, or cannot continue. */
@@ -133,6 +141,8 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'recallTasks',
   'cancelTask',
   'progress',
+  'startSpan',
+  'endSpan',
 ]);
 
 /** Whether the host runs an effect at once, even while a write is pending. */

@@ -1,5 +1,5 @@
 import type { StateUpdate } from '../model/state-change.ts';
-import type { Message, NodeId, Topic } from '../wire/message.ts';
+import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
 import type { Report } from './effect.ts';
 import type { Operation } from './operation.ts';
@@ -37,7 +37,7 @@ export type Event =
    * batch.
    */
   | { type: 'persisted'; id: number; batch?: number }
-  | { type: 'request'; request: string; operation: Operation }
+  | { type: 'request'; request: string; operation: Operation; trace?: TraceContext | undefined }
   | { type: 'load'; sample: LoadSample }
   /** The process was asked to end: the node hands over its agents, leaves the cluster, then emits `exit`. */
   | { type: 'stop' }
@@ -57,6 +57,8 @@ export type Event =
       state: StateUpdate;
       /** Messages that the task sends and timers that it sets, as its code returned them: JSON, not validated. */
       outputs?: Uint8Array | undefined;
+      /** Context of the span in which the code ran; the task's messages and timers carry it on. */
+      trace?: TraceContext | undefined;
     }
   /** Tasks that were passed to the code and will not begin: the node recalled them, or their deadline passed. */
   | { type: 'tasksReturned'; agent: string; epoch: number; tasks: string[] }

@@ -3,6 +3,7 @@ import { WriteDelay } from '../primitives/write-delay.ts';
 import type { Message, MessageType, NodeId, Topic } from '../wire/message.ts';
 import type { Effect, Report, Write } from './effect.ts';
 import type { Outcome } from './operation.ts';
+import type { SpanNumber, SpanParent, SpanWork } from './span.ts';
 
 /** Messages in which a node promises that data is on its disk: votes, acknowledgements, seals. */
 const restsOnDisk: ReadonlySet<MessageType> = new Set([
@@ -41,6 +42,7 @@ export class Outbox {
   #effects: Effect[] = [];
   #persistId = 0;
   #reports = 0;
+  #spans = 0;
   readonly #onDurable = new Map<number, Durable>();
   /** This batch and all earlier ones are durable. */
   #durableId = 0;
@@ -131,6 +133,17 @@ export class Outbox {
     const numbered = { ...report, number: this.#reports };
     this.#effects.push({ type: 'report', report: numbered });
     this.#onReport?.(numbered);
+  }
+
+  startSpan(parent: SpanParent, work: SpanWork): SpanNumber {
+    this.#spans += 1;
+    this.#effects.push({ type: 'startSpan', span: this.#spans, parent, work });
+    return this.#spans;
+  }
+
+  /** Does nothing for work that is not traced, which has no span. */
+  endSpan(span: SpanNumber | undefined, error?: string): void {
+    if (span !== undefined) this.#effects.push({ type: 'endSpan', span, error });
   }
 
   push(effect: Effect): void {

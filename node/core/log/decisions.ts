@@ -4,6 +4,7 @@ import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
 import { type Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
+import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import { fromBytes } from '../primitives/text.ts';
@@ -53,6 +54,8 @@ export class Decisions {
   /** Callbacks of the pending linearizable reads, by the id of the read. Bounded by Raft. */
   readonly #reads = new Map<number, (isLeader: boolean) => void>();
   readonly #compaction: Compaction;
+  /** The span of the traced operation that is being carried out right now. */
+  #operationSpan: SpanNumber | undefined;
   #lastLeadership = { leader: '', ready: false, term: 0 };
   /** Index of the last entry on disk when this node started, and the wall clock at that time, ms. */
   readonly #startIndex: number;
@@ -125,8 +128,26 @@ export class Decisions {
     return this.raft.hearsQuorum(this.#context.nowMs);
   }
 
+  /** Calls `carryOut`. The commands that it proposes before it returns get spans below `span`, if there is one. */
+  within(span: SpanNumber | undefined, carryOut: () => void): void {
+    const outer = this.#operationSpan;
+    this.#operationSpan = span;
+    carryOut();
+    this.#operationSpan = outer;
+  }
+
   /** Proposes a command. `done` is called when it is applied or refused, or when its outcome can no longer be known. */
   propose(draft: Draft, done?: OnResult): void {
+    if (this.#operationSpan === undefined) return this.#propose(draft, done);
+    const { out } = this.#context;
+    const span = out.startSpan(this.#operationSpan, { kind: 'commit', command: draft.kind });
+    this.#propose(draft, (result) => {
+      out.endSpan(span, errorCodeOf(result));
+      done?.(result);
+    });
+  }
+
+  #propose(draft: Draft, done: OnResult | undefined): void {
     const command = { ...draft, atMs: this.#context.wallMs };
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs);
     if (outcome.ok) {

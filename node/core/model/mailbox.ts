@@ -1,5 +1,6 @@
 import { parseExactly } from '../primitives/exact-json.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
+import type { TraceContext } from '../wire/message.ts';
 import { limits } from './settings.ts';
 
 /** Counts the messages for an agent that their sender has not sent yet, including those of the present step. */
@@ -31,6 +32,8 @@ export interface AgentMessage {
   time?: MessageTime;
   /** Present when the sender wants an answer: the data that comes back in the task with the answer. */
   reply?: unknown;
+  /** Context of the traced task that sent the message. */
+  trace?: TraceContext;
 }
 
 /** A task that an agent sends to itself at a given time. Timers are kept with the agent's state. */
@@ -47,6 +50,8 @@ export interface Timer {
   withinMs?: number;
   everyMs?: number;
   task: unknown;
+  /** Context of the traced task that set the timer. */
+  trace?: TraceContext;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { noBytes } from '../primitives/bytes.ts';
+import type { TraceContext } from '../wire/message.ts';
 import type { Mailbox } from './mailbox.ts';
 
 /** Change of a state's bytes by one step: at `offset`, `removed` bytes were replaced by `inserted`. */
@@ -67,4 +68,6 @@ export interface StepChanges {
   mailbox: Mailbox;
   /** Version of the code that wrote the agent's own state, if it changes with this step. */
   version?: number | undefined;
+  /** Context for a message that the node itself adds in this step, if the task is traced. */
+  trace?: TraceContext | undefined;
 }

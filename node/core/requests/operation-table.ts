@@ -14,11 +14,12 @@ import type {
 } from '../interface/operation.ts';
 import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
+import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
-import type { NodeId } from '../wire/message.ts';
+import type { NodeId, TraceContext } from '../wire/message.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
@@ -46,7 +47,7 @@ export interface Parts {
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
-  relayTask(request: string, operation: TaskOperation, done: Done<'task'>): void;
+  relayTask(request: string, operation: TaskOperation, done: Done<'task'>, trace?: TraceContext): void;
   /** Answers for an agent that this node does not know. */
   refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
 }
@@ -57,6 +58,9 @@ export interface RequestInfo {
   request: string;
   /** Serial number of a command, by which it takes effect once. */
   by: Serial | undefined;
+  /** For a traced request: the context that it came with, and the span of the operation on this node. */
+  trace?: TraceContext | undefined;
+  span?: SpanNumber;
 }
 
 /**
@@ -281,7 +285,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
       const isInReach = host === undefined || host === at.context.self || at.peers.canReach(host);
       return (agent !== undefined || host !== undefined) && isInReach ? at.context.self : leaderOf(at);
     },
-    handle: ifThere((operation, { relayTask }, { request }, done) => relayTask(request, operation, done)),
+    handle: ifThere((operation, { relayTask }, { request, trace }, done) => relayTask(request, operation, done, trace)),
   },
   state: {
     check: check.checkRead,

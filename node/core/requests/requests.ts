@@ -3,15 +3,17 @@ import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation, OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';
+import { errorCodeOf } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
+import { traceField } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
 import { nameOf } from '../state-machine/member-name.ts';
-import type { MessageOf, NodeId } from '../wire/message.ts';
+import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
 import {
@@ -61,12 +63,15 @@ interface Asker {
   ttlMs: number;
   /** Another node passed the task on to this one, because it does not know the agent or cannot reach its host. */
   isRelayed: boolean;
+  trace: TraceContext | undefined;
 }
 
 /** An operation without an outcome, and the requests that wait for it. */
 interface PendingOperation {
   id: string;
   operation: Operation;
+  /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
+  trace: TraceContext | undefined;
   /** The requests by id; each is answered once. Only a task can have more than one. */
   askers: Map<string, Asker>;
   /** The latest deadline of all requests. */
@@ -143,14 +148,14 @@ export class Requests {
       hostAsks: new HostAsks(init, this.#entryNodes),
       tasksHere,
       refuseUnknown: (agent, done) => this.#refuseUnknown(agent, done),
-      relayTask: (request, operation, done) => this.#relayTask(request, operation, done as Done),
+      relayTask: (request, operation, done, trace) => this.#relayTask(request, operation, done as Done, trace),
     };
   }
 
   /** `progress` gets what a task reports before it is done, unless another node sends the task to its host. */
-  ask(operation: Operation, done: Done, progress?: OnProgress): void {
+  ask(operation: Operation, done: Done, progress?: OnProgress, trace?: TraceContext): void {
     const ttlMs = this.#ttlOf(operation);
-    const asker = { done, progress, ttlMs, deadlineMs: this.#context.nowMs + ttlMs, isRelayed: false };
+    const asker = { done, progress, ttlMs, deadlineMs: this.#context.nowMs + ttlMs, isRelayed: false, trace };
     const request = this.#newId();
     if (operation.type === 'task') this.#enterTask(request, operation, asker);
     else this.#enter(request, operation, asker);
@@ -167,10 +172,10 @@ export class Requests {
   }
 
   /** Sends a task that another node passed on to this one. `request` is unique: a known one is a repetition. */
-  #relayTask(request: string, operation: TaskOperation, done: Done): void {
+  #relayTask(request: string, operation: TaskOperation, done: Done, trace: TraceContext | undefined): void {
     const { ttlMs } = operation;
     const deadlineMs = this.#context.nowMs + ttlMs;
-    this.#enterTask(request, operation, { done, ttlMs, deadlineMs, isRelayed: true });
+    this.#enterTask(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace });
   }
 
   /** The time limit of an operation, ms. */
@@ -239,6 +244,7 @@ export class Requests {
     const pending: PendingOperation = {
       id: asker.isRelayed ? this.#newId() : request,
       operation,
+      trace: asker.trace,
       askers: new Map([[request, asker]]),
       deadlineMs: asker.deadlineMs,
       others: new Map(),
@@ -275,11 +281,20 @@ export class Requests {
     const now = this.#forThisTry(pending);
     this.#noteSent(pending, target);
     if (target === self) {
-      this.#perform(now, { request: pending.id, by }, (outcome) => this.#onOutcome(pending, outcome));
+      this.#perform(now, { request: pending.id, by, trace: pending.trace }, (outcome) =>
+        this.#onOutcome(pending, outcome),
+      );
       return;
     }
     const { session, serial, lowest } = by ?? { session: '', serial: 0, lowest: 0 };
-    const body = { request: pending.id, operation: encodeOperation(now), session, serial, lowest };
+    const body = {
+      request: pending.id,
+      operation: encodeOperation(now),
+      session,
+      serial,
+      lowest,
+      ...traceField(pending.trace),
+    };
     this.#context.out.sendUrgent(target, { type: 'forward', body });
   }
 
@@ -325,6 +340,7 @@ export class Requests {
       ...(settledBelow !== undefined && { settledBelow }),
       ...(answerTo !== undefined && { answerTo }),
       ...(contentHash !== undefined && { contentHash }),
+      ...traceField(pending.trace),
       ttlMs: Math.max(1, Math.floor(deadlineMs - nowMs)),
       ...(firstSentMs !== undefined && { sentBeforeMs: Math.ceil(nowMs - firstSentMs) }),
       ...(branchHostOf(operation, this.#parts) !== undefined && { provisional: true }),
@@ -396,6 +412,16 @@ export class Requests {
 
   /** Carries out an operation on this node, or answers why that is not possible. */
   #perform(operation: Operation, info: RequestInfo, done: Done): void {
+    if (info.trace === undefined) return this.#carryOut(operation, info, done);
+    const { out } = this.#context;
+    const span = out.startSpan(info.trace, { kind: 'operation', operation: operation.type });
+    this.#carryOut(operation, { ...info, span }, (outcome) => {
+      out.endSpan(span, errorCodeOf(outcome));
+      done(outcome);
+    });
+  }
+
+  #carryOut(operation: Operation, info: RequestInfo, done: Done): void {
     if (needsLeader(operation)) this.#lead(operation, info, done);
     else handle(operation, this.#parts, info, done);
   }
@@ -407,7 +433,7 @@ export class Requests {
   #lead(operation: Operation, info: RequestInfo, done: Done): void {
     const { leader } = this.#decisions;
     if (this.#decisions.mayLead()) {
-      const carryOut = (): void => handle(operation, this.#parts, info, done);
+      const carryOut = (): void => this.#decisions.within(info.span, () => handle(operation, this.#parts, info, done));
       if (!('consistency' in operation && operation.consistency === 'linearizable')) return carryOut();
       // The other nodes may have elected another leader, whose log is newer.
       this.#decisions.read((leads) => (leads ? carryOut() : done(refusal(errors.notLeader({ leader: '' })))));
@@ -470,7 +496,7 @@ export class Requests {
 
   // ---- between nodes ----
 
-  onForward(from: NodeId, { request, operation, session, serial, lowest }: MessageOf<'forward'>): void {
+  onForward(from: NodeId, { request, operation, session, serial, lowest, trace }: MessageOf<'forward'>): void {
     const checked = checkOperation(operation);
     const reply = (outcome: Outcome): void => {
       const body = encodeOutcome(outcome);
@@ -482,7 +508,7 @@ export class Requests {
     };
     const by = serial > 0 ? { session, serial, lowest } : undefined;
     if (!checked.ok) reply(refusal(errors.bodyMalformed({ reason: checked.reason })));
-    else this.#perform(checked.operation, { request: `${from}/${request}`, by }, reply);
+    else this.#perform(checked.operation, { request: `${from}/${request}`, by, trace }, reply);
   }
 
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {

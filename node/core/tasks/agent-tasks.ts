@@ -404,7 +404,7 @@ export class AgentTasks {
     const isEnded = queue !== this.#queue;
     for (const task of tasks) {
       if (isEnded) this.#answers.refuse(task, 'agentNotReady');
-      else this.#answers.await(task, result);
+      else this.#answers.awaitNew(task, result);
     }
     return isEnded ? undefined : result;
   }

@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Outcome, TaskOperation } from '../interface/operation.ts';
+import { errorCodeOf } from '../interface/span.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import type { Delivery } from '../model/inspection.ts';
 import {
@@ -15,10 +16,11 @@ import {
 } from '../model/mailbox.ts';
 import { answeredBy, answeredLateBy, isReplyTask, messageId, replyIdOf } from '../model/message-id.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
+import { traceField } from '../model/trace-context.ts';
 import { parseExactly } from '../primitives/exact-json.ts';
 import { whyNotJson } from '../primitives/plain-json.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
-import type { TaskAside } from '../wire/message.ts';
+import type { TaskAside, TraceContext } from '../wire/message.ts';
 import { type AgentOutputs, noOutputs, readOutputs, type Sending, type TimerSetting } from './agent-outputs.ts';
 import { lateAnswer, outcomeOfRetry, withAwaited } from './late-answers.ts';
 import { type NoRoom, whyNoRoom } from './mailbox-room.ts';
@@ -49,7 +51,7 @@ export interface MailCarrier {
   /** The agents that an address stands for now; empty if there are none. */
   resolve(to: Sending['to'], unsent: Unsent): string[];
   /** Sends a task to an agent, wherever it runs. */
-  ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
+  ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /**
    * Whether this host may acknowledge steps. If another host may have taken over, nothing is sent: the messages may
    * come from steps that were given up.
@@ -151,14 +153,20 @@ export class Mail {
   /**
    * The mailbox after a step. `over`: the task that ended with the step, if any; `outputs`: the messages and timers
    * that it produced; `leftMs`: time until the deadline of that task. A string or `NoRoom` says why there cannot be
-   * that much under way.
+   * that much under way. `trace` is stored with the new messages and timers, if there is room for it.
    */
-  after(sequence: number, over: string, outputs: AgentOutputs, leftMs = 0): Mailbox | string | NoRoom {
+  after(
+    sequence: number,
+    over: string,
+    outputs: AgentOutputs,
+    leftMs = 0,
+    trace?: TraceContext,
+  ): Mailbox | string | NoRoom {
     const left = this.over(over);
     if (outputs.send.length === 0 && outputs.timers.length === 0) return left;
     const messages = [...left.letters];
     let timers = [...left.timers];
-    for (const [i, setting] of outputs.timers.entries()) timers = this.#set(timers, setting, `${sequence}-${i}`);
+    for (const [i, setting] of outputs.timers.entries()) timers = this.#set(timers, setting, `${sequence}-${i}`, trace);
     const unread: Sending[] = [];
     const unsent = this.#countUnsent(left.letters);
     const sendersMs = this.#sendersTimeMs(over, leftMs);
@@ -170,7 +178,7 @@ export class Mail {
         unsent: (agent) => unsent.get(agent) ?? 0,
       });
       if (more.length === 0) unread.push(sending);
-      messages.push(...more);
+      messages.push(...(trace === undefined ? more : more.map((message) => ({ ...message, trace }))));
       for (const { to } of more) unsent.set(to, (unsent.get(to) ?? 0) + 1);
     }
     const after = mailboxOf({ ...left, letters: messages, timers });
@@ -179,6 +187,7 @@ export class Mail {
       timers: timers.filter((timer) => !left.timers.includes(timer)),
     };
     const why = whyNoRoom({ left, own, after, isClients: !over.startsWith('~') });
+    if (why !== undefined && trace !== undefined) return this.after(sequence, over, outputs, leftMs);
     if (typeof why === 'string') this.#reportRefused(over, outputs.send, why);
     if (why !== undefined) return why;
     for (const { to } of unread) this.#drops.report({ to, ...none });
@@ -197,9 +206,10 @@ export class Mail {
     task: string,
     outputs: Uint8Array | undefined,
     leftMs: number,
+    trace?: TraceContext,
   ): Mailbox | string | NoRoom {
     const read = outputs === undefined ? noOutputs : readOutputs(outputs);
-    return typeof read === 'string' ? read : this.after(sequence, task, read, leftMs);
+    return typeof read === 'string' ? read : this.after(sequence, task, read, leftMs, trace);
   }
 
   /** The mailbox after a step that ends `task`, or no task, and produces no messages or timers. */
@@ -234,12 +244,18 @@ export class Mail {
    * Adds the late answer to `mailbox`, if the step ends a message that was dead-lettered as `aside`: so far its sender
    * knows only that the message was dead-lettered.
    */
-  withLateAnswer(mailbox: Mailbox, sequence: number, step: StepDraft, aside: TaskAside | undefined): Mailbox {
+  withLateAnswer(
+    mailbox: Mailbox,
+    sequence: number,
+    step: StepDraft,
+    aside: TaskAside | undefined,
+    trace?: TraceContext,
+  ): Mailbox {
     const { answerTo } = aside ?? {};
     const outcome = answerTo === undefined ? undefined : outcomeOfRetry(step, this.#agent);
     if (answerTo === undefined || outcome === undefined) return mailbox;
     const about = { task: step.task, agent: this.#agent, answer: replyOf(outcome) };
-    const message = lateAnswer(about, { answerTo }, sequence);
+    const message = { ...lateAnswer(about, { answerTo }, sequence), ...traceField(trace) };
     const after = mailboxOf({ ...mailbox, letters: [...mailbox.letters, message] });
     const why = whyTooMuch(after, encodeMailbox(after).byteLength, limits.mailboxBytesMax);
     if (why === undefined) return after;
@@ -269,12 +285,12 @@ export class Mail {
     return [{ ...timer, atMs: atMs + times * everyMs, withinMs: everyMs, id: `${set}.${fired + 1}` }];
   }
 
-  #set(timers: Timer[], setting: TimerSetting, place: string): Timer[] {
+  #set(timers: Timer[], setting: TimerSetting, place: string, trace: TraceContext | undefined): Timer[] {
     const others = timers.filter(({ name }) => name !== setting.name);
     if ('cancel' in setting) return others;
     const { name, afterMs, atMs = Math.round(this.#context.wallMs + (afterMs ?? 0)), everyMs, task } = setting;
     const bounds = { ...(afterMs !== undefined && { withinMs: afterMs }), ...(everyMs !== undefined && { everyMs }) };
-    return [...others, { name, id: `~t:${this.#sender}-${place}`, atMs, ...bounds, task }];
+    return [...others, { name, id: `~t:${this.#sender}-${place}`, atMs, ...bounds, task, ...traceField(trace) }];
   }
 
   /** Number of messages that wait here, by receiver. Messages in flight are counted where tasks are sent. */
@@ -362,7 +378,7 @@ export class Mail {
       }
       if (!this.#answers.has(message.id)) lanes.add(lane);
     }
-    for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task);
+    for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
     if (letters.some(({ id, reply }) => reply === undefined && this.#answers.has(id))) this.#instance.settle();
     this.#forget(letters, timers);
   }
@@ -396,7 +412,7 @@ export class Mail {
     const { nowMs } = this.#context;
     const answer = this.#answers.get(id);
     if (answer !== undefined) {
-      if (reply !== undefined) this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }));
+      if (reply !== undefined) this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace);
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
@@ -415,7 +431,7 @@ export class Mail {
   }
 
   #ask(message: AgentMessage, tries: Tries): void {
-    const { id, to: agent, task, priority, key, reply } = message;
+    const { id, to: agent, task, priority, key, reply, trace } = message;
     const settledBelow = this.#marks.below(message);
     this.#inFlight.add(id);
     this.#count(agent, 1);
@@ -423,7 +439,10 @@ export class Mail {
     const payload = toBytes(JSON.stringify(task));
     const body = { agent, task: id, payload, ttlMs: this.#askMsOf(message, tries), priority, key, settledBelow };
     const answerTo = reply === undefined ? {} : { answerTo: this.#agent };
-    this.#carrier.ask({ type: 'task', ...body, ...answerTo }, (outcome) => {
+    const { out } = this.#context;
+    const span = trace && out.startSpan(trace, { kind: 'send', agent, task: id });
+    const done = (outcome: Outcome<'task'>): void => {
+      out.endSpan(span, errorCodeOf(outcome));
       if (!this.#inFlight.delete(id)) return;
       this.#count(agent, -1);
       const { nowMs, settings } = this.#context;
@@ -431,7 +450,8 @@ export class Mail {
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
       else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
-    });
+    };
+    this.#carrier.ask({ type: 'task', ...body, ...answerTo }, done, trace);
   }
 
   /**
@@ -462,7 +482,7 @@ export class Mail {
    * Queues a task for the agent itself. This is called again and again until the task is done, so the payload is only
    * encoded if the task is not queued yet.
    */
-  #give(task: string, content: () => unknown): void {
+  #give(task: string, content: () => unknown, trace: TraceContext | undefined): void {
     const { self, nowMs } = this.#context;
     const body = {
       task,
@@ -475,7 +495,7 @@ export class Mail {
       progress: false,
     };
     if (this.#instance.isAsked(body)) return;
-    this.#instance.submit({ ...body, payload: toBytes(JSON.stringify(content())) });
+    this.#instance.submit({ ...body, payload: toBytes(JSON.stringify(content())), ...traceField(trace) });
   }
 
   /**

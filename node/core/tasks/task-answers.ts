@@ -1,4 +1,5 @@
 import type { Context } from '../interface/context.ts';
+import { interrupted } from '../interface/span.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { limits } from '../model/settings.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -25,6 +26,7 @@ export type Full = Pick<MessageOf<'taskAnswer'>, 'full' | 'fullMax'>;
  */
 export class TaskAnswers {
   readonly #queuedBytes: Context['queuedBytes'];
+  readonly #out: Context['out'];
   readonly #agent: string;
   readonly #clients: TaskClients;
   /**
@@ -34,8 +36,9 @@ export class TaskAnswers {
   readonly #unansweredTasks = new Map<string, QueuedTask>();
   #waitingAnswers: Waiting[] = [];
 
-  constructor({ queuedBytes }: Pick<Context, 'queuedBytes'>, agent: string, clients: TaskClients) {
+  constructor({ queuedBytes, out }: Pick<Context, 'queuedBytes' | 'out'>, agent: string, clients: TaskClients) {
     this.#queuedBytes = queuedBytes;
+    this.#out = out;
     this.#agent = agent;
     this.#clients = clients;
   }
@@ -76,14 +79,35 @@ export class TaskAnswers {
   ask(task: QueuedTask): void {
     this.#unansweredTasks.set(keyOf(task), task);
     this.#queuedBytes.add(this.#agent, task.payload.byteLength);
+    if (task.trace === undefined) return;
+    task.span = this.#out.startSpan(task.trace, { kind: 'task', agent: this.#agent, task: task.task });
   }
 
-  /** Removes a task that needs no answer any more. */
+  /** Removes a task that will not run: its time is up, or the agent no longer needs it. */
   drop(task: QueuedTask): void {
+    this.#remove(task, 'taskDropped');
+  }
+
+  /** `error` ends the span of a traced task. */
+  #remove(task: QueuedTask, error: string | undefined): void {
     const known = this.#unansweredTasks.get(keyOf(task));
     if (known === undefined) return;
     this.#unansweredTasks.delete(keyOf(task));
     this.#queuedBytes.add(this.#agent, -known.payload.byteLength);
+    if (known.span === undefined) return;
+    this.#out.endSpan(known.replicationSpan, error === interrupted ? error : undefined);
+    this.#out.endSpan(known.span, error);
+    known.span = undefined;
+    known.replicationSpan = undefined;
+  }
+
+  /** Like `await`, for a step that was recorded just now and is on its way to the holders. */
+  awaitNew(task: QueuedTask, result: TaskResult): void {
+    if (task.span !== undefined) {
+      const { sequence } = result;
+      task.replicationSpan = this.#out.startSpan(task.span, { kind: 'replicate', agent: this.#agent, sequence });
+    }
+    this.await(task, result);
   }
 
   await(task: QueuedTask, result: TaskResult): void {
@@ -111,7 +135,7 @@ export class TaskAnswers {
 
   /** Refuses a task for which there is no room now; it can be sent again. */
   turnAway(task: QueuedTask, full: Full & { retryAfterMs: number }): void {
-    this.drop(task);
+    this.#remove(task, 'backlogFull');
     const answer = { task: task.task, agent: this.#agent, ok: false, value: noBytes, refusal: 'backlogFull' };
     this.#send(task, { ...answer, ...full });
   }
@@ -128,15 +152,15 @@ export class TaskAnswers {
   end(): QueuedTask[] {
     const waiting = this.#waitingAnswers;
     this.#waitingAnswers = [];
-    for (const task of this.#unansweredTasks.values()) this.drop(task);
+    for (const task of this.#unansweredTasks.values()) this.#remove(task, interrupted);
     return waiting.flatMap(({ task }) => task ?? []);
   }
 
   #answer(task: QueuedTask, { ok, value, valueDropped, cancelled, aside, contentHash }: TaskResult): void {
-    this.drop(task);
     let refusal = valueDropped ? 'resultDropped' : '';
     if (cancelled === true) refusal = 'taskCancelled';
     if (aside !== undefined) refusal = 'taskSetAside';
+    this.#remove(task, refusal || (ok ? undefined : 'taskFailed'));
     const answerValue = aside === undefined ? value : reasonBytes(aside.reason, { tries: aside.tries });
     const answer = { task: task.task, agent: this.#agent, ok: ok && refusal === '', value: answerValue, refusal };
     this.#send(task, contentHash === undefined ? answer : { ...answer, contentHash });

@@ -1,5 +1,6 @@
+import type { SpanNumber } from '../interface/span.ts';
 import type { Mailbox } from '../model/mailbox.ts';
-import type { MessageOf, NodeId } from '../wire/message.ts';
+import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 
 /** Time after its deadline that a task keeps its place, ms: longer than a node takes to ask again. */
 const expiredMs = 1_000;
@@ -44,6 +45,11 @@ export interface QueuedTask {
   settledBelow?: number | undefined;
   /** The agent that sent it and waits for the answer. */
   answerTo?: string | undefined;
+  /** Context of the request or message, if it is traced. It is no part of the task's content. */
+  trace?: TraceContext;
+  /** Open spans of a traced task: from its arrival, and from its last step, until its answer. */
+  span?: SpanNumber | undefined;
+  replicationSpan?: SpanNumber | undefined;
   /** The task was accepted at this node before and needs no new room. */
   wasTaken?: boolean;
   /** Number of crashes during this task that this node has seen. */

@@ -32,4 +32,5 @@ export type {
   Rumor,
   TaskAside,
   TaskResult,
+  TraceContext,
 } from './messages.ts';
