@@ -31,6 +31,7 @@ const orders = {
     'processes',
     'store',
     'threads',
+    'tracing',
     'worker-process',
   ],
   timeline: ['model', 'chart'],

@@ -62,6 +62,8 @@ export interface Environment {
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
   onDamage: OnDamage;
   logLevel: LogLevel;
+  /** The variables for traces, unchecked; undefined without the address of a collector. */
+  tracingVariables: Variables | undefined;
 }
 
 interface AddressKind {
@@ -156,6 +158,11 @@ function plainValue(value: string): string {
   return /^(["']).*\1$/s.test(line) && line.length > 1 ? line.slice(1, -1) : line;
 }
 
+const plainValues = (given: Variables): Variables =>
+  Object.fromEntries(
+    Object.entries(given).map(([name, value]) => [name, value === undefined ? undefined : plainValue(value)]),
+  );
+
 /** Reads a name that the operator chose. Throws `EnvironmentError`. */
 function readName(variable: string, text: string, example: string): string {
   const name = nameText(text);
@@ -170,11 +177,15 @@ function checkNodeName(name: string): string {
   throw new EnvironmentError('CONCLAVE_NAME', problem, 'node-1');
 }
 
+function tracingVariablesIn(variables: Variables): Variables | undefined {
+  const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: whole } = variables;
+  if (!base?.trim() && !whole?.trim()) return undefined;
+  return Object.fromEntries(Object.entries(variables).filter(([name]) => /^(OTEL|CONCLAVE_OTLP)_/.test(name)));
+}
+
 /** Reads and checks the CONCLAVE_ variables. Throws `EnvironmentError` for the first invalid one. */
 export function readEnvironment(given: Variables): Environment {
-  const variables: Variables = Object.fromEntries(
-    Object.entries(given).map(([name, value]) => [name, value === undefined ? undefined : plainValue(value)]),
-  );
+  const variables = plainValues(given);
   /** An empty variable, such as one without a value in a compose file, counts as not set. */
   const text = (name: string, otherwise: string): string => variables[name]?.trim() || otherwise;
   const list = (name: string, otherwise = ''): string[] =>
@@ -239,5 +250,6 @@ export function readEnvironment(given: Variables): Environment {
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
+    tracingVariables: tracingVariablesIn(variables),
   };
 }

@@ -33,6 +33,7 @@ import { Scratch } from './runtime/runner/scratch.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { openDisk, type Rejoin } from './runtime/store/quarantine.ts';
 import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
+import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { loadStrategies } from './strategy-modules.ts';
 
@@ -58,6 +59,7 @@ let lastMoment: NodeJS.Timeout | undefined;
 /** Time of the stop request on the monotonic clock. */
 let askedAtMs: number | undefined;
 let runner: Runner | undefined;
+let tracing: Tracing | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
 /** Whether the container engine has not answered for a while. */
@@ -160,6 +162,14 @@ async function openParts(environment: Environment) {
 }
 
 type Parts = Awaited<ReturnType<typeof openParts>>;
+
+/** Loads the bundle with the SDK of OpenTelemetry, if the node has the address of a collector. */
+async function loadTracing(environment: Environment, id: string, log: Logger): Promise<Tracing | undefined> {
+  const { tracingVariables: variables, name, site } = environment;
+  if (variables === undefined) return undefined;
+  const bundle: { startTracing: typeof startTracing } = await import(new URL('./tracing.mjs', import.meta.url).href);
+  return bundle.startTracing({ variables, node: { id, name, site }, log: (level, text) => log[level](text) });
+}
 
 function createRunner(
   environment: Environment,
@@ -275,6 +285,7 @@ function createHost(
       }
       logReport(report, log);
     },
+    spans: tracing?.spans,
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
@@ -332,7 +343,8 @@ function openServer(
   log: Logger,
 ): ReturnType<typeof createServer> {
   return createServer({
-    ask: (operation, progress) => host.ask(operation, progress),
+    ask: (operation, progress, trace) => host.ask(operation, progress, trace),
+    startSpan: tracing?.startRequest,
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
@@ -361,6 +373,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   announceEnd = (code, reason) => announceUnstarted(environment, code, reason);
   const parts = await openParts(environment);
   const { transport, rejoin } = parts;
+  tracing = await loadTracing(environment, transport.self, log);
   const reports = new ReportLog();
   const reportEvent: ReportEvent = (kind, what, details) => {
     // All nodes receive the event, so its text names this node.
@@ -377,7 +390,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     setTimeout(() => {
       void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
     }, endWithinMs).unref();
-    const over = [host.stop(), server.close(), removeRunningNote(environment.dataDirectory)];
+    const over = [host.stop(), server.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     void Promise.allSettled(over).then(() => process.exit(code));
   };
   const host = createHost(environment, parts, reports, log, { exit, reportEvent });

@@ -112,6 +112,12 @@ function bundles() {
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
     },
+    {
+      ...program,
+      entryPoints: ['node/runtime/tracing/tracing.ts'],
+      outfile: 'dist/tracing.mjs',
+      minifyWhitespace: true,
+    },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },

@@ -21,6 +21,8 @@ class Agent:
         self.context = {}
         # Of the task that runs: the same at every try, so that an outside system knows what it was given before.
         self.task_id = None
+        # Of the task that runs, if it is traced: the W3C headers "traceparent" and perhaps "tracestate". Empty otherwise.
+        self.trace_headers = {}
         self._cancelled = None
         # Once `cancelled` is true: why, such as that the time of the task is over.
         self.cancel_reason = None
@@ -159,11 +161,13 @@ def _answer(agent, method, params):
         return {"state": _kept(agent)}
     if method == "handle":
         agent.task_id = params["id"]
+        agent.trace_headers = {name: params[name] for name in ("traceparent", "tracestate") if name in params}
         agent._send, agent._timers = [], []
         try:
             result = agent.handle(params["task"])
         finally:
             agent.task_id = agent._cancelled = None
+            agent.trace_headers = {}
         leads = {"send": agent._send, "timers": agent._timers}
         return {"result": result, "state": _kept(agent), **{key: list for key, list in leads.items() if list}}
     raise ValueError("unknown method " + method)

@@ -5,11 +5,12 @@ const exposed = [
   'Conclave-Log-Index',
   'Location',
   'Retry-After',
+  'Traceparent',
   'X-Conclave-Leader',
   'X-Conclave-Node',
 ].join(', ');
 /** Request headers that a page may set, beyond those that browsers always allow. */
-const taken = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID';
+const taken = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate';
 const preflightAgeS = 600;
 
 /** CORS headers (WHATWG Fetch, section 3.3). By default no origin is allowed, and there are none. */

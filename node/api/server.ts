@@ -12,6 +12,7 @@ import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf }
 import { toSafeJson } from './json/views.ts';
 import { buildLazyValidator } from './lazy-validation.ts';
 import { servePage } from './page-files.ts';
+import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -36,6 +37,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'isRevoked' | 'reports' | 
   corsOrigins?: readonly string[];
   /** Directory of the built page, with a slash at its end. Without one, the server has no page. */
   pageDirectory?: URL;
+  /** Undefined while tracing is off. */
+  startSpan?: StartRequestSpan | undefined;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
 }
@@ -94,6 +97,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     events.close();
     taskStreams.close();
   });
+  if (init.startSpan !== undefined) traceRequests(server, init.startSpan);
   answerUnrouted(server, new Set(init.corsOrigins));
   server.setErrorHandler((error, request, reply) => {
     const problem = problemOf(error);
@@ -182,12 +186,17 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
     }),
     handler: async (request, reply) => {
       reply.code(route.status ?? 200);
-      const answer = await route.handle(api, request, reply);
+      const answer = await route.handle(withTrace(api, request), request, reply);
       if (reply.sent) return reply;
       if (!reply.hasHeader('content-type')) reply.type(json);
       return reply.send(answer);
     },
   });
+}
+
+/** The services for one request: the operations of a traced request carry its context. */
+function withTrace(api: Api, { trace }: FastifyRequest): Api {
+  return trace === undefined ? api : { ...api, ask: (operation, progress) => api.ask(operation, progress, trace) };
 }
 
 function send(reply: FastifyReply, problem: Problem): void {

@@ -6,10 +6,11 @@ import type { Metric } from '../core/interface/metric.ts';
 import type { Operation, Outcome } from '../core/interface/operation.ts';
 import { errors, refusal } from '../core/model/errors.ts';
 import type { Instant, Node } from '../core/node.ts';
-import type { NodeId, Topic } from '../core/wire/message.ts';
+import type { NodeId, Topic, TraceContext } from '../core/wire/message.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
 import type { Runner, RunnerEvents, Store, Transport, TransportEvents } from './runner/ports.ts';
+import type { NodeSpans } from './tracing/node-spans.ts';
 
 export interface LiveHostInit {
   transport: Transport;
@@ -19,6 +20,8 @@ export interface LiveHostInit {
   /** Creates the node. `at`: time of its start. */
   createNode(at: Instant): Node;
   onReport(report: Report): void;
+  /** Records the spans of traced work; undefined while tracing is off. */
+  spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
   /** The node has ended or cannot go on. No other callback follows. */
   onExit(code: number, reason: string): void;
   /** A write failed, so its data is not on disk, and the process must end. */
@@ -155,7 +158,12 @@ export class LiveHost {
       while (this.#inbox.length > 0 && !this.#isStopped) {
         const events = this.#inbox;
         this.#inbox = [];
-        for (const effect of node.handleAll(events, now())) this.#take(effect);
+        const { spans } = this.#init;
+        if (spans === undefined) for (const effect of node.handleAll(events, now())) this.#take(effect);
+        else {
+          const traced = events.map((event) => spans.onEvent(event));
+          for (const effect of node.handleAll(traced, now())) this.#take(spans.onEffect(effect));
+        }
         this.#pump();
       }
     } catch (error) {
@@ -168,14 +176,14 @@ export class LiveHost {
   }
 
   /** Passes an operation to the node. Resolves with its outcome and never rejects. `progress`: see `Asked`. */
-  async ask(operation: Operation, progress?: Asked['progress']): Promise<Outcome> {
+  async ask(operation: Operation, progress?: Asked['progress'], trace?: TraceContext): Promise<Outcome> {
     const askedMs = performance.now();
-    const outcome = await this.#answerTo(operation, progress);
+    const outcome = await this.#answerTo(operation, progress, trace);
     this.#metrics.onAnswered(operation.type, outcome, performance.now() - askedMs);
     return outcome;
   }
 
-  #answerTo(operation: Operation, progress: Asked['progress']): Promise<Outcome> {
+  #answerTo(operation: Operation, progress: Asked['progress'], trace: TraceContext | undefined): Promise<Outcome> {
     if (this.#isStopped || this.#openRequests.size >= askedMax) {
       const error = this.#isStopped
         ? errors.nodeEnding({})
@@ -186,7 +194,7 @@ export class LiveHost {
     const request = `r${this.#requests}`;
     return new Promise((resolve) => {
       this.#openRequests.set(request, { resolve, progress });
-      this.#gather({ type: 'request', request, operation });
+      this.#gather({ type: 'request', request, operation, trace });
     });
   }
 
@@ -332,6 +340,8 @@ export class LiveHost {
         return this.#exit(effect.code, effect.reason);
       case 'persist':
       case 'wakeAt':
+      case 'startSpan':
+      case 'endSpan':
         return;
     }
   }

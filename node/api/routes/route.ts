@@ -3,6 +3,7 @@ import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
 import { validate } from '../../core/requests/operation-table.ts';
+import type { TraceContext } from '../../core/wire/message.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventStream } from '../streams/event-stream.ts';
 import type { EventTickets } from '../streams/event-tickets.ts';
@@ -13,7 +14,11 @@ import type { AccessRules, Caller } from './access.ts';
 /** The services that the routes use. */
 export interface Api {
   /** Performs an operation. `progress` receives the values that a task reports before its result. */
-  ask(operation: Operation, progress?: (number: number, value: Uint8Array) => void): Promise<Outcome>;
+  ask(
+    operation: Operation,
+    progress?: (number: number, value: Uint8Array) => void,
+    trace?: TraceContext,
+  ): Promise<Outcome>;
   reports: ReportSource;
   events: EventStream;
   taskStreams: TaskStreams;

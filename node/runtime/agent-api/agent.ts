@@ -24,6 +24,13 @@ export interface TaskContext extends AgentContext {
    */
   readonly taskId: string;
   /**
+   * The W3C header `traceparent` of this try, if the task is traced. Send it with requests to other services, or make
+   * it the parent of your own spans. Messages and timers carry it on by themselves.
+   */
+  readonly traceparent?: string;
+  /** The W3C header `tracestate`, if the trace came with one. */
+  readonly tracestate?: string;
+  /**
    * Aborted when the sender cancels the task, or when the time of the task is over; its `reason` says which. Pass the
    * signal to `fetch`, or call `signal.throwIfAborted()` between the steps of a long task. After a cancellation the
    * code may go on, and the task ends as usual. After the end of its time the code has 5 s left.

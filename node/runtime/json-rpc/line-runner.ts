@@ -242,12 +242,12 @@ export class LineRunner<C extends LineChannel> implements Runner {
       return;
     }
     try {
-      const { task, payload, merges } = next;
+      const { task, payload, merges, trace } = next;
       const { form, identity } = instance;
       this.#ask(instance, 'handle', (id) =>
         merges === true
           ? mergeLine(id, task, identity.epoch, form, payload)
-          : handleLine(id, task, identity.epoch, payload),
+          : handleLine(id, task, identity.epoch, payload, trace),
       );
     } catch (error) {
       setImmediate(() =>

@@ -2,6 +2,7 @@ import { decodeMerge } from '../../core/hosting/merge-payload.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
 import { isObject } from '../../core/primitives/plain-json.ts';
+import type { TraceContext } from '../../core/wire/message.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { asLinePart, jsonBytes } from './json-line.ts';
 
@@ -55,8 +56,14 @@ export function changeLine(
 }
 
 /** Requests the execution of a task. Throws `SyntaxError` if the payload is not JSON. */
-export const handleLine = (id: number, task: string, epoch: number, payload: Uint8Array): string =>
-  request(id, 'handle', `{"id":${JSON.stringify(task)},"epoch":${epoch},"task":${asLinePart(payload)}}`);
+export function handleLine(id: number, task: string, epoch: number, payload: Uint8Array, trace?: TraceContext): string {
+  const traced = trace === undefined ? '' : `,${JSON.stringify(trace).slice(1, -1)}`;
+  return request(
+    id,
+    'handle',
+    `{"id":${JSON.stringify(task)},"epoch":${epoch}${traced},"task":${asLinePart(payload)}}`,
+  );
+}
 
 /** Requests the merge of a branch. Throws `SyntaxError` if one of its states does not have this form. */
 export function mergeLine(id: number, task: string, epoch: number, form: StateForm, payload: Uint8Array): string {

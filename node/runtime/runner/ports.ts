@@ -2,7 +2,7 @@ import type { Write } from '../../core/interface/effect.ts';
 import type { DialFailure } from '../../core/interface/event.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import type { RunnableCode, VersionChange } from '../../core/model/version-change.ts';
-import type { NodeId, Topic } from '../../core/wire/message.ts';
+import type { NodeId, Topic, TraceContext } from '../../core/wire/message.ts';
 
 /** Events from the network for the live host. Frames are raw bytes: the host decodes and checks them. */
 export interface TransportEvents {
@@ -85,6 +85,8 @@ export interface RunOptions {
   merges?: boolean | undefined;
   /** Deadline by the clock of this process (`performance.now()`), ms. A task that has not begun by then is returned. */
   deadlineMs?: number;
+  /** Context for the agent's code, if the task is traced. */
+  trace?: TraceContext | undefined;
 }
 
 /** An instance to start, with its code. */

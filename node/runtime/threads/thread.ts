@@ -160,9 +160,9 @@ export class AgentThread {
   }
 
   run(slot: ThreadSlot, next: WaitingTask): void {
-    const { task, payload, merges = false } = next;
+    const { task, payload, merges = false, trace } = next;
     this.#beginWork(slot, task, `it did not answer task ${task}`, timeOf(next, this.#init.limits));
-    this.#post.send({ type: 'run', slot: slot.number, task, payload, merges });
+    this.#post.send({ type: 'run', slot: slot.number, task, payload, merges, ...(trace && { trace }) });
   }
 
   /** Sets a new epoch, which the agent's code sees from its next task on. */

@@ -6,6 +6,7 @@ import { AgentCode, progressPerSMax } from '../../core/hosting/agent-code.ts';
 import { changeBetween, type StateChange } from '../../core/model/state-change.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
+import type { TraceContext } from '../../core/wire/message.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { agentSurroundings } from '../agent-api/agent-surroundings.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
@@ -33,7 +34,7 @@ export type ToWorker =
     }
   | { type: 'state'; slot: number; bytes: Uint8Array }
   | { type: 'more'; slot: number }
-  | { type: 'run'; slot: number; task: string; payload: Uint8Array; merges: boolean }
+  | { type: 'run'; slot: number; task: string; payload: Uint8Array; merges: boolean; trace?: TraceContext }
   | { type: 'cancel'; slot: number; task: string; why: string | undefined }
   | { type: 'renew'; slot: number; epoch: number }
   | { type: 'leave'; slot: number }
@@ -157,10 +158,10 @@ class Resident {
     this.#enter(() => this.#code.start(() => import(moduleUrl), context, from, change && { ...change, newer }));
   }
 
-  run({ task, payload, merges }: Extract<ToWorker, { type: 'run' }>): void {
+  run({ task, payload, merges, trace }: Extract<ToWorker, { type: 'run' }>): void {
     this.#runningTask = task;
     this.#isBusy = true;
-    this.#enter(() => (merges ? this.#code.merge(payload, task) : this.#code.run(payload, task)));
+    this.#enter(() => (merges ? this.#code.merge(payload, task) : this.#code.run(payload, task, trace)));
   }
 
   renew(epoch: number): void {

@@ -143,12 +143,12 @@ export class WorkerProcessRunner implements Runner {
   }
 
   run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
-    const { merges = false, deadlineMs } = how;
+    const { merges = false, deadlineMs, trace } = how;
     const resident = this.#byKey.get(instanceKey(agent, epoch));
     if (resident === undefined) return;
     resident.tasks.set(task, { deadlineMs, isRecalled: false });
     const untilMs = deadlineMs === undefined ? undefined : toMachineMs(deadlineMs);
-    this.#send(resident, { type: 'run', id: resident.id, task, merges, untilMs }, payload);
+    this.#send(resident, { type: 'run', id: resident.id, task, merges, untilMs, ...(trace && { trace }) }, payload);
   }
 
   recall(agent: string, epoch: number): void {

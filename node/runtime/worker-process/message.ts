@@ -1,4 +1,5 @@
 import type { VersionChange } from '../../core/model/version-change.ts';
+import type { TraceContext } from '../../core/wire/message.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
 import type { Runner, StartedInstance } from '../runner/ports.ts';
 import type { WorkerRunnerInit } from '../threads/worker-runner.ts';
@@ -20,7 +21,7 @@ export type ToWorkerProcess =
       order: Omit<StartedInstance, 'state' | 'more'> & { change?: VersionChange | undefined };
     }
   /** Bytes: the payload. `untilMs`: deadline by the machine's clock. */
-  | { type: 'run'; id: number; task: string; merges: boolean; untilMs?: number | undefined }
+  | { type: 'run'; id: number; task: string; merges: boolean; untilMs?: number | undefined; trace?: TraceContext }
   | { type: 'recall'; id: number }
   | { type: 'cancel'; id: number; task: string }
   | { type: 'stop'; id: number }

@@ -130,11 +130,11 @@ class WorkerProcessProgram {
 
   #run(
     { agent, epoch }: Known,
-    { task, merges, untilMs }: Extract<ToWorkerProcess, { type: 'run' }>,
+    { task, merges, untilMs, trace }: Extract<ToWorkerProcess, { type: 'run' }>,
     payload: Uint8Array,
   ): void {
     const until = untilMs === undefined ? {} : { deadlineMs: fromMachineMs(untilMs) };
-    this.#runner?.run(agent, epoch, task, payload, { merges, ...until });
+    this.#runner?.run(agent, epoch, task, payload, { merges, trace, ...until });
   }
 
   #start({ id, order }: Extract<ToWorkerProcess, { type: 'start' }>, last: Uint8Array[]): void {

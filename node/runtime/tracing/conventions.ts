@@ -1,0 +1,99 @@
+// Every name of a span or an attribute. Those without "conclave." follow the semantic conventions of OpenTelemetry 1.44
+// for HTTP and for messaging; the latter are in development and may change.
+import { type Attributes, SpanKind } from '@opentelemetry/api';
+import type { SpanWork } from '../../core/interface/span.ts';
+
+export interface SpanDescription {
+  name: string;
+  kind: SpanKind;
+  attributes: Attributes;
+}
+
+/** Name of the instrumentation scope, and the default name of the service. */
+export const productName = 'conclave';
+
+export const attributeNames = {
+  errorType: 'error.type',
+  httpStatus: 'http.response.status_code',
+  /** The node gave the work up, and it goes on elsewhere. */
+  interrupted: 'conclave.interrupted',
+  /** Id of the node that a `stored` event is about. */
+  holder: 'conclave.holder',
+} as const;
+
+export const eventNames = {
+  /** On `replicate`: another holder has the step on disk. */
+  stored: 'conclave.stored',
+  /** On `process`: the task before this one has ended. Until then this one waited in the agent's thread. */
+  begun: 'conclave.begun',
+} as const;
+
+export interface NodeIdentity {
+  id: string;
+  name: string;
+  site: string;
+}
+
+export const resourceOf = ({ id, name, site }: NodeIdentity): Attributes => ({
+  'service.name': productName,
+  'service.instance.id': name,
+  'conclave.node.id': id,
+  'conclave.node.site': site,
+});
+
+export interface HttpRequest {
+  method: string;
+  /** The pattern of the route, such as `/agents/:agent`. */
+  route: string;
+  /** The path without the query, which may contain secrets. */
+  path: string;
+}
+
+export const describeRequest = ({ method, route, path }: HttpRequest): SpanDescription => ({
+  name: `${method} ${route}`,
+  kind: SpanKind.SERVER,
+  attributes: { 'http.request.method': method, 'http.route': route, 'url.path': path, 'url.scheme': 'http' },
+});
+
+const messaging = (operation: 'send' | 'process', agent: string, task: string): Attributes => ({
+  'messaging.system': productName,
+  'messaging.operation.name': operation,
+  'messaging.operation.type': operation,
+  'messaging.destination.name': agent,
+  'messaging.message.id': task,
+});
+
+/** One try of a task in the agent's code. */
+export const describeProcess = (agent: string, task: string, epoch: number): SpanDescription => ({
+  name: `process ${agent}`,
+  kind: SpanKind.CONSUMER,
+  attributes: { ...messaging('process', agent, task), 'conclave.agent.epoch': epoch },
+});
+
+export function describeWork(work: SpanWork): SpanDescription {
+  switch (work.kind) {
+    case 'operation': {
+      const attributes = { 'conclave.operation': work.operation };
+      return { name: `perform ${work.operation}`, kind: SpanKind.SERVER, attributes };
+    }
+    case 'commit': {
+      const attributes = { 'conclave.command': work.command };
+      return { name: `commit ${work.command}`, kind: SpanKind.INTERNAL, attributes };
+    }
+    case 'task': {
+      const attributes = { 'conclave.agent': work.agent, 'conclave.task': work.task };
+      return { name: `task ${work.agent}`, kind: SpanKind.SERVER, attributes };
+    }
+    case 'replicate': {
+      const attributes = { 'conclave.agent': work.agent, 'conclave.agent.sequence': work.sequence };
+      return { name: `replicate ${work.agent}`, kind: SpanKind.INTERNAL, attributes };
+    }
+    case 'send':
+      // Not a producer span: the message carries the context of the task that created it, whichever attempt arrives.
+      return {
+        name: `send ${work.agent}`,
+        kind: SpanKind.CLIENT,
+        attributes: messaging('send', work.agent, work.task),
+      };
+  }
+}

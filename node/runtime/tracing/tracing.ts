@@ -1,0 +1,93 @@
+// The entry of dist/tracing.mjs.
+import { setTimeout as delay } from 'node:timers/promises';
+import { DiagLogLevel, diag } from '@opentelemetry/api';
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
+import { defaultResource, detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources';
+import { BatchSpanProcessor, type SpanExporter, TracerProvider } from '@opentelemetry/sdk-trace';
+import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
+import { NodeSpans } from './node-spans.ts';
+import { type RequestSpan, startRequestSpan } from './request-span.ts';
+import { readSettings, type Variables, type Warn } from './settings.ts';
+
+export interface TracingInit {
+  variables: Variables;
+  node: NodeIdentity;
+  log(level: 'info' | 'warn', text: string): void;
+}
+
+export interface Tracing {
+  spans: NodeSpans;
+  startRequest(request: HttpRequest, headers: Readonly<Record<string, unknown>>): RequestSpan;
+  /** Ends the open spans and sends all that wait. Resolves after `flushWithinMs` at the latest, and never rejects. */
+  stop(): Promise<void>;
+}
+
+const flushWithinMs = 500;
+const warningIntervalMs = 60_000;
+
+/**
+ * Sets up the SDK; undefined if the variables leave tracing off. Spans wait in a bounded queue and leave in the
+ * background, so a collector that is slow or down costs spans and never holds up the node.
+ */
+export function startTracing({ variables, node, log }: TracingInit): Tracing | undefined {
+  const settings = readSettings(variables, (text) => log('warn', text));
+  if (settings === undefined) return undefined;
+  const { url, headers, sampler, batch } = settings;
+  // The origin has neither the password nor the query of the address.
+  const { origin } = new URL(url);
+  const warn = (): Warn => rateLimited((text) => log('warn', text));
+  const exporter = reportingFailures(new OTLPTraceExporter({ url, headers }), origin, warn());
+  const provider = new TracerProvider({
+    sampler,
+    resource: defaultResource()
+      .merge(resourceFromAttributes(resourceOf(node)))
+      .merge(detectResources({ detectors: [envDetector] })),
+    spanProcessors: [new BatchSpanProcessor({ exporter, ...batch })],
+  });
+  logSdkWarnings(warn());
+  const tracer = provider.getTracer(productName);
+  const spans = new NodeSpans(tracer);
+  log('info', `traces are sent to ${origin}`);
+  return {
+    spans,
+    startRequest: (request, requestHeaders) => startRequestSpan(tracer, request, requestHeaders),
+    async stop() {
+      spans.interruptAll();
+      await Promise.race([provider.shutdown().catch(() => {}), delay(flushWithinMs, undefined, { ref: false })]);
+    },
+  };
+}
+
+function rateLimited(warn: Warn): Warn {
+  let lastMs = Number.NEGATIVE_INFINITY;
+  return (text) => {
+    if (performance.now() - lastMs < warningIntervalMs) return;
+    lastMs = performance.now();
+    warn(text);
+  };
+}
+
+/** Logs failed exports. Of an error only the code is logged: a collector's answer may repeat the headers. */
+function reportingFailures(exporter: SpanExporter, origin: string, warn: Warn): SpanExporter {
+  return {
+    shutdown: () => exporter.shutdown(),
+    export(spans, done) {
+      exporter.export(spans, (result) => {
+        if (result.error !== undefined) {
+          const { code = 'no answer in time, or too busy' } = result.error as { code?: string | number };
+          warn(
+            `Spans are lost: the collector at ${origin} did not take them (${code}). Tasks are not affected. Check the collector, its address and the headers.`,
+          );
+        }
+        done(result);
+      });
+    },
+  };
+}
+
+/** The SDK warns of a full queue. The further arguments of its warnings are left out, as they may hold an answer. */
+function logSdkWarnings(warn: Warn): void {
+  const ignore = (): void => {};
+  const logger = { error: ignore, info: ignore, debug: ignore, verbose: ignore };
+  diag.setLogger({ ...logger, warn: (text) => warn(`OpenTelemetry: ${text}`) }, DiagLogLevel.WARN);
+}
