@@ -29,6 +29,7 @@ export const adminPort = 8000;
 const stopTimeoutS = 15;
 const secretsDirectory = 'secrets';
 const agentVariablesFile = 'agents.env';
+const otlpHeadersFile = 'otlp-headers';
 /** Id of the user and of the group that a node runs as. */
 export const nodeUser = 1000;
 
@@ -49,6 +50,8 @@ export interface NodePlan {
   settings: Readonly<Record<string, string>>;
   /** Whether the node's secrets include variables for agents. */
   hasAgentVariables: boolean;
+  /** Whether they include headers for the collector of traces. */
+  hasOtlpHeaders?: boolean;
   /** Access to the engine, only where nodes may run agents in containers. */
   engine: NodeEngine | undefined;
 }
@@ -91,6 +94,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
     ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
+    ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
     ...programVariables(programs),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
   };
@@ -134,7 +138,12 @@ function volumeOptions(shared: Record<string, string>) {
 }
 
 /** Packs the secrets into an archive for /data that only the node's user can read. */
-export function secretsArchive({ networkKey, tokenPublicKey, agentVariables }: NodeSecrets): NodeJS.ReadableStream {
+export function secretsArchive({
+  networkKey,
+  tokenPublicKey,
+  agentVariables,
+  otlpHeaders,
+}: NodeSecrets): NodeJS.ReadableStream {
   const pack = tar.pack();
   const owner = { uid: nodeUser, gid: nodeUser };
   pack.entry({ name: secretsDirectory, type: 'directory', mode: 0o700, ...owner });
@@ -145,6 +154,9 @@ export function secretsArchive({ networkKey, tokenPublicKey, agentVariables }: N
       { name: `${secretsDirectory}/${agentVariablesFile}`, mode: 0o400, ...owner },
       Buffer.from(agentVariables),
     );
+  }
+  if (otlpHeaders !== undefined) {
+    pack.entry({ name: `${secretsDirectory}/${otlpHeadersFile}`, mode: 0o400, ...owner }, otlpHeaders);
   }
   pack.finalize();
   return pack as unknown as NodeJS.ReadableStream;

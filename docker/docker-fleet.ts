@@ -37,7 +37,7 @@ import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, imageOf, removeImages } from './image.ts';
 import { describeKept, type KeptNode } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
-import { agentVariablesName, given, settingNames } from './node-settings.ts';
+import { agentVariablesName, given, givenOtlpHeaders, settingNames } from './node-settings.ts';
 import { inParallel } from './parallel.ts';
 import { explainRefusal } from './refusal.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
@@ -275,9 +275,9 @@ class ContainerFleet implements DockerFleet {
 
   async #secrets(present: readonly FleetNode[], undo: Undo[]): Promise<NodeSecrets> {
     const { home } = this.#options;
-    const agentVariables = await readAgentVariables();
+    const fromUser = await givenSecrets();
     const secrets = await home.secrets();
-    if (secrets !== undefined) return { ...secrets, agentVariables };
+    if (secrets !== undefined) return { ...secrets, ...fromUser };
     if (present.length > 0) {
       throw new FleetError(
         `The secrets of cluster "${this.name}" are no longer in ${home.directory}, so no node can be added. Nothing was ` +
@@ -285,7 +285,7 @@ class ContainerFleet implements DockerFleet {
       );
     }
     undo.push(() => home.forget());
-    return { ...(await home.makeSecrets()), agentVariables };
+    return { ...(await home.makeSecrets()), ...fromUser };
   }
 
   async #ensureNetworks(found: readonly NetworkInspectInfo[], undo: Undo[]): Promise<void> {
@@ -330,7 +330,8 @@ class ContainerFleet implements DockerFleet {
     const own = { cluster: this.name, number, join, home: home.directory, programs, settings: given(settingNames) };
     const founds = { expect: number <= expect ? expect : 0 };
     const hasAgentVariables = secrets.agentVariables !== undefined;
-    const options = containerOptions({ ...made, ...own, ...founds, hasAgentVariables });
+    const hasOtlpHeaders = secrets.otlpHeaders !== undefined;
+    const options = containerOptions({ ...made, ...own, ...founds, hasAgentVariables, hasOtlpHeaders });
     const { container, warnings } = await this.#makeContainer(options);
     for (const warning of warnings) notices.add(`The Docker engine warns: ${warning}`);
     const remove = async (): Promise<void> => {
@@ -376,7 +377,7 @@ class ContainerFleet implements DockerFleet {
     const down = present.filter((node) => node.state !== 'running' || !node.connected);
     const isStarted = ({ state }: FleetNode): boolean => state === 'running' || state === 'paused';
     const secrets = down.every(isStarted) ? undefined : await this.#options.home.secrets();
-    const archived = secrets && { ...secrets, agentVariables: await readAgentVariables() };
+    const archived = secrets && { ...secrets, ...(await givenSecrets()) };
     const start = async (node: FleetNode): Promise<void> => {
       // An `up` that was killed may have created the container without secrets, and the variables for agents may have
       // changed.
@@ -511,6 +512,11 @@ class ContainerFleet implements DockerFleet {
 function isReached(url: string): Promise<boolean> {
   const { hostname, port } = new URL(url);
   return isAnswered(Number(port || 80), hostname.replace(/^\[(.*)\]$/, '$1'), reachWithinMs);
+}
+
+/** The secrets that the environment of `up` names. Throws `FleetError`. */
+async function givenSecrets(): Promise<Pick<NodeSecrets, 'agentVariables' | 'otlpHeaders'>> {
+  return { agentVariables: await readAgentVariables(), otlpHeaders: givenOtlpHeaders() };
 }
 
 /** Reads the file with the environment variables for agents. Throws `FleetError`. */

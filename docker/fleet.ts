@@ -99,6 +99,8 @@ export interface NodeSecrets {
   tokenPublicKey: Uint8Array;
   /** Environment variables for agents, one `NAME=value` per line. */
   agentVariables?: Uint8Array | undefined;
+  /** Headers for the collector of traces. */
+  otlpHeaders?: string | undefined;
 }
 
 /** The state directory of a cluster on the host. */

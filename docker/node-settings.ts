@@ -13,7 +13,29 @@ export const settingNames = [
   'CONCLAVE_TAINTS',
   'CONCLAVE_DEDICATED',
   'CONCLAVE_CORS_ORIGINS',
+  'OTEL_SDK_DISABLED',
+  'OTEL_SERVICE_NAME',
+  'OTEL_RESOURCE_ATTRIBUTES',
+  'OTEL_TRACES_EXPORTER',
+  'OTEL_TRACES_SAMPLER',
+  'OTEL_TRACES_SAMPLER_ARG',
+  ...['SCHEDULE_DELAY', 'EXPORT_TIMEOUT', 'MAX_QUEUE_SIZE', 'MAX_EXPORT_BATCH_SIZE'].map((name) => `OTEL_BSP_${name}`),
+  ...otlpNames(['ENDPOINT', 'PROTOCOL', 'TIMEOUT', 'COMPRESSION']),
 ];
+
+/** Variables with headers for the collector of traces. They hold secrets, so a container gets them in a file. */
+export const otlpHeadersNames = otlpNames(['HEADERS']);
+
+/** Variables that name files for the connection to the collector, which a container does not see. */
+export const otlpFileNames = [
+  'CONCLAVE_OTLP_HEADERS_FILE',
+  ...otlpNames(['CERTIFICATE', 'CLIENT_CERTIFICATE', 'CLIENT_KEY']),
+];
+
+/** Each option of the exporter has a variable for all signals, and one for traces that overrides it. */
+function otlpNames(options: readonly string[]): string[] {
+  return options.flatMap((option) => [`OTEL_EXPORTER_OTLP_${option}`, `OTEL_EXPORTER_OTLP_TRACES_${option}`]);
+}
 
 /** Variable that names the file with environment variables for agents. */
 export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';
@@ -21,3 +43,7 @@ export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';
 /** Returns those of these variables that are set. */
 export const given = (names: readonly string[]): Record<string, string> =>
   Object.fromEntries(names.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]])));
+
+/** Returns the headers for the collector as the content of a file; undefined if none are set. */
+export const givenOtlpHeaders = (): string | undefined =>
+  Object.values(given(otlpHeadersNames)).join('\n') || undefined;

@@ -116,6 +116,8 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     await writeFile(file, 'MODEL_KEY=very-secret\n');
     vi.stubEnv('CONCLAVE_AGENT_ENV_FILE', file);
     vi.stubEnv('CONCLAVE_CAPABILITIES', 'gpu');
+    vi.stubEnv('OTEL_SERVICE_NAME', 'shop');
+    vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'key=very-secret-too');
     const told = await open(`${unique}-t`, { portFirst: await freePortRange(1, isPortTaken) });
     try {
       const { nodes: made } = await bringUp({ ...told, count: 1 });
@@ -126,6 +128,11 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       expect(JSON.stringify(seen)).not.toContain('very-secret');
       const archive = await container.getArchive({ path: path ?? '' });
       expect(await text(archive)).toContain('MODEL_KEY=very-secret');
+      const headers = '/data/secrets/otlp-headers';
+      expect(seen.Config.Env).toEqual(
+        expect.arrayContaining(['OTEL_SERVICE_NAME=shop', `CONCLAVE_OTLP_HEADERS_FILE=${headers}`]),
+      );
+      expect(await text(await container.getArchive({ path: headers }))).toContain('key=very-secret-too');
     } finally {
       vi.unstubAllEnvs();
       await told.fleet.down();

@@ -18,7 +18,13 @@ import {
 } from '../../../docker/fleet.ts';
 import { checkPorts, freePort } from '../../../docker/host-port.ts';
 import { describeKept } from '../../../docker/kept-settings.ts';
-import { agentVariablesName, given, settingNames } from '../../../docker/node-settings.ts';
+import {
+  agentVariablesName,
+  given,
+  otlpFileNames,
+  otlpHeadersNames,
+  settingNames,
+} from '../../../docker/node-settings.ts';
 import { readProgram } from '../../../docker/program.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
 import type { Home } from './home.ts';
@@ -45,9 +51,9 @@ const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONC
  * directory of its own.
  */
 function settingsNow(): Record<string, string> {
-  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', agentVariablesName]));
+  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', agentVariablesName, ...otlpFileNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
-  return { ...given([...settingNames, ...localSettingNames]), ...Object.fromEntries(whole) };
+  return { ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames]), ...Object.fromEntries(whole) };
 }
 
 /**
