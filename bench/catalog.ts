@@ -20,6 +20,7 @@ import { raftRestart } from './figures/raft_restart_ms.ts';
 import { raftReads64, raftWriteLatency, raftWrites64, raftWrites256 } from './figures/raft_vs_etcd.ts';
 import { rebalance } from './figures/rebalance.ts';
 import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
+import { tracingCost } from './figures/tracing_cost.ts';
 import { up5 } from './figures/up5_ms.ts';
 
 /** All figures, in the order in which they run when none is named. */
@@ -33,6 +34,7 @@ export const figures: readonly Figure[] = [
   agentTasks,
   clusterTasks,
   taskLatency,
+  tracingCost,
   agentsPerGb,
   up5,
   install,
