@@ -33,6 +33,7 @@ const orders = {
     'threads',
     'tracing',
     'worker-process',
+    'webhook',
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'what-if', 'cluster', 'api-document'],

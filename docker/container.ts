@@ -3,7 +3,7 @@ import tar from 'tar-stream';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
 import type { FleetNode, NodeSecrets, NodeState } from './fleet.ts';
-import { agentVariablesName } from './node-settings.ts';
+import { agentVariablesName, webhookSecretName } from './node-settings.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {
@@ -30,6 +30,7 @@ const stopTimeoutS = 15;
 const secretsDirectory = 'secrets';
 const agentVariablesFile = 'agents.env';
 const otlpHeadersFile = 'otlp-headers';
+const webhookSecretFile = 'webhook.secret';
 /** Id of the user and of the group that a node runs as. */
 export const nodeUser = 1000;
 
@@ -52,6 +53,7 @@ export interface NodePlan {
   hasAgentVariables: boolean;
   /** Whether they include headers for the collector of traces. */
   hasOtlpHeaders?: boolean;
+  hasWebhookSecret: boolean;
   /** Access to the engine, only where nodes may run agents in containers. */
   engine: NodeEngine | undefined;
 }
@@ -95,6 +97,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
     ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
     ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
+    ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
     ...programVariables(programs),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
   };
@@ -138,26 +141,20 @@ function volumeOptions(shared: Record<string, string>) {
 }
 
 /** Packs the secrets into an archive for /data that only the node's user can read. */
-export function secretsArchive({
-  networkKey,
-  tokenPublicKey,
-  agentVariables,
-  otlpHeaders,
-}: NodeSecrets): NodeJS.ReadableStream {
+export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
   const pack = tar.pack();
   const owner = { uid: nodeUser, gid: nodeUser };
   pack.entry({ name: secretsDirectory, type: 'directory', mode: 0o700, ...owner });
-  pack.entry({ name: `${secretsDirectory}/network.key`, mode: 0o400, ...owner }, Buffer.from(networkKey));
-  pack.entry({ name: `${secretsDirectory}/token-public.pem`, mode: 0o400, ...owner }, Buffer.from(tokenPublicKey));
-  if (agentVariables !== undefined) {
-    pack.entry(
-      { name: `${secretsDirectory}/${agentVariablesFile}`, mode: 0o400, ...owner },
-      Buffer.from(agentVariables),
-    );
-  }
-  if (otlpHeaders !== undefined) {
-    pack.entry({ name: `${secretsDirectory}/${otlpHeadersFile}`, mode: 0o400, ...owner }, otlpHeaders);
-  }
+  const files = {
+    'network.key': secrets.networkKey,
+    'token-public.pem': secrets.tokenPublicKey,
+    [agentVariablesFile]: secrets.agentVariables,
+    [otlpHeadersFile]: secrets.otlpHeaders,
+    [webhookSecretFile]: secrets.webhookSecret,
+  };
+  for (const [name, bytes] of Object.entries(files))
+    if (bytes !== undefined)
+      pack.entry({ name: `${secretsDirectory}/${name}`, mode: 0o400, ...owner }, Buffer.from(bytes));
   pack.finalize();
   return pack as unknown as NodeJS.ReadableStream;
 }

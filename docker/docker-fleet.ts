@@ -37,7 +37,7 @@ import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, imageOf, removeImages } from './image.ts';
 import { describeKept, type KeptNode } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
-import { agentVariablesName, given, givenOtlpHeaders, settingNames } from './node-settings.ts';
+import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
 import { inParallel } from './parallel.ts';
 import { explainRefusal } from './refusal.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
@@ -331,7 +331,15 @@ class ContainerFleet implements DockerFleet {
     const founds = { expect: number <= expect ? expect : 0 };
     const hasAgentVariables = secrets.agentVariables !== undefined;
     const hasOtlpHeaders = secrets.otlpHeaders !== undefined;
-    const options = containerOptions({ ...made, ...own, ...founds, hasAgentVariables, hasOtlpHeaders });
+    const hasWebhookSecret = secrets.webhookSecret !== undefined;
+    const options = containerOptions({
+      ...made,
+      ...own,
+      ...founds,
+      hasAgentVariables,
+      hasOtlpHeaders,
+      hasWebhookSecret,
+    });
     const { container, warnings } = await this.#makeContainer(options);
     for (const warning of warnings) notices.add(`The Docker engine warns: ${warning}`);
     const remove = async (): Promise<void> => {
@@ -515,17 +523,20 @@ function isReached(url: string): Promise<boolean> {
 }
 
 /** The secrets that the environment of `up` names. Throws `FleetError`. */
-async function givenSecrets(): Promise<Pick<NodeSecrets, 'agentVariables' | 'otlpHeaders'>> {
-  return { agentVariables: await readAgentVariables(), otlpHeaders: givenOtlpHeaders() };
+async function givenSecrets(): Promise<Pick<NodeSecrets, 'agentVariables' | 'otlpHeaders' | 'webhookSecret'>> {
+  return {
+    agentVariables: await readFileNamedBy(agentVariablesName, 'lines NAME=value'),
+    otlpHeaders: givenOtlpHeaders(),
+    webhookSecret: await readFileNamedBy(webhookSecretName, 'the secret of the webhook'),
+  };
 }
 
-/** Reads the file with the environment variables for agents. Throws `FleetError`. */
-async function readAgentVariables(): Promise<Uint8Array | undefined> {
-  const { [agentVariablesName]: file = '' } = given([agentVariablesName]);
+async function readFileNamedBy(variable: string, content: string): Promise<Uint8Array | undefined> {
+  const { [variable]: file = '' } = given([variable]);
   if (file === '') return undefined;
   return readFile(file).catch((error: Error) => {
     throw new FleetError(
-      `${agentVariablesName} names a file that cannot be read (${error.message}). Nothing was changed. Name one with lines NAME=value.`,
+      `${variable} names a file that cannot be read (${error.message}). Nothing was changed. Name one with ${content}.`,
     );
   });
 }

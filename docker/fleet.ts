@@ -101,6 +101,8 @@ export interface NodeSecrets {
   agentVariables?: Uint8Array | undefined;
   /** Headers for the collector of traces. */
   otlpHeaders?: string | undefined;
+  /** Content of the file with the secret of the webhook. */
+  webhookSecret?: Uint8Array | undefined;
 }
 
 /** The state directory of a cluster on the host. */

@@ -21,6 +21,8 @@ export const settingNames = [
   'OTEL_TRACES_SAMPLER_ARG',
   ...['SCHEDULE_DELAY', 'EXPORT_TIMEOUT', 'MAX_QUEUE_SIZE', 'MAX_EXPORT_BATCH_SIZE'].map((name) => `OTEL_BSP_${name}`),
   ...otlpNames(['ENDPOINT', 'PROTOCOL', 'TIMEOUT', 'COMPRESSION']),
+  'CONCLAVE_WEBHOOK_URL',
+  'CONCLAVE_WEBHOOK_LEVEL',
 ];
 
 /** Variables with headers for the collector of traces. They hold secrets, so a container gets them in a file. */
@@ -39,6 +41,9 @@ function otlpNames(options: readonly string[]): string[] {
 
 /** Variable that names the file with environment variables for agents. */
 export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';
+
+/** Variable that names the file with the secret of the webhook. */
+export const webhookSecretName = 'CONCLAVE_WEBHOOK_SECRET_FILE';
 
 /** Returns those of these variables that are set. */
 export const given = (names: readonly string[]): Record<string, string> =>

@@ -2,12 +2,14 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
 import { imagePattern } from './core/model/container-spec.ts';
+import { eventLevels } from './core/model/event-codes.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
 import { nameText, whatIsWrongWithName } from './core/primitives/name-text.ts';
 import type { Profile } from './core/wire/message.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toJoinAddress, toListenAddress } from './peer-address.ts';
+import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -60,6 +62,7 @@ export interface Environment {
   interpreters: Map<string, string>;
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
+  webhook: WebhookSettings | undefined;
   onDamage: OnDamage;
   logLevel: LogLevel;
   /** The variables for traces, unchecked; undefined without the address of a collector. */
@@ -248,6 +251,7 @@ export function readEnvironment(given: Variables): Environment {
     typesDirectory: variables['CONCLAVE_TYPES'],
     agentVariablesFile: variables['CONCLAVE_AGENT_ENV_FILE'] || undefined,
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
+    webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
     tracingVariables: tracingVariablesIn(variables),

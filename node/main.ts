@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
 import { BearerCheck } from './api/bearer.ts';
+import { reportJson } from './api/json/views.ts';
 import { createServer } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import type { EventCode } from './core/model/event-codes.ts';
@@ -34,8 +35,11 @@ import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { openDisk, type Rejoin } from './runtime/store/quarantine.ts';
 import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
+import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
+import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { loadStrategies } from './strategy-modules.ts';
+import { readWebhookKeys } from './webhook-settings.ts';
 
 const loadSampleMs = 1_000;
 const admissionPollMs = 200;
@@ -60,6 +64,7 @@ let lastMoment: NodeJS.Timeout | undefined;
 let askedAtMs: number | undefined;
 let runner: Runner | undefined;
 let tracing: Tracing | undefined;
+let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
 /** Whether the container engine has not answered for a while. */
@@ -138,6 +143,8 @@ async function openParts(environment: Environment) {
   const tokenKey = await readKey(tokenPublicKeyFile, tokenKeyKind);
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
+  const { webhook } = environment;
+  const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
   await claimDataDirectory(dataDirectory, networkKey);
   const rejoins = onDamage === 'rejoin';
@@ -158,6 +165,7 @@ async function openParts(environment: Environment) {
     ticketKey: new Uint8Array(hkdfSync('sha256', networkKey ?? randomBytes(32), '', 'tickets for events', 32)),
     builtinTypes,
     agentVariables,
+    receiver,
   };
 }
 
@@ -274,11 +282,16 @@ function createHost(
         expect: rejoin === undefined ? expect : 0,
         random: () => randomInt(2 ** 47) / 2 ** 47,
         at,
-        settings: { votersMax: environment.voters, leaseReads: environment.leaseReads },
+        settings: {
+          votersMax: environment.voters,
+          leaseReads: environment.leaseReads,
+          webhookLevel: environment.webhook?.level,
+        },
       });
     },
     onReport: (report) => {
       reports.append(report);
+      webhookSender?.onReport(report);
       if (report.kind === 'stopUndone') {
         clearTimeout(lastMoment);
         askedAtMs = undefined;
@@ -289,6 +302,23 @@ function createHost(
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
+  });
+}
+
+function createWebhookSender(
+  receiver: Receiver,
+  host: LiveHost,
+  self: string,
+  reportEvent: ReportEvent,
+): WebhookSender {
+  return new WebhookSender({
+    isLeader: () => host.node?.leader()?.id === self,
+    ask: (operation) => host.ask(operation),
+    deliver: (cluster, event) => deliver(receiver, cloudEventOf(cluster, event, reportJson(event))),
+    onFailing: (reason) =>
+      reportEvent('webhookFailing', `the webhook fails: ${reason}. Events wait for up to a day`, { reason }),
+    nowMs: Date.now,
+    pause: (ms) => delay(ms, undefined, { ref: false }),
   });
 }
 
@@ -348,7 +378,7 @@ function openServer(
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
-    metrics: () => host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
+    metrics: () => [...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }), ...(webhookSender?.metrics() ?? [])],
     leader: () => host.node?.leader(),
     self: transport.self,
     tokenPublicKeyPem,
@@ -394,6 +424,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     void Promise.allSettled(over).then(() => process.exit(code));
   };
   const host = createHost(environment, parts, reports, log, { exit, reportEvent });
+  webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
     host.announceEnd(code, reason);

@@ -19,7 +19,9 @@ function problemWith(variables: Record<string, string>): string {
 const beside = (name: string): Record<string, string> =>
   name.startsWith('CONCLAVE_CONTAINER')
     ? { CONCLAVE_CONTAINERS: '/run/docker.sock', CONCLAVE_CONTAINER_IMAGES: 'talk:1' }
-    : {};
+    : name.startsWith('CONCLAVE_WEBHOOK')
+      ? { CONCLAVE_WEBHOOK_URL: 'https://a.example/hook', CONCLAVE_WEBHOOK_SECRET_FILE: 'secret' }
+      : {};
 
 const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_LISTEN', 'nonsense', /has "nonsense", not a multiaddr of a host and a TCP port/],
@@ -38,6 +40,10 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_ON_DAMAGE', 'ignore', /is "ignore", not one of rejoin, stop/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example/', /has "https:\/\/a.example\/", not the scheme/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example,*', /has "\*"/],
+  ['CONCLAVE_WEBHOOK_URL', 'a.example/hook', /is no http or https URL/],
+  ['CONCLAVE_WEBHOOK_URL', 'https://me:word@a.example/', /^(?!.*me:word).*has a user or a password/],
+  ['CONCLAVE_WEBHOOK_SECRET_FILE', '', /is missing beside CONCLAVE_WEBHOOK_URL/],
+  ['CONCLAVE_WEBHOOK_LEVEL', 'debug', /is "debug", not one of info, warn, error/],
   ['CONCLAVE_INTERPRETERS', 'python3', /has "python3", not a name and the absolute path/],
   ['CONCLAVE_INTERPRETERS', 'python3=bin/python3', /not a name and the absolute path/],
   ['CONCLAVE_INTERPRETERS', '../x=/bin/x', /not a name/],

@@ -1,6 +1,7 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
 import { Autonomy } from './branches/autonomy.ts';
 import { Manager } from './controllers/manager.ts';
+import { WebhookController } from './controllers/webhook-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts';
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
@@ -151,6 +152,7 @@ export class Node {
   readonly #membership: Membership;
   readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
+  readonly #webhook: WebhookController;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #tickMs = Number.NEGATIVE_INFINITY;
@@ -206,6 +208,7 @@ export class Node {
     // The decisions of a leader, and the requests of users.
     const manager = new Manager({ context, decisions, detector, loads, holder, branches: autonomy.board });
     this.#manager = manager;
+    this.#webhook = new WebhookController(context, decisions);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits });
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
@@ -313,6 +316,7 @@ export class Node {
     this.#autonomy.tick();
     this.#requests.tick();
     this.#exits.tick();
+    this.#webhook.reconcile();
     this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();
   }
@@ -615,6 +619,7 @@ export class Node {
     if (!this.#decisions.mayLead()) this.#manager.reset();
     // Runs before a new leader declares the previous one dead, so that the reason of its exit is known by then.
     this.#exits.tick();
+    this.#webhook.reconcile();
     this.#manager.touch();
     this.#requests.onLeadershipChanged();
     this.#hosting.reports.onLeadershipChanged();

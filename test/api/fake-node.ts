@@ -23,6 +23,7 @@ import type { RebalanceView } from '../../node/core/model/rebalance.ts';
 import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
+import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 
 const keys = generateKeyPairSync('ed25519');
 export const privateKey = keys.privateKey;
@@ -220,6 +221,7 @@ export const counts: CountsView = {
   index: 42,
   agents: { pending: 1, recovering: 0, active: 2, crash_looping: 0 },
   replicasMissing: 3,
+  webhook: { waiting: 5, ageMs: 1_500 },
   log: {
     entries: 40,
     bytes: 9_000,
@@ -231,6 +233,7 @@ export const counts: CountsView = {
 };
 
 const defaults: Required<Answers> = {
+  webhookNext: () => ({ cluster: 'c1', events: [] }),
   reportEvent: ({ event }) => ({ event }),
   lead: ({ node }) => ({ node, from: nodeView(1).id }),
   status: () => ({
@@ -361,7 +364,10 @@ const defaults: Required<Answers> = {
 };
 
 /** The same at each request, so that answers can be compared. */
-const metrics = new HostMetrics().all({ openRequests: 0, connections: 0, agents: { cpuMs: 0, residentBytes: 0 } });
+const metrics = [
+  ...new HostMetrics().all({ openRequests: 0, connections: 0, agents: { cpuMs: 0, residentBytes: 0 } }),
+  ...new WebhookSender({} as WebhookSenderInit).metrics(),
+];
 
 /** A node behind the API that records its requests and gives the test's answers; everything else is real. */
 export class FakeNode {

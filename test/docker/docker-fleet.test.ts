@@ -11,6 +11,7 @@ import { askAny, bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type DockerFleet, type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import type { Home } from '../../node/cli/local-cluster/home.ts';
 import { signToken } from '../../node/cli/local-cluster/token.ts';
+import { newSecret } from '../webhook-receiver.ts';
 import { freePortRange, makeStandIn, type StandIn, until } from './stand-in.ts';
 
 const engine = await connectEngine().catch(() => undefined);
@@ -115,6 +116,9 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     const file = join(standIn.directory, 'agents.env');
     await writeFile(file, 'MODEL_KEY=very-secret\n');
     vi.stubEnv('CONCLAVE_AGENT_ENV_FILE', file);
+    const secret = newSecret();
+    await writeFile(`${file}.webhook`, secret);
+    vi.stubEnv('CONCLAVE_WEBHOOK_SECRET_FILE', `${file}.webhook`);
     vi.stubEnv('CONCLAVE_CAPABILITIES', 'gpu');
     vi.stubEnv('OTEL_SERVICE_NAME', 'shop');
     vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'key=very-secret-too');
@@ -133,6 +137,9 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
         expect.arrayContaining(['OTEL_SERVICE_NAME=shop', `CONCLAVE_OTLP_HEADERS_FILE=${headers}`]),
       );
       expect(await text(await container.getArchive({ path: headers }))).toContain('key=very-secret-too');
+      expect(seen.Config.Env).toContain('CONCLAVE_WEBHOOK_SECRET_FILE=/data/secrets/webhook.secret');
+      expect(JSON.stringify(seen)).not.toContain(secret);
+      expect(await text(await container.getArchive({ path: '/data/secrets/webhook.secret' }))).toContain(secret);
     } finally {
       vi.unstubAllEnvs();
       await told.fleet.down();

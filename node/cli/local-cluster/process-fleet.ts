@@ -24,6 +24,7 @@ import {
   otlpFileNames,
   otlpHeadersNames,
   settingNames,
+  webhookSecretName,
 } from '../../../docker/node-settings.ts';
 import { readProgram } from '../../../docker/program.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
@@ -51,7 +52,7 @@ const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONC
  * directory of its own.
  */
 function settingsNow(): Record<string, string> {
-  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', agentVariablesName, ...otlpFileNames]));
+  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', agentVariablesName, webhookSecretName, ...otlpFileNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
   return { ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames]), ...Object.fromEntries(whole) };
 }

@@ -20,8 +20,10 @@ import type { MigrationEnd, MigrationView } from '../model/migration.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../model/plan.ts';
 import type { RebalanceView, RebalanceWish } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';
+import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
+import type { Report } from './report.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -105,6 +107,8 @@ export type Operation =
   | { type: 'revokeToken'; token: string; revokedBy: string }
   /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
   | ({ type: 'reportEvent' } & Omit<EventCommand, 'kind'>)
+  /** From the leader's own sender of the webhook: records its progress, and asks for the next events. */
+  | ({ type: 'webhookNext' } & WebhookProgress)
   /** Transfers leadership to the given voter. Answered once the voter was told to stand for election. */
   | { type: 'lead'; node: NodeId }
   | PlanOperation
@@ -360,6 +364,8 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   /** Replicas of agent states that are wanted and have no node, or a node that is not alive. */
   replicasMissing: number;
   log: LogCounts;
+  /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
+  webhook: { waiting: number; ageMs: number };
 }
 
 /** The origin of an answer that only an agent's host can give. `branch`: a branch of the agent answered. */
@@ -402,6 +408,7 @@ export interface Results {
   listToken: ListedToken[];
   revokeToken: ListedToken[];
   reportEvent: { event: string };
+  webhookNext: { cluster: string; events: Report[] };
   /** `from`: the previous leader; the same node when it was the leader already. */
   lead: { node: NodeId; from: NodeId };
   /**

@@ -35,11 +35,13 @@ type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
 const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
+/** Commands on which no decision depends. */
+const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress']);
 
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
 export class Decisions {
   readonly state = new ClusterState();
-  /** Index of the last applied entry that is not a key-value command. No decision depends on keys and values. */
+  /** Index of the last applied entry on which a decision can depend. */
   decidedIndex = 0;
   raft: Raft;
   readonly freshness: LogFreshness;
@@ -308,7 +310,7 @@ export class Decisions {
 
   #applyCommand(entry: Entry): void {
     const command = decodeCommand(entry.data);
-    if (command.kind !== 'kvPut' && command.kind !== 'kvDelete') this.decidedIndex = entry.index;
+    if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, entry.index);
     if (news !== undefined) {
@@ -329,6 +331,7 @@ export class Decisions {
   #report(entry: Entry, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
     const report = { index: entry.index, atMs: atMs ?? 0, kind, text, details };
     this.state.audit.add(report);
+    this.state.webhook.add(report);
     this.#emit(report);
   }
 
@@ -338,7 +341,9 @@ export class Decisions {
    */
   #reportSeen(index: number, { lastMs, start, numbers }: EventCommand, { kind, text, details }: News): void {
     const isOwn = start === this.#context.start;
-    this.#emit({ index, atMs: lastMs, kind, text, details, ...(isOwn && { replaces: numbers }) });
+    const report = { index, atMs: lastMs, kind, text, details };
+    this.state.webhook.add(report);
+    this.#emit({ ...report, ...(isOwn && { replaces: numbers }) });
   }
 
   /**

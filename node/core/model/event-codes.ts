@@ -175,6 +175,16 @@ export const eventCodes = {
   branchFound: cluster('info', 'the majority learned of a branch'),
   branchEnded: cluster('info', 'a branch was taken over, merged, or kept as a fork'),
   forkDeleted: cluster('info', 'a fork was deleted'),
+  // The webhook.
+  webhookChanged: cluster('info', 'the webhook was turned on or off, or gets events of other levels'),
+  webhookFailing: reported(
+    'warn',
+    "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day",
+  ),
+  webhookEventsLost: cluster(
+    'error',
+    "events will never reach the webhook's receiver: repair it, and read them with `conclave events`",
+  ),
   // Keys and values.
   kvChanged: cluster('info', "a key was written or deleted; not in the nodes' logs"),
 } as const satisfies Record<string, EventRow>;

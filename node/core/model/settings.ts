@@ -1,3 +1,5 @@
+import type { EventLevel } from './event-codes.ts';
+
 /**
  * Settings that determine a node's behaviour. Times are in ms, sizes in bytes. All nodes of a cluster must have the
  * same values.
@@ -105,6 +107,8 @@ export interface Settings {
    * recently; see `leaseReads` of the consensus options.
    */
   leaseReads: boolean;
+  /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
+  webhookLevel?: EventLevel | undefined;
   /**
    * The log is compacted into a snapshot when it has grown by this many entries, or by this many bytes; later if the
    * state is much larger.

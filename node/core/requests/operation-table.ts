@@ -26,6 +26,7 @@ import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
 import { listToken, revokeToken, tokensIn } from './tokens.ts';
 import type { Views } from './views.ts';
+import { nextWebhookEvents } from './webhook-feed.ts';
 
 type QueryTypeOf<O extends Operation> = O extends Operation
   ? 'consistency' extends keyof O
@@ -186,7 +187,8 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'other',
     // A scrape must show a disk that hangs, so it cannot wait for that disk.
     isUrgent: true,
-    handle: (_, { context, views }, _info, done) => done({ ok: true, result: views.counts(context.out.cluster) }),
+    handle: (_, { context, views }, _info, done) =>
+      done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
   },
   nodes: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.nodes(page) })),
   agents: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.agents(page) })),
@@ -268,6 +270,12 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     isUrgent: true,
   },
 
+  webhookNext: {
+    check: check.checkWebhookProgress,
+    target: 'self',
+    does: 'other',
+    handle: (progress, { context, decisions }, _info, done) => nextWebhookEvents(context, decisions, progress, done),
+  },
   lead: {
     check: check.checkNode,
     target: 'leader',

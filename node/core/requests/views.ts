@@ -122,7 +122,7 @@ export class Views {
     return { ...this.#summary(cluster), agents: this.agents(), autonomy: this.#autonomy.view() };
   }
 
-  counts(cluster: string): CountsView {
+  counts(cluster: string, wallMs: number): CountsView {
     const { state, raft, counter } = this.#decisions;
     this.#census ??= new AgentCensus(state);
     return {
@@ -133,6 +133,7 @@ export class Views {
       }),
       replicasMissing: this.#census.missingReplicas(),
       log: counter.counts(raft),
+      webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
     };
   }
 

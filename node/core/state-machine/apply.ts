@@ -40,6 +40,7 @@ import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './rollout-a
 import { tokenAppliers } from './token-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
+import { webhookAppliers } from './webhook-apply.ts';
 
 type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
 
@@ -71,6 +72,7 @@ const appliers: Appliers = {
   ...tokenAppliers,
   ...goneMembersAppliers,
   ...exitReasonAppliers,
+  ...webhookAppliers,
   agentRecover: applyAcceptLoss,
 
   memberJoin(state, { node, boot, start, profile }, index) {
@@ -279,6 +281,7 @@ const appliers: Appliers = {
   },
 
   outcome: () => refuse('it decides nothing'),
+  webhookProgress: () => refuse('it decides nothing'),
   skip: () => refuse('it decides nothing'),
 
   agentGone(state, { agent: id, index }) {

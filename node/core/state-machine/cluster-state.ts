@@ -16,6 +16,7 @@ import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
 import { NumberedNames } from './numbered-names.ts';
 import { Reservations } from './reservations.ts';
+import { WebhookBacklog } from './webhook-backlog.ts';
 
 export type { AgentRecord, Placement };
 
@@ -121,6 +122,7 @@ export class ClusterState {
   /** The tokens that can be revoked, by id. */
   readonly tokens = new Map<string, ListedToken>();
   readonly audit = new Audit();
+  readonly webhook = new WebhookBacklog();
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
   /** Keys and values that users store in the cluster. */

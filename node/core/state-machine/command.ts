@@ -17,6 +17,7 @@ import type { MigrationCommand } from '../model/migration.ts';
 import type { PlanCommand } from '../model/plan.ts';
 import type { RebalanceCommand } from '../model/rebalance.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
+import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { MembersForgetCommand } from './gone-members-apply.ts';
@@ -102,6 +103,7 @@ export type Command = { atMs: number; by?: Serial } & (
   | TokenCommand
   | KvCommand
   | EventCommand
+  | WebhookCommand
   | ExitReasonCommand
   /**
    * Written by `conclave recover` into the log of a stopped node: a new cluster goes on from here, made of the

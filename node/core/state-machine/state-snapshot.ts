@@ -7,6 +7,7 @@ import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
+import type { StoredBacklog } from './webhook-backlog.ts';
 
 /** The first part of a snapshot. The agents and the values of the key-value space follow, in the order given here. */
 interface Head {
@@ -30,6 +31,8 @@ interface Head {
   tokens?: [string, ListedToken][] | undefined;
   /** Left out when it is 1. */
   logVersion?: number | undefined;
+  /** Left out without a webhook. */
+  webhook?: StoredBacklog | undefined;
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -119,6 +122,7 @@ function headOf(state: ClusterState): Head {
     audit: audit.reports,
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
+    webhook: state.webhook.encode(),
   };
 }
 
@@ -191,6 +195,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.rebalance = head.rebalance;
   state.audit.load(head.audit);
   state.logVersion = head.logVersion ?? 1;
+  state.webhook.load(head.webhook);
   state.names.forget();
   fill(state.tokens, head.tokens ?? []);
   let at = lengthBytes + headBytes;

@@ -1,0 +1,110 @@
+import type { Report } from '../../core/interface/effect.ts';
+import { Histogram } from '../../core/interface/histogram.ts';
+import { counter, histogram, labelled, type Metric } from '../../core/interface/metric.ts';
+import type { OperationOf, Outcome, Results } from '../../core/interface/operation.ts';
+import { type WebhookProgress, webhookLimits } from '../../core/model/webhook.ts';
+import { delayAfter } from '../../core/primitives/backoff.ts';
+
+export interface WebhookSenderInit {
+  isLeader(): boolean;
+  ask(operation: OperationOf<'webhookNext'>): Promise<Outcome>;
+  /** Sends an event once; resolves with the reason if that failed. */
+  deliver(cluster: string, event: Report): Promise<string | undefined>;
+  /** Several attempts in a row have failed. Called once until an attempt succeeds. */
+  onFailing(reason: string): void;
+  /** Wall clock, ms since 1970. */
+  nowMs(): number;
+  pause(ms: number): Promise<void>;
+}
+
+const pauses = { msMin: 1_000, msMax: 300_000 };
+/** A receiver that restarts is no news. */
+const failuresReported = 3;
+/** Progress is recorded at least this often, ms, which limits what the next leader sends again. */
+const recordEveryMs = 1_000;
+const noProgress: WebhookProgress = { through: 0, isGivenUp: false };
+
+/**
+ * Delivers the webhook's backlog while this node leads: one event at a time, in the order of the log, each at least once.
+ * The sender has no timer while the backlog is empty, and nothing else in the node waits for it.
+ */
+export class WebhookSender {
+  readonly #init: WebhookSenderInit;
+  #isRunning = false;
+  /** Whether the backlog may have grown since it was last read. */
+  #hasNews = false;
+  /** Failed attempts in a row. */
+  #failures = 0;
+  readonly #attempts = { accepted: 0, failed: 0 };
+  readonly #times = new Histogram();
+
+  constructor(init: WebhookSenderInit) {
+    this.#init = init;
+  }
+
+  /** To be called with every event of this node. One of them, `leaderElected`, starts the sender of a new leader. */
+  onReport({ index, kind }: Report): void {
+    if (index === 0 || kind === 'kvChanged' || !this.#init.isLeader()) return;
+    this.#hasNews = true;
+    if (!this.#isRunning) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { isLeader, ask, pause } = this.#init;
+    this.#isRunning = true;
+    let progress = noProgress;
+    let pauseMs = 0;
+    while (isLeader() && (this.#hasNews || progress.through > 0)) {
+      this.#hasNews = false;
+      const outcome = (await ask({ type: 'webhookNext', ...progress })) as Outcome<'webhookNext'>;
+      if (outcome.ok) progress = noProgress;
+      if (!outcome.ok || pauseMs > 0) {
+        // The progress is in the log before the pause begins. The backlog is read again after it, as it may overflow.
+        await pause(Math.max(pauseMs, pauses.msMin));
+        pauseMs = 0;
+        this.#hasNews = true;
+      } else ({ progress, pauseMs } = await this.#send(outcome.result));
+      if (pauseMs > 0) this.#hasNews = true;
+    }
+    this.#isRunning = false;
+  }
+
+  /** Sends events until one fails or progress has to be recorded. `pauseMs`: time until the next attempt. */
+  async #send({ cluster, events }: Results['webhookNext']): Promise<{ progress: WebhookProgress; pauseMs: number }> {
+    const { isLeader, nowMs } = this.#init;
+    const untilMs = nowMs() + recordEveryMs;
+    let progress = noProgress;
+    for (const event of events) {
+      if (!isLeader()) break;
+      if (!(await this.#attempt(cluster, event))) {
+        const isGivenUp = nowMs() - event.atMs >= webhookLimits.retryForMs;
+        if (isGivenUp) return { progress: { through: event.index, isGivenUp }, pauseMs: pauses.msMin };
+        return { progress, pauseMs: delayAfter(this.#failures, pauses) };
+      }
+      progress = { through: event.index, isGivenUp: false };
+      if (nowMs() >= untilMs) break;
+    }
+    return { progress, pauseMs: 0 };
+  }
+
+  async #attempt(cluster: string, event: Report): Promise<boolean> {
+    const begunMs = performance.now();
+    const failure = await this.#init.deliver(cluster, event);
+    this.#times.observe(performance.now() - begunMs);
+    this.#attempts[failure === undefined ? 'accepted' : 'failed'] += 1;
+    this.#failures = failure === undefined ? 0 : this.#failures + 1;
+    if (failure !== undefined && this.#failures === failuresReported) this.#init.onFailing(failure);
+    return failure === undefined;
+  }
+
+  metrics(): Metric[] {
+    return [
+      counter(
+        'conclave_webhook_attempts_total',
+        'Requests of this node to the receiver of the webhook',
+        labelled('outcome', this.#attempts),
+      ),
+      histogram('conclave_webhook_attempt_duration_seconds', 'Time of such a request', this.#times.value()),
+    ];
+  }
+}
