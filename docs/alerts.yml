@@ -11,6 +11,13 @@ groups:
           description: >-
             A majority of the voters is down or cut off. Agents go on only where they are. Start the voters that
             "conclave status" shows as inactive.
+      - alert: ConclaveAllNodesDown
+        expr: max by (job) (up{job="conclave"}) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: No node answers a scrape
+          description: All nodes are down or out of reach, or the token of the scrape has expired.
       - alert: ConclaveNodeDown
         expr: up{job="conclave"} == 0
         for: 1m
@@ -70,3 +77,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is overloaded"
           description: Its process gets too little processor time, so the others may take it for dead.
+      - alert: ConclaveCommitsSlow
+        expr: >-
+          histogram_quantile(0.9, sum by (le, job)
+          (rate(conclave_commit_duration_seconds_bucket{job="conclave"}[5m]))) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster is slow to decide
+          description: One commit in ten takes longer than half a second. Look at the voters' disks and network.
+      - alert: ConclaveWebhookBehind
+        expr: max by (job) (conclave_webhook_backlog_age_seconds{job="conclave"}) > 900
+        labels: { severity: warning }
+        annotations:
+          summary: Events have waited for the webhook's receiver for {{ $value | humanizeDuration }}
+          description: They are given up after a day. The event webhookFailing in "conclave events" has the reason.
