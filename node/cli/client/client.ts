@@ -61,6 +61,13 @@ const adminsMax = 100;
 const startNodes = '"conclave up" with the number of nodes starts those that are down.';
 const checkAddresses = 'Check the address, and whether the nodes run there.';
 
+/** Returns the addresses of `--admin` or CONCLAVE_ADMIN, if the user gave any. Throws `UsageError`. */
+export function givenAddresses({ admin }: Pick<ClientOptions, 'admin'>): string[] | undefined {
+  // An empty variable is as good as none.
+  const given = admin ?? (process.env['CONCLAVE_ADMIN'] || undefined);
+  return given === undefined ? undefined : readAddresses(given);
+}
+
 /** An answer that is not parsed. */
 export interface RawAnswer {
   headers: IncomingHttpHeaders;
@@ -79,6 +86,8 @@ interface Call {
   withinMs?: number;
   /** Requests the answer as a stream, and receives the events before its end. */
   onEvent?: OnTaskEvent;
+  /** Ends a try early. */
+  signal?: AbortSignal | undefined;
 }
 
 /**
@@ -115,9 +124,7 @@ export class Client {
    * an invalid address, `FleetError` when there is no key.
    */
   static async open({ name, admin, token, timeout }: ClientOptions): Promise<Client> {
-    // An empty variable is as good as none.
-    const given = admin ?? (process.env['CONCLAVE_ADMIN'] || undefined);
-    const addresses = given === undefined ? undefined : readAddresses(given);
+    const addresses = givenAddresses({ admin });
     const givenToken = token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
     const bearer = givenToken === undefined ? await signer(openHome(homeDirectory(name))) : readToken(givenToken);
     const times = timeout === undefined ? {} : { giveUpAfterMs: timeout * 1_000 };
@@ -131,6 +138,21 @@ export class Client {
       `There is no cluster "${name}" here. Nothing was changed. Start one with "conclave up 5", or name another with ` +
         '"--name" or "--admin".',
     );
+  }
+
+  /** The addresses that this client asks. */
+  get addresses(): readonly string[] {
+    return this.#admins;
+  }
+
+  /** Returns a client with the same token that asks other addresses. */
+  at(admins: readonly string[], times: Partial<ClientTimes> = {}): Client {
+    return new Client(admins, this.#token, { ...this.#times, ...times }, this.#advice);
+  }
+
+  /** Sends one GET to one node, without a retry. `path` begins at the root of the server. */
+  getOnce(admin: string, path: string, withinMs: number, signal?: AbortSignal): Promise<RawAnswer> {
+    return this.#try(admin, { method: 'GET', path, body: undefined, workMs: 0, signal }, randomUUID(), withinMs);
   }
 
   get<T>(path: string): Promise<T> {
@@ -253,11 +275,13 @@ export class Client {
     }
   }
 
-  async #try(admin: string, { method, path, body, onEvent }: Call, key: string, withinMs: number): Promise<RawAnswer> {
+  async #try(admin: string, call: Call, key: string, withinMs: number): Promise<RawAnswer> {
+    const { method, path, body, onEvent } = call;
     const headers: Record<string, string> = { ...(await this.#headers()), 'idempotency-key': key };
     const isBytes = body instanceof Uint8Array;
     if (body !== undefined) headers['content-type'] = isBytes ? 'application/octet-stream' : 'application/json';
-    return this.#whileAlive(admin, AbortSignal.timeout(Math.ceil(withinMs)), async (signal) => {
+    const timeout = AbortSignal.timeout(Math.ceil(withinMs));
+    return this.#whileAlive(admin, call.signal ? AbortSignal.any([timeout, call.signal]) : timeout, async (signal) => {
       const request: HttpRequest = {
         method,
         headers,
