@@ -20,7 +20,7 @@ const orders = {
     'requests',
   ],
   'node/api': ['json', 'streams', 'metrics', 'routes'],
-  'node/cli': ['local-cluster', 'output', 'client', 'packaging', 'options', 'commands'],
+  'node/cli': ['local-cluster', 'output', 'client', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [
     'metrics',
     'runner',

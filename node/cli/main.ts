@@ -1,12 +1,16 @@
 import { runCommandLine } from './program.ts';
 
+/** Whether the terminal was closed. A command that handles SIGHUP, as `verify` does, still has to clean up. */
+const isHungUp = ({ isTTY }: NodeJS.WriteStream, { code }: NodeJS.ErrnoException): boolean => isTTY && code === 'EIO';
+
 // `conclave events --follow | head` closes the pipe early, which is not an error.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  if (isHungUp(process.stdout, error)) return;
   if (error.code !== 'EPIPE') throw error;
   process.exit(0);
 });
 // `conclave up 5 2>&1 | head` closes it while nodes start. The command completes its work without messages.
 process.stderr.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error;
+  if (error.code !== 'EPIPE' && !isHungUp(process.stderr, error)) throw error;
 });
 process.exitCode = await runCommandLine(process.argv.slice(2));

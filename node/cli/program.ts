@@ -20,7 +20,9 @@ import { registerRecoverCommand } from './commands/recover.ts';
 import { registerSimCommand } from './commands/sim.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
 import { registerToken } from './commands/token.ts';
+import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
+import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
@@ -53,7 +55,19 @@ Examples:
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens'],
-  'Cluster and nodes': ['status', 'nodes', 'agents', 'events', 'drain', 'lead', 'rebalance', 'plan', 'api'],
+  'Cluster and nodes': [
+    'status',
+    'top',
+    'nodes',
+    'agents',
+    'events',
+    'drain',
+    'lead',
+    'rebalance',
+    'plan',
+    'api',
+    'verify',
+  ],
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks'],
@@ -97,6 +111,8 @@ export function createProgram(console: Console): { program: Command; session: Se
     .addHelpText('after', examples);
   registerFleetCommands(program, session);
   registerViewCommands(program, session);
+  registerTop(program, session);
+  registerVerify(program, session);
   registerAgentCommands(program, session);
   registerApply(program, session);
   registerGroupCommands(program, session);

@@ -1,0 +1,116 @@
+import { colors } from '../output/output.ts';
+import { clipped, columnsOf } from '../output/terminal-text.ts';
+import { type Pane, type PaneName, paneNames, panes } from './panes.ts';
+import { agentTotal, type Snapshot } from './snapshot.ts';
+import { summaryLines } from './summary.ts';
+import { selected, tableLines } from './table.ts';
+import type { Extent, View } from './view.ts';
+
+export interface Size {
+  columns: number;
+  rows: number;
+}
+
+/** Lines of a pane beside its rows: its heading and the titles of its columns. */
+const paneHeadLines = 2;
+/** Number of events in the plain report. */
+const reportEventsMax = 20;
+
+const keysText = 'tab pane  s sort  r reverse  / filter  ↑↓ scroll  ? help  q quit';
+
+export const helpText = `Keys
+  tab, n, a, e     go to the next pane, or to nodes, agents, events
+  s, ←, →, r       sort by another column; reverse the order
+  /, esc           show only rows with all of these words; show all again
+  ↑, ↓, page up, page down, home, end   scroll
+  q, ctrl-c        quit
+
+Figures
+  in/s, p50, p99   tasks that clients sent to a node, and the time until their
+                   answers, over the last 5 s; from the node's metrics
+  run/s, wait      tasks that a node's agents run, also messages and timers,
+                   and tasks that wait; from the node's last load report
+  cpu, mem, lag    share of one core, resident memory, delay of the event loop
+  holders, state   replicas of an agent's state, up and wanted; its size`;
+
+/** The rows of a snapshot that pass the filter, in the order of the view. */
+export function rowsOf(snapshot: Snapshot, { panes: views, filter }: View): Pick<Snapshot, PaneName> {
+  return {
+    nodes: selected(panes.nodes, snapshot.nodes, views.nodes, filter),
+    agents: selected(panes.agents, snapshot.agents, views.agents, filter),
+    // Of events with the same time, the one that came last is the newest.
+    events: selected(panes.events, snapshot.events.toReversed(), views.events, filter),
+  };
+}
+
+type Rows = ReturnType<typeof rowsOf>;
+
+function headingOf(name: PaneName, snapshot: Snapshot, view: View, range: { from: number; to: number; of: number }) {
+  const { from, to, of } = range;
+  const part = to - from < of ? `${from + 1}-${to} of ${of}` : String(of);
+  const matching = view.filter.trim() === '' ? '' : ` with "${view.filter}"`;
+  const isCut = name === 'agents' && !snapshot.agents_complete;
+  const cut = isCut ? ` (the first ${snapshot.agents.length} of ${agentTotal(snapshot)} by name were read)` : '';
+  return `${name.toUpperCase()} ${part}${matching}${cut}`;
+}
+
+const tableOf = (name: PaneName, rows: readonly unknown[], view: View, width: number): string[] =>
+  tableLines(panes[name] as Pane<unknown>, rows, view.panes[name], width);
+
+/** Shares the lines among the panes. The one with the focus gets three for each one of the others, while it has rows. */
+function rowsShown(rows: Rows, focus: PaneName, lines: number): Map<PaneName, number> {
+  const names = lines >= paneNames.length * (paneHeadLines + 1) ? paneNames : [focus];
+  const shown = new Map(names.map((name) => [name, 0]));
+  const turns = [focus, ...names.filter((name) => name !== focus), focus, focus];
+  for (let left = lines - names.length * paneHeadLines, before = 0; left > 0 && left !== before; ) {
+    before = left;
+    for (const name of turns) {
+      const count = shown.get(name) ?? 0;
+      if (left === 0 || count >= rows[name].length) continue;
+      shown.set(name, count + 1);
+      left -= 1;
+    }
+  }
+  return shown;
+}
+
+function footerOf({ mode, filter }: View): string {
+  if (mode === 'help') return 'any key goes back  q quit';
+  if (mode === 'filter') return `filter: ${filter}█  enter keeps it  esc clears it`;
+  return filter === '' ? keysText : keysText.replace('/ filter', '/ filter  esc all');
+}
+
+/** Draws one screen: exactly `size.rows` lines, none wider than `size.columns`. */
+export function frameOf(snapshot: Snapshot, view: View, size: Size): { lines: string[]; extent: Extent } {
+  const width = size.columns;
+  const bar = (text: string): string => {
+    const cut = clipped(text, width);
+    return colors.inverse(cut + ' '.repeat(width - columnsOf(cut)));
+  };
+  const lines = summaryLines(snapshot, width);
+  const rows = rowsOf(snapshot, view);
+  const shown = rowsShown(rows, view.focus, size.rows - lines.length - 1);
+  if (view.mode === 'help') lines.push('', ...helpText.split('\n').map((line) => clipped(line, width)));
+  for (const [name, count] of view.mode === 'help' ? [] : shown) {
+    const all = rows[name];
+    const from = Math.min(view.panes[name].offset, all.length - count);
+    const heading = headingOf(name, snapshot, view, { from, to: from + count, of: all.length });
+    // The mark shows the focus where there are no colours.
+    lines.push(name === view.focus ? bar(`> ${heading}`) : colors.cyan(clipped(`  ${heading}`, width)));
+    lines.push(...tableOf(name, all.slice(from, from + count), view, width));
+  }
+  const above = Array.from({ length: size.rows - 1 }, (_, at) => lines[at] ?? '');
+  const extent = { rows: rows[view.focus].length, shown: shown.get(view.focus) ?? 0 };
+  return { lines: [...above, bar(footerOf(view))], extent };
+}
+
+/** Formats a snapshot as plain text, with all nodes and agents and the first events. */
+export function reportOf(snapshot: Snapshot, view: View, width: number): string {
+  const rows = rowsOf(snapshot, view);
+  const tables = paneNames.flatMap((name) => {
+    const shown = name === 'events' ? rows.events.slice(0, reportEventsMax) : rows[name];
+    const heading = headingOf(name, snapshot, view, { from: 0, to: shown.length, of: rows[name].length });
+    return ['', clipped(heading, width), ...tableOf(name, shown, view, width)];
+  });
+  return [...summaryLines(snapshot, width), ...tables].join('\n');
+}

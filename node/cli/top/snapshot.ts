@@ -1,0 +1,38 @@
+import type { FullAgent, nodeJson, reportJson } from '../../api/json/views.ts';
+import type { Traffic } from './traffic.ts';
+
+export type NodeJson = ReturnType<typeof nodeJson>;
+/** `traffic`: the tasks that entered the cluster at this node. */
+export type NodeRow = NodeJson & { traffic: Traffic | null };
+export type AgentJson = Omit<FullAgent, 'decision'>;
+/** Whether the agent's host is up, and how many of its holders are. Without a leader, its `status` shows neither. */
+export type AgentRow = AgentJson & { host_up: boolean; holders_up: number };
+export type EventRow = ReturnType<typeof reportJson>;
+
+/** All that `top` knows of the cluster; `--json` prints it. */
+export interface Snapshot {
+  /** When a node last answered, ms since 1970. */
+  at_ms: number;
+  /** The node that answered. */
+  source: { name: string; address: string; ready: boolean };
+  /** Why the last attempt to read the cluster failed. */
+  problem: string | null;
+  leader: { name: string; term: number | null } | null;
+  /** Number of agents by state, also of those that `agents` lacks. */
+  agent_counts: Record<string, number>;
+  /** Tasks that the agents run a second, also messages and timers, and tasks that wait: both from the load reports. */
+  tasks: { run_per_s: number; waiting: number };
+  /** The tasks of clients at the nodes whose metrics were read, and the number of those nodes. */
+  traffic: (Traffic & { nodes: number }) | null;
+  nodes: NodeRow[];
+  agents: AgentRow[];
+  /** Whether `agents` has all agents of the cluster. */
+  agents_complete: boolean;
+  /** Oldest first. */
+  events: EventRow[];
+}
+
+export const isUp = ({ status }: NodeJson): boolean => status === 'active' || status === 'draining';
+
+export const agentTotal = ({ agent_counts: counts }: Snapshot): number =>
+  Object.values(counts).reduce((sum, count) => sum + count, 0);

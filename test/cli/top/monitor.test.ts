@@ -1,0 +1,98 @@
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Client } from '../../../node/cli/client/client.ts';
+import { Monitor } from '../../../node/cli/top/monitor.ts';
+import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
+import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
+import { run, type Served, serve } from '../run.ts';
+
+let first: Served;
+let second: Served;
+let abort: AbortController;
+const until = (check: () => void) => vi.waitFor(check, { timeout: 60_000, interval: 10 });
+const event = (index: number, text: string) => ({ index, atMs: index, kind: 'memberDead' as const, text, details: {} });
+
+beforeEach(async () => {
+  abort = new AbortController();
+  [first, second] = await Promise.all([serve({ self: nodeView(1).id }), serve({ self: nodeView(2).id })]);
+  for (const { node } of [first, second])
+    node.answers.nodes = () => [nodeView(1, { admin: first.url }), nodeView(2, { admin: second.url })];
+});
+afterEach(async () => {
+  abort.abort();
+  await Promise.all([first.server.close(), second.server.close()]);
+});
+
+async function started(): Promise<Monitor> {
+  const monitor = new Monitor(new Client([first.url], await makeToken()), abort.signal);
+  await monitor.start();
+  return monitor;
+}
+
+describe('the readings of top', () => {
+  it('top continues at a member that it was not given when its node dies, and repeats no event', async () => {
+    for (const { node } of [first, second]) node.reports.append(event(1, 'one'));
+    const monitor = await started();
+    void monitor.follow(10, () => {});
+    await until(() => expect(monitor.snapshot().events).toHaveLength(1));
+    first.server.server.closeAllConnections();
+    await first.server.close();
+    second.node.reports.append(event(2, 'two'));
+    await until(() => expect(monitor.snapshot()).toMatchObject({ source: { name: 'node-2' }, problem: null }));
+    await until(() => expect(monitor.snapshot().events.map(({ text }) => text)).toEqual(['one', 'two']));
+    second.server.server.closeAllConnections();
+    await second.server.close();
+    await until(() => expect(monitor.snapshot().problem).toBe('no node answers'));
+  });
+
+  it('top leaves a node without a majority for one that has it', async () => {
+    const monitor = await started();
+    void monitor.follow(10, () => {});
+    first.node.readiness = { ready: false, reason: 'it hears no leader' };
+    await until(() => expect(monitor.snapshot().source).toMatchObject({ name: 'node-2', ready: true }));
+  });
+
+  it('top reads only the first agents of many until all are wanted', async () => {
+    const agents = Array.from({ length: 600 }, (_, at) => agentView(`a-${at}`));
+    first.node.answers.agents = () => agents;
+    const monitor = await started();
+    expect([monitor.snapshot().agents.length, monitor.snapshot().agents_complete]).toEqual([250, false]);
+    monitor.wantsAllAgents = true;
+    void monitor.follow(10, () => {});
+    await until(() => expect(monitor.snapshot().agent_counts).toEqual({ active: 600 }));
+  });
+
+  it('another program at the address that a member advertises never gets the token', async () => {
+    const tokens: unknown[] = [];
+    const other = createServer(({ headers }, answer) => {
+      tokens.push(headers.authorization);
+      answer.end();
+    });
+    await new Promise<void>((listening) => other.listen(0, '127.0.0.1', listening));
+    const admin = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
+    first.node.answers.nodes = () => [nodeView(1, { admin: first.url }), nodeView(2, { admin })];
+    await started().finally(() => other.close());
+    expect(tokens).toEqual([undefined]);
+  });
+
+  it('without a terminal top prints one reading, as text or as JSON', async () => {
+    first.node.reports.append(event(1, 'node-2 said \u009b2J'));
+    const [text, json] = await Promise.all([
+      run([first.url], 'top', '--filter', 'node-2'),
+      run([first.url], 'top', '--once', '--json', '--sort', 'name', '--reverse'),
+    ]);
+    expect([text.code, json.code]).toEqual([0, 0]);
+    expect(text.out).toMatch(/NODES 1 with "node-2"\n.*\nnode-2 +active/);
+    expect((text.out + json.out).replaceAll('\n', '')).not.toMatch(/\p{Cc}/u);
+    const { nodes, traffic, events } = json.json() as Snapshot;
+    expect(nodes.map(({ name }) => name)).toEqual(['node-2', 'node-1']);
+    expect(traffic).toMatchObject({ answered_per_s: 0, nodes: 2 });
+    expect(events).toMatchObject([{ text: 'node-2 said \u009b2J' }]);
+  });
+
+  it('top refuses an unknown column and names those that exist', async () => {
+    const { code, err } = await run([first.url], 'top', '--sort', 'speed');
+    expect([code, err]).toEqual([2, expect.stringContaining('cpu, mem')]);
+  });
+});
