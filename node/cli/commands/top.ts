@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type { Session } from '../client/session.ts';
 import { whole } from '../options/whole-number.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
-import { printableJson } from '../output/terminal-text.ts';
+import { printableJson } from '../output/printable.ts';
 import { helpText, reportOf, rowsOf } from '../top/frame.ts';
 import { showLive } from '../top/live.ts';
 import { Monitor } from '../top/monitor.ts';
