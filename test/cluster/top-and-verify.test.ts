@@ -31,6 +31,11 @@ function start(args: string[], variables = {}) {
   return { child, ended };
 }
 
+async function up(args: string[], variables = {}): Promise<void> {
+  const { code, out } = await start(['up', ...args], variables).ended;
+  if (code !== 0) throw new Error(out);
+}
+
 async function expectNothingLeft(): Promise<void> {
   expect(await states()).not.toContain('exited');
   expect(JSON.parse((await start(['agents']).ended).out)).toMatchObject({ agents: [] });
@@ -41,8 +46,8 @@ beforeAll(async () => {
   await until(async () => {
     await start(['down']).ended;
     const port = String(await freePort());
-    expect(await start(['up', '3', '--processes', '--port', port]).ended).toMatchObject({ code: 0 });
-    expect(await start(['up', '4'], { CONCLAVE_SITE: 'edge' }).ended).toMatchObject({ code: 0 });
+    await up(['3', '--processes', '--port', port]);
+    await up(['4'], { CONCLAVE_SITE: 'edge' });
   });
 });
 afterAll(async () => {
