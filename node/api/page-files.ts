@@ -1,7 +1,6 @@
 import { readFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
 import type { FastifyInstance } from 'fastify';
+import { gzipped, takesGzip } from './routes/compression.ts';
 
 /** The files of the page by their paths. No part of a request becomes part of a file's name. */
 const files = {
@@ -31,25 +30,21 @@ const headers = {
   'cross-origin-resource-policy': 'same-origin',
 };
 
-async function load(file: URL): Promise<{ plain: Buffer; compressed: Buffer }> {
-  const plain = await readFile(file);
-  return { plain, compressed: await promisify(gzip)(plain) };
-}
-
-const takesGzip = (accepted = ''): boolean => /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(accepted);
-
 /**
  * Serves the page from `directory`, without a token: its files contain nothing about the cluster. A file is read and
  * compressed at the first request for it, so a node that nobody looks at pays nothing.
  */
 export function servePage(server: FastifyInstance, directory: URL): void {
   for (const [url, { name, type }] of Object.entries(files)) {
-    let loaded: Awaited<ReturnType<typeof load>> | undefined;
+    let plain: Buffer | undefined;
+    let compressed: Buffer | undefined;
     server.get(url, async (request, reply) => {
-      loaded ??= await load(new URL(name, directory));
+      plain ??= await readFile(new URL(name, directory));
       reply.headers(headers).type(`${type}; charset=utf-8`);
-      if (!takesGzip(request.headers['accept-encoding'])) return reply.send(loaded.plain);
-      return reply.header('content-encoding', 'gzip').send(loaded.compressed);
+      if (!takesGzip(request)) return plain;
+      compressed ??= await gzipped(plain);
+      reply.header('content-encoding', 'gzip');
+      return compressed;
     });
   }
 }

@@ -10,6 +10,7 @@ import { StrategyBody } from './strategy-text.ts';
 
 /** Names of agents, types, tasks and nodes. */
 export const idPattern = '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$';
+const idsPattern = `^${idPattern.slice(1, -1)}(,${idPattern.slice(1, -1)}){0,99}$`;
 const numberPattern = '^[0-9]{1,15}$';
 const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 
@@ -19,6 +20,7 @@ export const patternWords: ReadonlyMap<string, string> = new Map([
   [idPattern, idWords],
   [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
+  [idsPattern, '1 to 100 names of agents, separated by commas'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ]);
@@ -296,6 +298,17 @@ export const ListQuery = Type.Object({
   consistency: Type.Optional(Consistency),
 });
 export type ListQuery = Static<typeof ListQuery>;
+
+export const SummariesQuery = Type.Object({
+  ...ListQuery.properties,
+  ids: Type.Optional(
+    Type.String({
+      pattern: idsPattern,
+      description: 'only these agents, at most 100, separated by commas, in place of a page; unknown ones are left out',
+    }),
+  ),
+});
+export type SummariesQuery = Static<typeof SummariesQuery>;
 
 export const KvListQuery = Type.Object({
   prefix: Type.Optional(Type.String({ description: 'only keys that begin with this' })),

@@ -13,6 +13,7 @@ import { openapi } from './openapi.ts';
 import { planRoutes } from './plan-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
 import type { Route } from './route.ts';
+import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
 import { tokenRoutes } from './token-routes.ts';
 import { typeRoutes } from './type-routes.ts';
@@ -25,6 +26,7 @@ export const allRoutes: readonly Route[] = [
   ...planRoutes,
   ...rebalanceRoutes,
   ...agentRoutes,
+  ...summaryRoutes,
   ...explainRoutes,
   ...inspectionRoutes,
   ...forkRoutes,

@@ -17,7 +17,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
   ['Cluster and nodes', /\/cluster\/(status|nodes|rebalance|plan)/],
   ['Tokens', /\/cluster\/token/],
-  ['Agents', /\/cluster\/agents(?!.*\/tasks)/],
+  ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],
   ['Groups', /\/cluster\/groups/],
