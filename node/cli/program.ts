@@ -14,6 +14,7 @@ import { kill } from './commands/kill.ts';
 import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
+import { registerOpen } from './commands/open.ts';
 import { registerPlan } from './commands/plan.ts';
 import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
@@ -58,6 +59,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   'Cluster and nodes': [
     'status',
     'top',
+    'open',
     'nodes',
     'agents',
     'events',
@@ -116,6 +118,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerAgentCommands(program, session);
   registerApply(program, session);
   registerGroupCommands(program, session);
+  registerOpen(program, session);
   registerDrain(program, session);
   registerPlan(program, session);
   registerLead(program, session);

@@ -155,6 +155,11 @@ export class Client {
     return this.#try(admin, { method: 'GET', path, body: undefined, workMs: 0, signal }, randomUUID(), withinMs);
   }
 
+  /** The address of the node that gets the next request. */
+  address(): Promise<string> {
+    return this.#choose();
+  }
+
   get<T>(path: string): Promise<T> {
     return this.#json({ method: 'GET', path: base + path, body: undefined, workMs: 0 });
   }
