@@ -2,7 +2,9 @@ import type { ComponentType } from 'preact';
 import { HistoryPanel } from './history-panel.tsx';
 import { MailboxPanel } from './mailbox-panel.tsx';
 import { OutputPanel } from './output-panel.tsx';
+import { PlacementPanel } from './placement-panel.tsx';
 import { StatePanel } from './state-panel.tsx';
+import { TasksPanel } from './tasks-panel.tsx';
 
 /** A tab in the details of an agent. */
 interface Panel {
@@ -15,6 +17,8 @@ interface Panel {
 
 export const panels: readonly Panel[] = [
   // The first one is shown when the address names none.
+  { name: 'placement', title: 'Placement', Content: PlacementPanel },
+  { name: 'tasks', title: 'Tasks', Content: TasksPanel },
   { name: 'state', title: 'State', Content: StatePanel },
   { name: 'history', title: 'History', Content: HistoryPanel },
   { name: 'output', title: 'Output', Content: OutputPanel },

@@ -10,9 +10,11 @@ import type {
 } from '../../node/api/json/answers.ts';
 import type { PlanAnswer, PlanBody } from '../../node/api/json/plan-json.ts';
 import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
+import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
 
 export type Agent = Static<typeof AgentAnswer>;
 export type AgentState = Static<typeof StateAnswer>;
+export type AgentSummary = Static<typeof SummaryAnswer>;
 export type Change = PlanBody;
 export type ClusterEvent = Static<typeof EventAnswer>;
 export type ClusterNode = Static<typeof NodeAnswer>;

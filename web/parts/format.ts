@@ -31,3 +31,10 @@ export function namesText(names: readonly string[], shownMax = 3): string {
   const more = names.length - shownMax;
   return names.slice(0, shownMax).join(', ') + (more > 0 ? ` and ${numberText(more)} more` : '');
 }
+
+/** Makes a sentence of one of the node's texts. A name at its beginning keeps its case. */
+export const sentence = (text: string): string =>
+  text.replace(
+    /^(it|its|no|most|the|an?|was|deployed)\b(?!-)/,
+    (word) => word.charAt(0).toUpperCase() + word.slice(1),
+  ) + (/[.!?]$/.test(text) ? '' : '.');

@@ -1,0 +1,143 @@
+import { existsSync } from 'node:fs';
+import { AxeBuilder } from '@axe-core/playwright';
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { AgentView, NodeView } from '../../node/core/interface/operation.ts';
+import { errors } from '../../node/core/model/errors.ts';
+import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
+import { type Served, serve } from '../cli/run.ts';
+
+const chromiumPath = '/usr/bin/chromium';
+const flags = ['--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-component-update'];
+const pageDirectory = new URL('../../dist/web/', import.meta.url);
+const hostile = '<img src=x onerror=alert(1)><b>bold</b>';
+/** Beside other tests on two cores a browser takes many times as long as alone. */
+const timeout = 120_000;
+
+describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chromiumPath})`, { timeout }, () => {
+  const wrong: string[] = [];
+  let browser: Browser;
+  let here: Served;
+  let nodes: NodeView[];
+  let agents: AgentView[];
+
+  beforeAll(async () => {
+    browser = await chromium.launch({ executablePath: chromiumPath, chromiumSandbox: false, args: flags });
+  }, timeout);
+
+  beforeEach(async () => {
+    here = await serve({ pageDirectory });
+    nodes = [nodeView(1), nodeView(2, { site: hostile }), nodeView(3)];
+    agents = [agentView('counter'), agentView('render', { status: 'pending', host: undefined, reason: hostile })];
+    here.node.answers = {
+      nodes: () => nodes,
+      agents: () => agents,
+      agent: ({ agent }) => agents.find(({ id }) => id === agent) ?? errors.agentUnknown({ agent }),
+      explain: ({ agent }) => explanationView(agent, { text: hostile }),
+    };
+  });
+
+  afterEach(async () => {
+    for (const context of browser.contexts()) await context.close();
+    await here.server.close();
+    if (wrong.length > 0) throw new Error(`the page was not silent: ${wrong.splice(0).join(', ')}`);
+  });
+
+  afterAll(() => browser?.close());
+
+  const tokenFor = (role: string): Promise<string> => makeToken({ audience: 'conclave', claims: { role } });
+  const asked = (type: string) => here.node.asked.filter((operation) => operation.type === type);
+  const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+  const link = (page: Page, name: string) => page.getByRole('link', { name, exact: true });
+  const findings = async (page: Page) => (await new AxeBuilder({ page }).analyze()).violations.map(({ id }) => id);
+
+  /** An exception, a refusal by the content security policy, and a request to another address count as errors. */
+  async function open(token: string, options: BrowserContextOptions = {}): Promise<Page> {
+    const page = await (await browser.newContext(options)).newPage();
+    page.setDefaultTimeout(timeout / 2);
+    page.on('console', (message) => message.text().startsWith('Failed to load') || wrong.push(message.text()));
+    page.on('pageerror', (error) => wrong.push(error.message));
+    page.on('request', (request) => request.url().startsWith(here.url) || wrong.push(request.url()));
+    await page.goto(`${here.url}/#token=${token}`);
+    return page;
+  }
+
+  test('a reader on a phone finds out why an agent waits, sees text as text, and is offered no action', async () => {
+    const page = await open(await tokenFor('read'), { viewport: { width: 360, height: 740 }, colorScheme: 'dark' });
+    await page.getByText('render waits for a node').waitFor();
+    expect(page.url()).toBe(`${here.url}/#/cluster`);
+    expect(await findings(page)).toEqual([]);
+    await link(page, 'Show why').click();
+    await page.getByText('fits when it no longer drains').waitFor();
+    expect(await page.locator('main').innerText()).toContain(hostile);
+    expect(await page.locator('main :is(img, b, button)').count()).toBe(0);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    await expect(page.evaluate("document.body.innerHTML = '<b>'")).rejects.toThrow('TrustedHTML');
+    wrong.splice(0, wrong.length, ...wrong.filter((text) => !text.includes('TrustedHTML')));
+  });
+
+  test('a drain is drawn as a plan, and is sent only after its confirmation', async () => {
+    const page = await open(await tokenFor('operate'));
+    await link(page, 'node-3').click();
+    await link(page, 'Plan a drain').click();
+    await page.getByRole('row', { name: 'counter node-3 node-1' }).waitFor();
+    expect(await findings(page)).toEqual([]);
+    await button(page, 'Drain…').click();
+    expect(await page.getByRole('dialog').innerText()).toMatch(/Drain node-3\?\s+1 agent would move/);
+    await page.keyboard.press('Escape');
+    await button(page, 'Drain…').click();
+    expect(asked('applyPlan')).toEqual([]);
+    await button(page, 'Drain').click();
+    await page.getByText('node-3 is draining.').waitFor();
+    expect(asked('applyPlan')).toMatchObject([{ version: 42, drain: nodeView(3).id, moves: [{ agent: 'counter' }] }]);
+  });
+
+  test('with 1,000 nodes and 10,000 agents, only the rows in view are drawn and only changes are asked for', async () => {
+    nodes = Array.from({ length: 1_000 }, (_, at) => nodeView(1, { id: `n${at}`, name: `node-${at}`, leader: !at }));
+    agents = Array.from({ length: 10_000 }, (_, at) => agentView(`a-${at}`, { host: `n${at % 1_000}` }));
+    const page = await open(await tokenFor('read'));
+    await page.getByText('10,000 of 10,000').waitFor();
+    expect(await page.locator('tr').count()).toBeLessThan(60);
+    await link(page, 'Agents').click();
+    await link(page, 'a-0').press('End');
+    await page.locator('a:focus', { hasText: 'a-9999' }).waitFor();
+    expect(await page.locator('tr').count()).toBeLessThan(60);
+    await page.keyboard.press('Enter');
+    await page.locator('h2:focus').waitFor();
+    await page.keyboard.press('Escape');
+    await page.locator('a:focus', { hasText: 'a-9999' }).waitFor();
+    await page.keyboard.press('/');
+    await page.keyboard.type('pending');
+    await page.getByText('No agent matches').waitFor();
+
+    const lists = asked('agents').length;
+    agents[7] = agentView('a-7', { status: 'pending', host: undefined });
+    here.node.report(43, 'agentPending', { agent: 'a-7' });
+    await page.getByText('1 of 10,000 agents').waitFor();
+    agents.splice(7, 1);
+    here.node.report(44, 'agentDeleted', { agent: 'a-7' });
+    await page.getByText('0 of 9,999 agents').waitFor();
+    expect(asked('agents')).toHaveLength(lists);
+  });
+
+  test('the page says what to do about an expired token and a lost node, and continues when the node is back', async () => {
+    const page = await open(await makeToken({ expires: '-1h' }));
+    await page.getByText('it has expired').waitFor();
+    await link(page, 'API').click();
+    await page.getByText('/api/v1/cluster/agents/deploy').click();
+    await page.getByText('agent_type', { exact: true }).waitFor();
+    await link(page, 'Cluster').click();
+    await page.getByLabel('Or paste a token').fill(await tokenFor('read'));
+    await page.keyboard.press('Enter');
+    await page.getByText('render waits for a node').waitFor();
+
+    await here.server.close();
+    await page.getByText('The page keeps trying').waitFor();
+    expect(await link(page, 'node-3').count()).toBe(1);
+    nodes[2] = nodeView(3, { membership: 'dead', reachable: false, status: 'inactive' });
+    here.server = await here.node.serve({ pageDirectory });
+    await here.server.listen({ host: '127.0.0.1', port: Number(new URL(here.url).port) });
+    await page.getByText('node-3 is dead').waitFor();
+    await page.getByText('The page keeps trying').waitFor({ state: 'detached' });
+  });
+});

@@ -1,0 +1,93 @@
+import { useState } from 'preact/hooks';
+import type { Tasks } from '../client/answers.ts';
+import { agentPath, request } from '../client/request.ts';
+import { useAnswer } from '../client/use-answer.ts';
+import { Action } from '../parts/action.tsx';
+import { Answered } from '../parts/answered.tsx';
+import { countText, durationText, numberText } from '../parts/format.ts';
+
+interface TaskProps {
+  agent: string;
+  task: string;
+  /** What is known of the task. */
+  about: string;
+  isDeadLettered?: boolean;
+  onChange(): void;
+}
+
+function Task({ agent, task, about, isDeadLettered, onChange }: TaskProps) {
+  const path = agentPath(agent, `/tasks/${encodeURIComponent(task)}`);
+  const retry = async (): Promise<string> => {
+    await request(`${path}/retry`, { method: 'POST' }).finally(onChange);
+    return `The task ${task} is done.`;
+  };
+  const cancel = async (): Promise<string> => {
+    await request(path, { method: 'DELETE' }).finally(onChange);
+    return `The task ${task} is cancelled.`;
+  };
+  return (
+    <li class="row item">
+      <div class="item-text">
+        <code>{task}</code>
+        <p class="muted">{about}</p>
+      </div>
+      {isDeadLettered && (
+        <Action verb="Retry" question={`Retry the task ${task}?`} role="task" act={retry}>
+          <p>{agent} runs the task once more. If the task ends the agent again, it stays dead-lettered.</p>
+        </Action>
+      )}
+      <Action verb="Cancel task" question={`Cancel the task ${task}?`} role="task" isFinal act={cancel}>
+        <p>
+          The task has no effect on {agent}. Clients that wait for it, or send it again, learn that it was cancelled.
+        </p>
+      </Action>
+    </li>
+  );
+}
+
+const waitingText = ({ priority, key, door_name: entry }: Tasks['first'][number]): string =>
+  [`priority ${priority}`, key && `key ${key}`, entry && `waits at ${entry}`].filter(Boolean).join(', ');
+
+/** The tasks of an agent that run, wait and are dead-lettered. */
+export function TasksPanel({ agent }: { agent: string }) {
+  const [version, setVersion] = useState(0);
+  const answer = useAnswer<Tasks>(agentPath(agent, '/tasks'), { everyMs: 2_000, version });
+  const shared = { agent, onChange: () => setVersion((last) => last + 1) };
+  return (
+    <Answered answer={answer}>
+      {({ running, waiting, first, set_aside: deadLettered, silent_nodes: silent, mean_task_ms: meanMs }) => (
+        <>
+          <h3>Running: {running === null ? 'none' : 1}</h3>
+          {running && (
+            <ul>
+              <Task {...shared} task={running.task} about={`for ${durationText(running.for_ms)}`} />
+            </ul>
+          )}
+          <h3>
+            Waiting: {waiting === 0 ? 'none' : numberText(waiting)}
+            {waiting > first.length && `, of which these ${first.length} are next`}
+          </h3>
+          <ul hidden={first.length === 0}>
+            {first.map((task) => (
+              <Task key={task.task} {...shared} task={task.task} about={waitingText(task)} />
+            ))}
+          </ul>
+          {silent > 0 && <p class="note warn">{countText(silent, 'node')} did not report waiting tasks.</p>}
+          <h3>Dead-lettered: {deadLettered.length || 'none'}</h3>
+          <ul hidden={deadLettered.length === 0}>
+            {deadLettered.map(({ task, tries, reason }) => (
+              <Task
+                key={task}
+                {...shared}
+                task={task}
+                about={`${countText(tries, 'try', 'tries')}: ${reason}`}
+                isDeadLettered
+              />
+            ))}
+          </ul>
+          {meanMs > 0 && <p class="muted">A task takes {durationText(meanMs)} on average.</p>}
+        </>
+      )}
+    </Answered>
+  );
+}

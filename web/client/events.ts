@@ -1,0 +1,70 @@
+import { signal } from '@preact/signals';
+import { createParser } from 'eventsource-parser';
+import type { ClusterEvent } from './answers.ts';
+import { request, send } from './request.ts';
+
+/** Twice what a node remembers. */
+const eventsMax = 20_000;
+/** A node sends a comment every 15 s, so a longer silence means that the connection is dead. */
+const silenceMsMax = 35_000;
+
+/** The events that the page knows, oldest first: the stored warnings, all since it opened, and the history once asked for. */
+export const events = signal<readonly ClusterEvent[]>([]);
+
+const keyOf = ({ index, at_ms, kind, text }: ClusterEvent): string => `${index} ${at_ms} ${kind} ${text}`;
+/** Changes of keys may come by the thousand each second, and say nothing about nodes or agents. */
+const isShown = ({ kind }: ClusterEvent): boolean => kind !== 'kvChanged';
+
+let known = new Set<string>();
+
+function publish(all: readonly ClusterEvent[]): void {
+  // The oldest go in batches, so that the keys are not collected anew for every event.
+  const kept = all.length > eventsMax ? all.slice(-eventsMax * 0.9) : all;
+  if (kept !== all) known = new Set(kept.map(keyOf));
+  events.value = kept;
+}
+
+/** Leaves out what the page has already: the stream and the stored list overlap, and so do two streams. */
+const takeNew = (some: readonly ClusterEvent[]): ClusterEvent[] =>
+  some.filter((event) => isShown(event) && !known.has(keyOf(event)) && known.add(keyOf(event)));
+
+export function addEvents(added: readonly ClusterEvent[]): void {
+  const fresh = takeNew(added);
+  if (fresh.length > 0) publish([...events.peek(), ...fresh]);
+}
+
+/** Loads the events of a level that the node has stored, and merges them with the known ones. */
+export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal): Promise<void> {
+  const stored = await request<ClusterEvent[]>(`/events?follow=false&level=${level}`, { signal: stop });
+  publish([...takeNew(stored), ...events.peek()].sort((a, b) => (a.at_ms ?? 0) - (b.at_ms ?? 0) || a.index - b.index));
+}
+
+interface Listener {
+  onOpen(): void;
+  onEvent(event: ClusterEvent): void;
+}
+
+/** Follows the events after a log index until the connection ends. `EventSource` could not send the token. */
+export async function followEvents(since: number, stop: AbortSignal, { onOpen, onEvent }: Listener): Promise<void> {
+  const silent = new AbortController();
+  let timer = setTimeout(() => silent.abort(), silenceMsMax);
+  try {
+    const { body } = await send(`/events?since=${since}`, { signal: AbortSignal.any([stop, silent.signal]) });
+    if (body === null) return;
+    onOpen();
+    const parser = createParser({
+      onEvent({ data }) {
+        const event = JSON.parse(data) as ClusterEvent;
+        if (isShown(event)) onEvent(event);
+      },
+    });
+    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      clearTimeout(timer);
+      timer = setTimeout(() => silent.abort(), silenceMsMax);
+      parser.feed(chunk.value);
+    }
+  } finally {
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,130 @@
+import { effect, signal } from '@preact/signals';
+import { address } from './address.ts';
+import { AgentList, agents } from './agents.ts';
+import type { ClusterEvent } from './answers.ts';
+import { type Caller, caller } from './caller.ts';
+import { addEvents, followEvents, loadEvents } from './events.ts';
+import { loadNodesHere, nodes, notReady, refreshNodes } from './nodes.ts';
+import { pause, Refresher } from './refresher.ts';
+import { RequestFailed, request } from './request.ts';
+import { logOut, token } from './token.ts';
+
+/** Since when, and why, the page gets no events; undefined while it is connected. */
+export const lost = signal<{ sinceMs: number; reason: string } | undefined>(undefined);
+
+const reconnectMsMin = 500;
+const reconnectMsMax = 5_000;
+/** Events are drawn in batches, at most this often. */
+const batchMs = 250;
+const nodeCount = (): number => nodes.peek()?.length ?? 0;
+/** Load and health change without an event, so they are polled: the more nodes, the more rarely. */
+const loadPollMs = (): number => Math.max(10_000, nodeCount() * 30);
+
+/** Log index up to which the page has all events. It outlasts a pause, so that the view Time has no gap. */
+let eventsUpTo: number | undefined;
+
+/** Keeps the page's copy of the cluster current until `stop`. */
+class Watch {
+  readonly #stop: AbortSignal;
+  readonly #list = new AgentList();
+  readonly #arrived: ClusterEvent[] = [];
+  readonly #events: Refresher;
+  readonly #nodes: Refresher;
+  readonly #agents: Refresher;
+
+  constructor(stop: AbortSignal) {
+    this.#stop = stop;
+    this.#events = new Refresher(
+      async () => addEvents(this.#arrived.splice(0)),
+      () => batchMs,
+      stop,
+    );
+    this.#nodes = new Refresher(
+      () => refreshNodes(stop),
+      () => Math.max(500, nodeCount() * 3),
+      stop,
+    );
+    this.#agents = new Refresher(
+      () => this.#list.refresh(stop),
+      () => batchMs * 2,
+      stop,
+    );
+  }
+
+  async run(): Promise<void> {
+    this.#stop.addEventListener('abort', () => addEvents(this.#arrived.splice(0)));
+    void this.#pollLoad();
+    let waitMs = reconnectMsMin;
+    while (!this.#stop.aborted) {
+      const reason = await this.#connect().then(
+        () => 'The node closed the connection.',
+        (error: unknown) => (error instanceof RequestFailed ? error.message : 'The node does not answer.'),
+      );
+      if (this.#stop.aborted) return;
+      waitMs = lost.peek() === undefined ? reconnectMsMin : Math.min(waitMs * 2, reconnectMsMax);
+      lost.value = { sinceMs: lost.peek()?.sinceMs ?? Date.now(), reason };
+      await pause(waitMs);
+    }
+  }
+
+  async #connect(): Promise<void> {
+    const stop = this.#stop;
+    const [index] = await Promise.all([loadNodesHere(stop), loadCaller(stop)]);
+    // The node may have restarted or forgotten events meanwhile, so each connection begins with the whole list.
+    this.#list.outdateAll();
+    eventsUpTo ??= index;
+    await followEvents(eventsUpTo, stop, {
+      onOpen: () => {
+        lost.value = undefined;
+        this.#agents.want();
+        this.#nodes.want();
+        loadEvents('warn', stop).catch(() => undefined);
+      },
+      onEvent: (event) => this.#onEvent(event),
+    });
+  }
+
+  #onEvent(event: ClusterEvent): void {
+    eventsUpTo = Math.max(eventsUpTo ?? 0, event.index);
+    this.#arrived.push(event);
+    this.#events.want();
+    if (this.#list.note(event)) this.#agents.want();
+    // The numbers of agents on the nodes come from the list of agents; only a drain's progress follows their events.
+    const isAboutAgent = 'agent' in event.details;
+    if (!isAboutAgent || nodes.peek()?.some(({ drain }) => drain?.done === false)) this.#nodes.want();
+  }
+
+  async #pollLoad(): Promise<void> {
+    while (!this.#stop.aborted) {
+      await pause(loadPollMs());
+      const isShown = address.peek().view === 'cluster' || notReady.peek() !== undefined;
+      if (isShown && lost.peek() === undefined) this.#nodes.want();
+      // An open stream outlives its token. The node's clock decides, so the node is asked.
+      if (Date.now() > (caller.peek()?.expires_ms ?? 0)) await loadCaller(this.#stop).catch(() => undefined);
+    }
+  }
+}
+
+async function loadCaller(stop: AbortSignal): Promise<void> {
+  const answer = await request<Caller>('/token', { signal: stop });
+  const scope = answer.agent ?? answer.type;
+  if (scope === null) caller.value = answer;
+  else logOut(`The token is valid only for "${scope}", and the page needs one for the whole cluster.`);
+}
+
+/** Watches the cluster while the page has a token and is visible: a hidden tab costs the node nothing. */
+export function watchCluster(): void {
+  const isVisible = signal(!document.hidden);
+  document.addEventListener('visibilitychange', () => {
+    isVisible.value = !document.hidden;
+  });
+  effect(() => {
+    if (token.value === undefined) {
+      for (const each of [caller, nodes, agents, lost]) each.value = undefined;
+    }
+    if (token.value === undefined || !isVisible.value) return undefined;
+    const stop = new AbortController();
+    void new Watch(stop.signal).run();
+    return () => stop.abort();
+  });
+}

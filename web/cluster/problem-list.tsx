@@ -1,0 +1,57 @@
+import { computed } from '@preact/signals';
+import { linkTo } from '../client/address.ts';
+import { agents } from '../client/agents.ts';
+import { events } from '../client/events.ts';
+import { nodes, notReady } from '../client/nodes.ts';
+import { countText } from '../parts/format.ts';
+import { Status, WithCode } from '../parts/marks.tsx';
+import { problemsOf } from './problems.ts';
+
+const problems = computed(() =>
+  problemsOf({
+    nodes: nodes.value ?? [],
+    agents: agents.value ?? [],
+    events: events.value,
+    notReady: notReady.value,
+    nowMs: Date.now(),
+  }),
+);
+
+/** The number of problems that need an operator. */
+export const problemCount = computed(() => problems.value.filter(({ tone }) => tone !== 'plain').length);
+
+function Verdict() {
+  if (problemCount.value > 0) return countText(problemCount.value, 'thing needs attention', 'things need attention');
+  if (agents.value === undefined) return <Status tone="plain">Loading the agents…</Status>;
+  return <Status tone="good">Nothing needs attention</Status>;
+}
+
+export function ProblemList() {
+  return (
+    <section class="card stack tight" aria-label="Problems">
+      <h2 aria-live="polite">
+        <Verdict />
+      </h2>
+      <ul hidden={problems.value.length === 0}>
+        {problems.value.map(({ tone, title, cause, advice, link }) => (
+          <li key={advice} class="row item problem">
+            <div class="item-text">
+              <strong>
+                <Status tone={tone}>{title}</Status>
+              </strong>
+              {cause && <p class="cause">{cause}</p>}
+              <p class="muted">
+                <WithCode text={advice} />
+              </p>
+            </div>
+            {link && (
+              <a class="button" href={linkTo(link.view, link.item, link.query)}>
+                {link.text}
+              </a>
+            )}
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}

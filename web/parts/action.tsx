@@ -1,0 +1,91 @@
+import './action.css';
+import { signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Role } from '../../node/core/model/listed-token.ts';
+import { may } from '../client/caller.ts';
+
+interface ActionProps {
+  /** Text of the button, and of the button that confirms. */
+  verb: string;
+  question: string;
+  /** The lowest role to which the action is offered. */
+  role: Role;
+  /** The action cannot be undone. */
+  isFinal?: boolean;
+  /** What will happen, and fields whose values `act` receives. */
+  children: ComponentChildren;
+  /** Carries the action out, and returns what has happened. Throws why it has not. */
+  act(fields: FormData): Promise<string>;
+}
+
+/** The action that waits for its confirmation. It stays as it was asked, whatever changes behind the dialog. */
+const asked = signal<ActionProps | undefined>(undefined);
+const outcome = signal('');
+const outcomeShownMs = 8_000;
+
+/** A button that changes the cluster, after a confirmation. A token whose role forbids the action gets no button. */
+export function Action(props: ActionProps) {
+  if (!may(props.role)) return null;
+  return (
+    <button type="button" aria-haspopup="dialog" onClick={() => (asked.value = props)}>
+      {props.verb}…
+    </button>
+  );
+}
+
+/** The confirmation and the outcome of actions; once in the page. */
+export function ActionDialogs() {
+  useEffect(() => {
+    const timer = setTimeout(() => (outcome.value = ''), outcomeShownMs);
+    return () => clearTimeout(timer);
+  }, [outcome.value]);
+  return (
+    <>
+      {asked.value && <Confirmation {...asked.value} />}
+      <p class="outcome" role="status">
+        {outcome.value}
+      </p>
+    </>
+  );
+}
+
+function Confirmation({ verb, question, isFinal, children, act }: ActionProps) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [{ isBusy, error }, setProgress] = useState<{ isBusy?: boolean; error?: string }>({});
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const onSubmit = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
+    if (isBusy) return;
+    setProgress({ isBusy: true });
+    try {
+      outcome.value = await act(new FormData(event.target as HTMLFormElement));
+      dialog.current?.close();
+    } catch (failure) {
+      const { message } = failure as Error;
+      if (dialog.current?.open) setProgress({ error: message });
+      else outcome.value = message;
+    }
+  };
+  return (
+    <dialog ref={dialog} class="card" aria-labelledby="question" onClose={() => (asked.value = undefined)}>
+      <form class="stack" onSubmit={onSubmit}>
+        <h2 id="question">{question}</h2>
+        {children}
+        {error && (
+          <p class="note bad" role="alert">
+            {error}
+          </p>
+        )}
+        <div class="row">
+          <button type="button" class="last" onClick={() => dialog.current?.close()}>
+            {isBusy ? 'Do not wait' : 'Back'}
+          </button>
+          <button type="submit" class={isFinal ? 'primary danger' : 'primary'} aria-disabled={isBusy}>
+            {isBusy ? 'Working…' : verb}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}

@@ -1,0 +1,86 @@
+import { useState } from 'preact/hooks';
+import { goTo, linkTo } from '../client/address.ts';
+import type { Change, Plan } from '../client/answers.ts';
+import { nodeName } from '../client/nodes.ts';
+import { type RequestFailed, request } from '../client/request.ts';
+import { useAnswer } from '../client/use-answer.ts';
+import { Action } from '../parts/action.tsx';
+import { Answered } from '../parts/answered.tsx';
+import { countText } from '../parts/format.ts';
+import { Status } from '../parts/marks.tsx';
+import { PlannedMoves, PlannedNodes } from './plan-tables.tsx';
+import { consequencesOf, headlineOf } from './plan-text.ts';
+
+/** The words and the next view for carrying out a plan; undefined for a plan that cannot be carried out. */
+function applicationOf({ request: { kind, node = '', deploy }, moves }: Plan) {
+  if (kind === 'drain') {
+    const name = nodeName(node);
+    const more = `${name} gets no new agents, and hands over its replicas and its vote, until the drain is undone.`;
+    return { verb: 'Drain', what: name, more, done: `${name} is draining.`, next: linkTo('cluster', node) };
+  }
+  if (deploy !== undefined) {
+    const what = `${countText(deploy.count, 'agent')} of the type ${deploy.agent_type}`;
+    const next = linkTo('agents', undefined, { type: deploy.agent_type });
+    return { verb: 'Deploy', what, more: '', done: `Deployed ${what}.`, next };
+  }
+  if (kind !== 'rebalance' || moves.length === 0) return undefined;
+  const what = countText(moves.length, 'agent');
+  return { verb: 'Move', what, more: '', done: `The moves of ${what} have begun.`, next: linkTo('cluster') };
+}
+
+function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
+  const application = applicationOf(plan);
+  if (application === undefined) return null;
+  const { verb, what, more, done, next } = application;
+  const act = async (): Promise<string> => {
+    const moves = plan.moves.map(({ agent, to }) => ({ agent, to }));
+    const body = { version: plan.version, request: plan.request, moves };
+    await request('/plan/apply', { method: 'POST', body }).catch((error: RequestFailed) => {
+      if (error.code !== 'planOutdated') throw error;
+      onOutdated();
+      throw new Error('The cluster has changed since this plan was made. Nothing was changed. Go back for a new plan.');
+    });
+    goTo(next);
+    return done;
+  };
+  return (
+    <Action verb={verb} question={`${verb} ${what}?`} role="operate" act={act}>
+      <p>{[`${headlineOf(plan)}.`, ...consequencesOf(plan)].join(' ')}</p>
+      {more && <p>{more}</p>}
+    </Action>
+  );
+}
+
+const toneOf = ({ voters, unplaced }: Plan) =>
+  voters?.majority === false ? 'bad' : unplaced.length > 0 ? 'warn' : 'good';
+
+/** The plan for a change, as the leader makes it now. */
+export function PlanView({ change }: { change: Change }) {
+  const [version, setVersion] = useState(0);
+  const planAgain = (): void => setVersion((last) => last + 1);
+  const answer = useAnswer<Plan>('/plan', { method: 'POST', body: change, version });
+  return (
+    <Answered answer={answer}>
+      {(plan) => (
+        <>
+          <section class="card row" aria-label="Outcome">
+            <div class="item-text stack tight" aria-live="polite">
+              <h2>
+                <Status tone={toneOf(plan)}>{headlineOf(plan)}</Status>
+              </h2>
+              <p>{consequencesOf(plan).join(' ')}</p>
+            </div>
+            <button type="button" onClick={planAgain}>
+              Plan again
+            </button>
+            <Apply plan={plan} onOutdated={planAgain} />
+          </section>
+          <div class="plan-tables">
+            <PlannedNodes plan={plan} />
+            <PlannedMoves plan={plan} />
+          </div>
+        </>
+      )}
+    </Answered>
+  );
+}

@@ -1,0 +1,130 @@
+import './what-if.css';
+import type { ComponentType } from 'preact';
+import { address, linkTo, setQuery } from '../client/address.ts';
+import type { Change } from '../client/answers.ts';
+import { nodes } from '../client/nodes.ts';
+import { useAnswer } from '../client/use-answer.ts';
+import { Choice } from '../parts/fields.tsx';
+import { Tabs } from '../parts/marks.tsx';
+import { PlanView } from './plan-view.tsx';
+
+interface Question {
+  title: string;
+  Form: ComponentType;
+  /** The change that the address describes; undefined while something is missing. */
+  changeOf(query: Record<string, string>): Change | undefined;
+}
+
+const members = () => nodes.value?.filter(({ membership }) => membership === 'alive') ?? [];
+
+const NodeChoice = () => (
+  <Choice name="node" label="Node" none="Choose a node" options={members().map(({ id, name }) => [id, name])} />
+);
+
+function SiteChoice() {
+  const sites = [...new Set(members().map(({ site }) => site))].sort();
+  return <Choice name="site" label="Site" none="Choose a site" options={sites.map((site) => [site, site])} />;
+}
+
+/** Suggestions only: a cluster may have strategies of its own. */
+const strategies = ['least_loaded', 'round_robin', 'capability_match', 'resource_optimal', 'affinity_based'];
+
+function DeployForm() {
+  const { type = '', count = '1', strategy = '', needs = '' } = address.value.query;
+  const types = useAnswer<{ types: { type: string }[] }>('/types').value?.types ?? [];
+  const onSubmit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    setQuery(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
+  };
+  return (
+    <form class="row deploy-form" onSubmit={onSubmit}>
+      <label class="field">
+        <span>Type</span>
+        <input name="type" list="types" required defaultValue={type} autocomplete="off" />
+      </label>
+      <label class="field">
+        <span>Agents</span>
+        <input name="count" type="number" min={1} max={1_000} required defaultValue={count} />
+      </label>
+      <label class="field">
+        <span>Strategy</span>
+        <input name="strategy" list="strategies" placeholder={strategies[0]} defaultValue={strategy} />
+      </label>
+      <label class="field">
+        <span>Capabilities</span>
+        <input name="needs" placeholder="none" defaultValue={needs} />
+      </label>
+      <button type="submit">Plan</button>
+      <datalist id="types">
+        {types.map((each) => (
+          <option key={each.type} value={each.type} />
+        ))}
+      </datalist>
+      <datalist id="strategies">
+        {strategies.map((each) => (
+          <option key={each} value={each} />
+        ))}
+      </datalist>
+    </form>
+  );
+}
+
+function deploymentOf({ type, count = '1', strategy, needs = '' }: Record<string, string>): Change | undefined {
+  if (!type) return undefined;
+  const capabilities = needs.split(/[\s,]+/).filter(Boolean);
+  const deploy = {
+    agent_type: type,
+    count: Number(count),
+    capabilities,
+    ...(strategy && { deployment_strategy: strategy }),
+  };
+  // The node fills in the defaults, which the schema's type takes for given.
+  return { kind: 'deploy', deploy } as Change;
+}
+
+const questions = new Map<string, Question>([
+  [
+    'lose-node',
+    {
+      title: 'Lose a node',
+      Form: NodeChoice,
+      changeOf: ({ node }) => (node ? { kind: 'lose', nodes: [node] } : undefined),
+    },
+  ],
+  [
+    'lose-site',
+    {
+      title: 'Lose a site',
+      Form: SiteChoice,
+      changeOf: ({ site }) => (site ? { kind: 'lose', sites: [site] } : undefined),
+    },
+  ],
+  ['drain', { title: 'Drain', Form: NodeChoice, changeOf: ({ node }) => (node ? { kind: 'drain', node } : undefined) }],
+  ['deploy', { title: 'Deploy', Form: DeployForm, changeOf: deploymentOf }],
+  ['rebalance', { title: 'Rebalance', Form: () => null, changeOf: () => ({ kind: 'rebalance' }) }],
+]);
+
+/** A change, and the plan for it. */
+export function WhatIfView() {
+  const { item = '', query } = address.value;
+  const current = questions.has(item) ? item : 'lose-node';
+  const { Form, changeOf } = questions.get(current) as Question;
+  const change = changeOf(query);
+  const tabs = [...questions].map(([name, { title }]) => ({
+    title,
+    link: linkTo('what-if', name, query),
+    isCurrent: name === current,
+  }));
+  return (
+    <div class="stack">
+      <section class="card stack" aria-label="Change">
+        <Tabs label="Kinds of change" tabs={tabs} />
+        <div class="row">
+          <Form />
+          <p class="muted">A plan changes nothing.</p>
+        </div>
+      </section>
+      {change && <PlanView change={change} />}
+    </div>
+  );
+}
