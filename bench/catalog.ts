@@ -14,6 +14,7 @@ import { leaderFailover } from './figures/leader_failover_ms.ts';
 import { leaderDeploy, leaderIdle, leaderLoss } from './figures/leader_work.ts';
 import { metricsScrape } from './figures/metrics_scrape_ms.ts';
 import { migrationPause } from './figures/migration_pause_ms.ts';
+import { pageFirstView, pageSize, watchingCost } from './figures/page.ts';
 import { placeGrowth, placeLatency, placeMillion, placePerSecond } from './figures/place.ts';
 import { raftCutoff, raftFailover } from './figures/raft_failover_vs_etcd.ts';
 import { raftRestart } from './figures/raft_restart_ms.ts';
@@ -62,6 +63,9 @@ export const figures: readonly Figure[] = [
   leaderLoss,
   deploy1000,
   metricsScrape,
+  pageFirstView,
+  pageSize,
+  watchingCost,
   simConsensus,
   simCluster,
   simCluster100,
