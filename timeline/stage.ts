@@ -21,6 +21,7 @@ export class Stage {
   readonly #chart: Chart;
   readonly #axis: Axis;
   readonly #overview: Overview;
+  readonly #names: { item: HTMLElement; name?: string; heightPx?: number }[] = [];
   #revealed: Picked | undefined;
 
   constructor(root: ShadowRoot, view: View, traffic: Traffic, settings: Settings) {
@@ -92,18 +93,20 @@ export class Stage {
   /** Changes only the names that differ: a live cluster may have a thousand, and an event changes few. */
   #showNames({ compact }: Shown): void {
     const names = byId('names', this.#root);
-    const items = [...names.children] as HTMLElement[];
     const { placedLanes } = this.#chart;
     names.classList.toggle('low', compact);
     for (const [index, { lane, heightPx }] of placedLanes.entries()) {
-      const item = items[index] ?? names.appendChild(element('li', { class: lane.node === undefined && 'world' }));
-      if (item.title !== lane.name) {
-        item.title = lane.name;
-        item.replaceChildren(element('span', {}, lane.name));
+      const shown = (this.#names[index] ??= {
+        item: names.appendChild(element('li', { class: index === 0 && 'world' })),
+      });
+      if (shown.name !== lane.name) {
+        shown.name = shown.item.title = lane.name;
+        shown.item.replaceChildren(element('span', {}, lane.name));
       }
-      if (item.style.height !== `${heightPx}px`) item.style.height = `${heightPx}px`;
+      if (shown.heightPx !== heightPx) shown.item.style.height = `${heightPx}px`;
+      shown.heightPx = heightPx;
     }
-    for (const item of items.slice(placedLanes.length)) item.remove();
+    for (const { item } of this.#names.splice(placedLanes.length)) item.remove();
   }
 
   /** Shows a vertical line at the mouse position, with its time. */

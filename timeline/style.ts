@@ -83,8 +83,7 @@ const timeline = `
   touch-action: none; }
 .names { border-right: 1px solid var(--line); }
 .names li { display: flex; align-items: center; padding: 0 10px; border-bottom: 1px solid var(--line);
-  font-weight: 600;
-  font-size: 13px; }
+  font-weight: 600; font-size: 13px; contain: strict; }
 .names li.world { color: var(--muted); background: var(--world-lane); }
 .names span { overflow: hidden; text-overflow: ellipsis; white-space: nowrap; }
 .names.low li { font-size: 11px; }

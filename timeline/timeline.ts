@@ -22,6 +22,8 @@ import { style } from './style.ts';
 const roomyNodesMax = 10;
 /** Number of message lines per pixel of width above which messages are hidden at first: they would cover the lanes. */
 const linesPerPxMax = 0.4;
+/** The range that a live timeline shows until the user chooses one. In a range of days, the present would stand still. */
+const recentMs = 10 * 60_000;
 /** A live timeline moves on by about a pixel at a time, within these intervals. */
 const advanceMsMin = 50;
 const advanceMsMax = 1_000;
@@ -141,7 +143,9 @@ export class Timeline {
   #advance(): void {
     const { history, scale, following } = this.#view.shown;
     const extent: Extent = { startMs: history.startMs, endMs: Math.max(history.endMs, this.#settings.now?.() ?? 0) };
-    this.#view.change({ scale: following ? scale.following(extent) : scale.within(extent) });
+    const recent = Scale.whole(extent, scale.widthPx).showing(extent.endMs, extent.endMs + recentMs);
+    if (!following) this.#view.change({ scale: scale.within(extent) });
+    else this.#view.change({ scale: this.#view.isSteered ? scale.following(extent) : recent });
   }
 
   #keepAdvancing(): void {

@@ -11,7 +11,7 @@ const files = {
 };
 
 /** The page may load from and talk to its own node only, and the browser refuses to turn text into HTML or code. */
-const policy = [
+export const policy = [
   "default-src 'none'",
   "script-src 'self'",
   "style-src 'self'",

@@ -2,8 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { historyOf } from '../../sim/report/run-history.ts';
 import type { RecordedEvent, RecordedSpan, Recording } from '../../sim/run/recording.ts';
 import { nearestEvent } from '../../timeline/chart/hit.ts';
-import { elapsedClock, formatMs } from '../../timeline/model/clock.ts';
+import { elapsedClock, formatMs, wallClock } from '../../timeline/model/clock.ts';
 import { Filter } from '../../timeline/model/filter.ts';
+import type { History, Span } from '../../timeline/model/history.ts';
 import { compact, firstFrom, lanesOf, place, roomy } from '../../timeline/model/lanes.ts';
 import { Scale } from '../../timeline/model/scale.ts';
 import { Traffic } from '../../timeline/model/traffic.ts';
@@ -57,6 +58,60 @@ describe('the time scale', () => {
       '12 s',
       '0.00 s',
     ]);
+  });
+});
+
+describe('a history that grows', () => {
+  const startMs = new Date(2031, 4, 6, 23, 58).getTime();
+  const until = (lastsMs: number) => ({ startMs, endMs: startMs + lastsMs });
+  const whole = Scale.whole(until(60_000), 600);
+
+  test('a following scale keeps its zoom and shows the new end, also of a long history', () => {
+    const later = whole.zoomed(6, whole.endMs).following(until(86_400_000));
+    expect(later.stretchMs).toBeCloseTo(whole.stretchMs / 6);
+    expect(later.xOf(startMs + 86_400_000)).toBeGreaterThan(590);
+    expect(later.showsEnd).toBe(true);
+  });
+
+  test('a scale that showed everything continues to', () => {
+    expect(whole.following(until(90_000))).toEqual(Scale.whole(until(90_000), 600));
+  });
+
+  test('a scale that does not follow stays, unless its range was forgotten', () => {
+    const early = whole.showing(startMs + 1_000, startMs + 2_000);
+    expect(early.within(until(90_000))).toMatchObject({ fromMs: early.fromMs, endMs: startMs + 90_000 });
+    expect(early.within({ startMs: startMs + 30_000, endMs: startMs + 90_000 }).contains(startMs + 30_000)).toBe(true);
+  });
+
+  test('the axis has round times of day, and the date at midnight', () => {
+    const labels = (lastsMs: number) => wallClock.ticks(Scale.whole(until(lastsMs), 600)).map(({ label }) => label);
+    expect(labels(240_000)).toEqual(['23:58', '23:59', '2031-05-07', '00:01', '00:02']);
+    expect(labels(45_000)).toEqual(['23:58:00', '23:58:10', '23:58:20', '23:58:30', '23:58:40']);
+    expect(labels(10 * 86_400_000).join(' ')).toMatch(/^(2031-05-\d\d ?){5}$/);
+    expect([1_500, 61_000, 90_000_000].map(wallClock.duration)).toEqual(['1.500 s', '1 min 1 s', '1 d 1 h']);
+  });
+});
+
+describe('a lane with more agents than rows', () => {
+  const spans = Array.from({ length: 30 }, (_, at): Span => {
+    return { kind: 'agent', node: 'n1', agent: `a${at}`, fromMs: at, toMs: Number.POSITIVE_INFINITY, text: '' };
+  });
+  const history: History = { startMs: 0, endMs: 99, nodes: [], events: [], spans, moves: [] };
+
+  test('the last row counts the agents without a row', () => {
+    const bars = lanesOf(history, 'World')[1]?.agents ?? [];
+    expect(bars.filter(({ span }) => span.kind === 'agent')).toHaveLength(11);
+    expect(bars.at(-1)).toMatchObject({ row: 11, span: { kind: 'crowd', text: '19', fromMs: 29 } });
+  });
+
+  test('an agent that the filter names gets the first row, and its lane stays among many', () => {
+    const filter = new Filter('World');
+    filter.text = 'a27';
+    const nodes = Array.from({ length: 50 }, (_, at) => ({ id: `n${at}`, joinedMs: 0 }));
+    const all = lanesOf({ ...history, nodes }, 'World', (stay) => filter.finds(stay));
+    const lanes = filter.lanes(all, []);
+    expect(lanes.map(({ name }) => name)).toEqual(['World', 'n1']);
+    expect(lanes[1]?.agents.find(({ span }) => span.agent === 'a27')?.row).toBe(0);
   });
 });
 

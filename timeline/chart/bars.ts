@@ -6,8 +6,9 @@ import { type Canvas, fit } from './canvas.ts';
 import type { Palette } from './palette.ts';
 
 export const barFont = '11px system-ui, sans-serif';
-/** Minimum height of a bar with a label. */
+/** Minimum size of a bar with a label. */
 const labelHeightPxMin = 13;
+const labelWidthPxMin = 20;
 const labelInsetPx = 5;
 /** Minimum width of a bar, so that short spans stay visible. */
 const barWidthPxMin = 2;
@@ -22,7 +23,7 @@ export function barLabel(span: Span): string {
     leading: /^\d+$/.test(span.text) ? `leads term ${span.text}` : `leads ${span.text}`,
     draining: span.text === '' ? 'draining' : span.text,
     degraded: span.text === '' ? 'degraded' : `degraded: ${span.text}`,
-    crowd: `${Number(span.text).toLocaleString('en')} more ${span.text === '1' ? 'agent' : 'agents'}`,
+    crowd: `${span.text} more ${span.text === '1' ? 'agent' : 'agents'}`,
     agent: /^\d+$/.test(span.text) ? `${span.agent ?? ''} · epoch ${span.text}` : `${span.agent ?? ''} ${span.text}`,
   };
   return (labels[span.kind] ?? span.text).trimEnd();
@@ -104,7 +105,7 @@ export class Bars {
   }
 
   #label(span: Span, { x, y, width, height }: Box): void {
-    if (height < labelHeightPxMin) return;
+    if (height < labelHeightPxMin || width < labelWidthPxMin) return;
     const { pen } = this.#canvas;
     const fromPx = Math.max(0, x) + labelInsetPx + 1;
     const text = fit(pen, barLabel(span), Math.min(x + width, this.#canvas.widthPx) - fromPx - 3);

@@ -32,6 +32,8 @@ export class View {
   #shown: Shown;
   readonly #parts: ((shown: Shown) => void)[] = [];
   #isDrawPlanned = false;
+  /** Whether the user has chosen a range. */
+  isSteered = false;
 
   constructor(shown: Shown) {
     this.#shown = shown;
@@ -53,6 +55,7 @@ export class View {
 
   /** Shows the range that the user chose. The timeline follows the present if that range reaches it. */
   look(scale: Scale): void {
+    this.isSteered = true;
     this.change({ scale, following: scale.showsEnd });
   }
 
@@ -60,6 +63,7 @@ export class View {
   pan(byMs: number): void {
     if (byMs === 0) return;
     const scale = this.#shown.scale.panned(byMs);
+    this.isSteered = true;
     this.change({ scale, following: byMs > 0 && scale.showsEnd });
   }
 
