@@ -31,7 +31,6 @@ export function HistoryPanel({ agent }: { agent: string }) {
           <div class="stack">
             <BranchNote branch={choice.history.branch} />
             <div class="history">
-              <Comparison choice={choice} choose={choose} />
               <div class="stack tight">
                 <div class="row panel-head">
                   <h3>Steps that changed the state</h3>
@@ -47,6 +46,7 @@ export function HistoryPanel({ agent }: { agent: string }) {
                 <Steps choice={choice} choose={choose} />
                 <p class="muted">{choice.history.note}</p>
               </div>
+              <Comparison choice={choice} choose={choose} />
             </div>
           </div>
         );
