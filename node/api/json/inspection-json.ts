@@ -94,7 +94,7 @@ const historyNotes: Record<Beginning, (node: string) => string> = {
 const outputNotes: Record<Beginning, (node: string) => string> = {
   creation: () => 'The output begins with the creation of the agent.',
   arrival: (node) =>
-    `Lines from before the agent came to ${node}, or before that node restarted, are only in the logs of the nodes.`,
+    `Lines from before a move of the agent or a restart of ${node}, if there are any, are only in the logs of the nodes.`,
   limit: (node) =>
     `Older lines are only in the logs of the nodes: ${node} keeps at most ${limits.outputLinesMax} in memory.`,
 };

@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from 'node:util';
 import { type Fleet, FleetError, type FleetNode } from '../../../docker/fleet.ts';
 import type { OutputJson } from '../../api/json/inspection-json.ts';
 import { readAddresses } from '../client/access.ts';
@@ -90,7 +91,7 @@ export function remoteLogs(session: Session, agent: string, count: number): Prom
       return void out.write(`${JSON.stringify({ ok: true, begins: answer.begins, lines: lines.map(asJson) })}\n`);
     if (answer.begins !== 'creation' && lines.length < count) err.write(`${printable(answer.note)}\n`);
     else if (lines.length === 0) err.write(`${agent} has printed nothing.\n`);
-    for (const line of lines) out.write(`${printable(textOf(line, true))}\n`);
+    for (const line of lines) out.write(`${printable(stripVTControlCharacters(textOf(line, true)))}\n`);
   });
 }
 

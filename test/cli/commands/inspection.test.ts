@@ -17,14 +17,14 @@ test('state --history prints what each step changed, oldest first', async () => 
 });
 
 test('logs with --admin prints the last lines from the host, without control characters', async () => {
-  const lines = ['old', 'clear\u001b[2J'].map((text) => ({ atMs: 1_000, text }));
+  const lines = ['old', '\u001b[32mgreen\u001b[0m\rline'].map((text) => ({ atMs: 1_000, text }));
   here.node.answers.output = ({ agent }) => ({ agent, hostName: 'node-2', begins: 'arrival', lines });
   expect(await here.conclave('logs', 'counter', '--lines', '1')).toMatchObject({
     code: 0,
-    out: '1970-01-01T00:00:01.000Z  node-2  clear [2J\n',
+    out: '1970-01-01T00:00:01.000Z  node-2  green line\n',
     err: '',
   });
-  expect((await here.conclave('logs', 'counter')).err).toContain('Lines from before the agent came to node-2');
+  expect((await here.conclave('logs', 'counter')).err).toContain('Lines from before a move');
 });
 
 test("logs with --admin says that a node's log is on its machine", async () => {
