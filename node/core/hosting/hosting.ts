@@ -167,8 +167,10 @@ export class Hosting {
 
   /** Removes and ends an instance that `host` added. */
   release(instance: Instance): void {
-    if (this.#instances.get(instance.name) === instance) this.#instances.delete(instance.name);
-    this.output.delete(instance.name);
+    if (this.#instances.get(instance.name) === instance) {
+      this.#instances.delete(instance.name);
+      this.output.delete(instance.name);
+    }
     instance.depose();
   }
 
