@@ -14,6 +14,7 @@ import { LogIn } from './log-in.tsx';
 import { ActionDialogs } from './parts/action.tsx';
 import { timeText } from './parts/format.ts';
 import { Status, Tabs } from './parts/marks.tsx';
+import { LiveTimeView } from './time/live-time-view.tsx';
 import { WhatIfView } from './what-if/what-if-view.tsx';
 
 interface View {
@@ -26,6 +27,7 @@ interface View {
 
 const views: readonly [View, ...View[]] = [
   { name: 'cluster', title: 'Cluster', Content: ClusterView },
+  { name: 'time', title: 'Time', Content: LiveTimeView },
   { name: 'agents', title: 'Agents', Content: AgentsView },
   { name: 'what-if', title: 'What if', Content: WhatIfView },
   { name: 'api', title: 'API', Content: ApiView, isOpen: true },
