@@ -126,7 +126,7 @@ export class LeaderAlone {
   /** Declares a member dead, and returns when its agents are active elsewhere and its replicas are replaced. */
   lose(node: NodeId): void {
     this.#decide({ kind: 'memberDead', node, boot: 1, accusers: [] });
-    this.idle(this.#context.settings.holderGraceMs + passEveryMs);
+    this.idle(this.#context.settings.holderGraceMs + Math.max(passEveryMs, this.state.members.size / 2));
   }
 
   /** Commits a command, and all decisions that follow from it at once. */

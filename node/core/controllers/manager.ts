@@ -59,6 +59,9 @@ import { WorkQueue } from './work-queue.ts';
 const followEveryMs = 1_000;
 /** A pass goes through all members, so in a large cluster it may place one agent for each so many of them. */
 const membersPerPlacement = 8;
+/** Pause between two passes while nothing changes, ms. For the same reason it is longer beyond 1,000 members. */
+const passEveryMs = 200;
+const passMsPerMember = 0.2;
 
 /** What one pass over the queued agents has counted and decided so far. */
 interface Pass {
@@ -272,7 +275,7 @@ export class Manager {
     if (!this.#dirty && decidedIndex === this.#index && nowMs < this.#nextMs) return;
     this.#dirty = false;
     this.#index = decidedIndex;
-    this.#nextMs = nowMs + 200;
+    this.#nextMs = nowMs + Math.max(passEveryMs, this.#decisions.state.members.size * passMsPerMember);
     this.#deadMembers.tick();
     this.voters.tick();
     this.migrations.tick();
