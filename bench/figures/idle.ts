@@ -8,8 +8,8 @@ import { idleSerf } from '../serf.ts';
 
 const few = 5;
 const many = 40;
-/** By then, the nodes have closed the connections that they needed only to join. */
-const settleMs = 45_000;
+/** By then, the nodes have closed the connections and returned the memory that they needed only to start and join. */
+const settleMs = 105_000;
 const idleMs = 30_000;
 const upTimeoutMs = 180_000;
 
@@ -19,12 +19,12 @@ interface Idle {
   upMs: number;
 }
 
-const clusters = new WeakMap<Bench, Map<number, Promise<Idle>>>();
+const clusters = new WeakMap<Bench['scratch'], Map<number, Promise<Idle>>>();
 
 /** Measures an idle cluster of so many local processes, once in a run. */
 function idle(bench: Bench, count: number): Promise<Idle> {
-  const known = clusters.get(bench) ?? new Map<number, Promise<Idle>>();
-  clusters.set(bench, known);
+  const known = clusters.get(bench.scratch) ?? new Map<number, Promise<Idle>>();
+  clusters.set(bench.scratch, known);
   const result = known.get(count) ?? measure(bench, count);
   known.set(count, result);
   return result;

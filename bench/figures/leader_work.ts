@@ -16,15 +16,15 @@ function cpuMs(work: () => void): number {
 /** Ids as long as those of real nodes, since they are most of an agent's record. */
 const idOf = (number: number): string => `node-${number}`.padEnd(52, '.');
 
-const clusters = new WeakMap<Bench, { leader: LeaderAlone; deployMs: number }>();
+const clusters = new WeakMap<Bench['scratch'], { leader: LeaderAlone; deployMs: number }>();
 
 /** A leader with as many members and agents as the limits allow, once in a run. */
 function fullCluster(bench: Bench): { leader: LeaderAlone; deployMs: number } {
-  let cluster = clusters.get(bench);
+  let cluster = clusters.get(bench.scratch);
   if (cluster === undefined) {
     const leader = new LeaderAlone(limits.membersMax, idOf);
     leader.turnsMs.length = 0;
-    clusters.set(bench, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(limits.agentsMax)) }));
+    clusters.set(bench.scratch, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(limits.agentsMax)) }));
   }
   return cluster;
 }
