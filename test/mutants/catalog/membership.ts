@@ -50,7 +50,8 @@ export const membership: readonly Mutant[] = [
       },
       {
         from: `.filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
-      .slice(0, hasFew ? joinDialsMax : 1);`,
+      .slice(0, hasFew ? joinDialsMax : 1)
+      .filter(() => this.#mayDial());`,
         to: '.slice();',
       },
     ],
