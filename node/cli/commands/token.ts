@@ -14,7 +14,7 @@ const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',
   task: 'also send, retry and cancel tasks',
   operate: 'also deploy code, move, delete, drain, and write keys',
-  admin: 'also accept the loss of data: recover-agent, and deleting forks; list and revoke tokens',
+  admin: 'also accept the loss of data, and list and revoke tokens',
 };
 
 /** The option `--role` of commands that sign a token. */
