@@ -4,6 +4,7 @@ import { agents } from '../client/agents.ts';
 import { events, loadEvents } from '../client/events.ts';
 import { nodes, self } from '../client/nodes.ts';
 import { Refresher } from '../client/refresher.ts';
+import { lost } from '../client/watch.ts';
 import { TimeView } from './time-view.tsx';
 
 /** The page keeps the events that it has loaded and follows the later ones, so the stored ones are asked for once. */
@@ -40,6 +41,7 @@ export function LiveTimeView() {
       events={events.value}
       agents={agents.value}
       self={self.value}
+      lostAtMs={lost.value?.sinceMs}
       onAgent={(id) => goTo(linkTo('agents', id))}
     />
   );

@@ -7,14 +7,16 @@ import { wording } from './wording.ts';
 
 interface Props extends Known {
   onAgent(id: string): void;
+  /** When the page lost its node. The bars end there, since nothing is known of the time after it. */
+  lostAtMs?: number | undefined;
 }
 
 /** A timeline in an element, and the translation that feeds it. */
-function open(host: HTMLElement, first: Known, onAgent: Props['onAgent']) {
+function open(host: HTMLElement, first: Known, latest: () => Props) {
   const live = new LiveHistory();
   /** How far the nodes' clock is known to be ahead of the browser's. The present must not lie before an event. */
   let aheadMs = 0;
-  const now = (): number => Date.now() + aheadMs;
+  const now = (): number => (latest().lostAtMs ?? Date.now()) + aheadMs;
   const historyOf = (known: Known) => {
     const history = live.update(known, now());
     aheadMs = Math.max(aheadMs, history.endMs - Date.now());
@@ -27,21 +29,22 @@ function open(host: HTMLElement, first: Known, onAgent: Props['onAgent']) {
     describe: (event) => live.describe(event),
     storyOf: (event) => live.storyOf(event),
     now,
-    onAgent,
+    onAgent: (id) => latest().onAgent(id),
   });
   return { show: (known: Known) => timeline.show(historyOf(known)), close: () => timeline.close() };
 }
 
 /** The cluster over time: a lane for each node, with its states, agents and events. It follows the present. */
-export function TimeView({ nodes, events, agents, self, onAgent }: Props) {
+export function TimeView(props: Props) {
+  const { nodes, events, agents, self } = props;
   const host = useRef<HTMLDivElement>(null);
   const opened = useRef<ReturnType<typeof open> | undefined>(undefined);
-  const latest = useRef(onAgent);
-  latest.current = onAgent;
+  const latest = useRef(props);
+  latest.current = props;
   useEffect(() => {
     const known = { nodes, events, agents, self };
     if (opened.current !== undefined) opened.current.show(known);
-    else if (host.current !== null) opened.current = open(host.current, known, (id) => latest.current(id));
+    else if (host.current !== null) opened.current = open(host.current, known, () => latest.current);
   }, [nodes, events, agents, self]);
   useEffect(() => () => opened.current?.close(), []);
   return <div class="time-view" ref={host} />;
