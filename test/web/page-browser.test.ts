@@ -76,6 +76,19 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     wrong.splice(0, wrong.length, ...wrong.filter((text) => !text.includes('TrustedHTML')));
   });
 
+  test('the view Time has the events from before the page was opened and after, and leads to their agent', async () => {
+    here.node.report(1, 'agentPlaced', { agent: 'counter', host: nodeView(2).id });
+    const page = await open(await tokenFor('read'));
+    await link(page, 'Time').click();
+    await page.getByText('of 1 events in view').waitFor();
+    here.node.report(43, 'agentActive', { agent: 'counter', host: nodeView(2).id });
+    await page.getByText('of 2 events in view').waitFor();
+    await button(page, 'Next event').click();
+    await page.getByText('The story: 2 events').waitFor();
+    await button(page, 'Open counter').click();
+    await page.waitForURL(/#\/agents\/counter$/);
+  });
+
   test('a drain is drawn as a plan, and is sent only after its confirmation', async () => {
     const page = await open(await tokenFor('operate'));
     await link(page, 'node-3').click();
