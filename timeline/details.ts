@@ -65,6 +65,7 @@ export class Details {
     const json = JSON.stringify(data, undefined, 2);
     return [
       element('h3', {}, icon(path, colour), element('span', {}, event.text)),
+      ...this.#agentButton(event.agent),
       ...this.#story(event),
       factList([
         ['time', clock.exact(event.atMs)],
@@ -73,7 +74,6 @@ export class Details {
         ['kind', label],
         ...facts,
       ]),
-      ...this.#agentButton(event.agent),
       ...(json === '{}'
         ? []
         : [element('h4', {}, 'Data'), element('pre', { tabindex: 0, 'aria-label': 'Data as JSON' }, json)]),

@@ -19,7 +19,7 @@ export const wording: Wording = {
     ['cut', 'cut off', 'dashed frame: the answering node hears no leader with a majority'],
     ['draining', 'draining', 'everything is moved away from the node, or has been'],
     ['degraded', 'degraded', 'the node is slow, and gets no new agents'],
-    ['agent', 'agent', 'the agent is placed on the node; without a dark edge, since before the oldest event'],
+    ['agent', 'agent', 'the agent is placed on the node; without a solid left edge, since before the oldest event'],
     ['move', 'arrow', 'the agent goes to another node; the newest 60 in view are drawn'],
     ['crowd', 'more agents', 'the lane has no rows left; the filter gives an agent a row'],
   ],
