@@ -105,6 +105,28 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(asked('applyPlan')).toMatchObject([{ version: 42, drain: nodeView(3).id, moves: [{ agent: 'counter' }] }]);
   });
 
+  test('a dead-lettered task is a problem until it is cancelled', async () => {
+    const page = await open(await tokenFor('task'));
+    await page.getByText('1 thing needs attention').waitFor();
+    here.node.report(43, 'taskSetAside', { agent: 'counter' });
+    await link(page, 'Show the tasks').click();
+    await page.getByRole('listitem').filter({ hasText: 'poison' }).getByText('Cancel task…').click();
+    expect(await button(page, 'Delete…').count()).toBe(0);
+    here.node.answers.tasks = ({ agent }) => ({
+      agent,
+      running: undefined,
+      waiting: 0,
+      first: [],
+      setAside: [],
+      meanTaskMs: 0,
+    });
+    await button(page, 'Cancel task').click();
+    await page.getByText('Dead-lettered: none').waitFor();
+    expect(asked('taskCancel')).toMatchObject([{ agent: 'counter', task: 'poison' }]);
+    await link(page, 'Cluster').click();
+    await page.getByText('1 thing needs attention').waitFor();
+  });
+
   test('with 1,000 nodes and 10,000 agents, only the rows in view are drawn and only changes are asked for', async () => {
     nodes = Array.from({ length: 1_000 }, (_, at) => nodeView(1, { id: `n${at}`, name: `node-${at}`, leader: !at }));
     agents = Array.from({ length: 10_000 }, (_, at) => agentView(`a-${at}`, { host: `n${at % 1_000}` }));

@@ -12,7 +12,7 @@ const dead = { membership: 'dead', reachable: false, status: 'inactive' } as con
 const nodes = (...changes: Partial<NodeView>[]) =>
   [1, 2, 3].map((n) => nodeJson(nodeView(n, { voter: true, ...changes[n - 1] })));
 const problems = (observed: Partial<Observed>) =>
-  problemsOf({ nodes: nodes(), agents: [], events: [], notReady: undefined, nowMs, ...observed });
+  problemsOf({ nodes: nodes(), agents: [], events: [], deadLetters: [], notReady: undefined, nowMs, ...observed });
 const titles = (observed: Partial<Observed>): string[] => problems(observed).map(({ title }) => title);
 
 function agent(id: string, changes: Partial<AgentSummary>): AgentSummary {
@@ -56,10 +56,10 @@ it('a trouble of which only an event tells is listed for 15 minutes', () => {
     index: 1,
     at_ms: nowMs - minutesAgo * 60_000,
     level: 'warn',
-    kind: 'taskSetAside',
-    text: 'a task failed',
+    kind: 'stateNearLimit',
+    text: 'the state is large',
     details: { agent: 'a' },
   });
-  expect(problems({ events: [event(14)] })).toMatchObject([{ link: { item: 'a', query: { panel: 'tasks' } } }]);
+  expect(problems({ events: [event(14)] })).toMatchObject([{ link: { item: 'a', query: { panel: 'state' } } }]);
   expect(problems({ events: [event(16)] })).toEqual([]);
 });

@@ -5,9 +5,9 @@ import { nodeName, nodes } from '../client/nodes.ts';
 import { agentPath, request } from '../client/request.ts';
 import { Action } from '../parts/action.tsx';
 
-function Move({ agent: { id, host } }: { agent: Agent }) {
+function Move({ agent: { id, host, status } }: { agent: Agent }) {
   const targets = nodes.value?.filter((node) => node.status === 'active' && node.id !== host) ?? [];
-  if (host === null || targets.length === 0) return null;
+  if (host === null || status === 'pending' || targets.length === 0) return null;
   const act = async (fields: FormData): Promise<string> => {
     const target = String(fields.get('target'));
     await request(agentPath(id, '/migrate'), { method: 'POST', body: { target, wait: false } });

@@ -18,7 +18,9 @@ function AgentFacts({ agent }: { agent: Agent }) {
     <Facts
       facts={{
         Type: `${agent.type}, version ${agent.version}`,
-        Node: host !== null && <a href={linkTo('cluster', host)}>{nodeName(host)}</a>,
+        [agent.status === 'pending' ? 'Last node' : 'Node']: host !== null && (
+          <a href={linkTo('cluster', host)}>{nodeName(host)}</a>
+        ),
         Holders: holders.map(nodeName).join(', '),
         Replicas: failures?.text,
         'State size': bytes !== null && bytesText(bytes),

@@ -1,5 +1,6 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Tasks } from '../client/answers.ts';
+import { noteDeadLetters } from '../client/dead-letters.ts';
 import { agentPath, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
@@ -52,6 +53,7 @@ const waitingText = ({ priority, key, door_name: entry }: Tasks['first'][number]
 export function TasksPanel({ agent }: { agent: string }) {
   const [version, setVersion] = useState(0);
   const answer = useAnswer<Tasks>(agentPath(agent, '/tasks'), { everyMs: 2_000, version });
+  useEffect(() => answer.value && noteDeadLetters(agent, answer.value.set_aside), [answer.value]);
   const shared = { agent, onChange: () => setVersion((last) => last + 1) };
   return (
     <Answered answer={answer}>

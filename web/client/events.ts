@@ -11,6 +11,9 @@ const silenceMsMax = 35_000;
 /** The events that the page knows, oldest first: the stored warnings, all since it opened, and the history once asked for. */
 export const events = signal<readonly ClusterEvent[]>([]);
 
+/** Whether `events` reaches back as far as the node remembers. */
+export const hasHistory = signal(false);
+
 const keyOf = ({ index, at_ms, kind, text }: ClusterEvent): string => `${index} ${at_ms} ${kind} ${text}`;
 /** Changes of keys may come by the thousand each second, and say nothing about nodes or agents. */
 const isShown = ({ kind }: ClusterEvent): boolean => kind !== 'kvChanged';
@@ -33,10 +36,17 @@ export function addEvents(added: readonly ClusterEvent[]): void {
   if (fresh.length > 0) publish([...events.peek(), ...fresh]);
 }
 
+export function forgetEvents(): void {
+  known.clear();
+  hasHistory.value = false;
+  events.value = [];
+}
+
 /** Loads the events of a level that the node has stored, and merges them with the known ones. */
 export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal): Promise<void> {
   const stored = await request<ClusterEvent[]>(`/events?follow=false&level=${level}`, { signal: stop });
   publish([...takeNew(stored), ...events.peek()].sort((a, b) => (a.at_ms ?? 0) - (b.at_ms ?? 0) || a.index - b.index));
+  if (level === 'info') hasHistory.value = true;
 }
 
 interface Listener {

@@ -1,14 +1,20 @@
+interface Job {
+  refresh(stop: AbortSignal): Promise<void>;
+  /** The least time between two refreshes. */
+  pauseMs(): number;
+}
+
+const retryMs = 2_000;
+
 /** Runs a refresh when one is wanted: never two at a time, with a pause between them, and again after a failure. */
 export class Refresher {
-  readonly #refresh: () => Promise<void>;
-  readonly #pauseMs: () => number;
+  readonly #job: Job;
   readonly #stop: AbortSignal;
   #isWanted = false;
   #isRunning = false;
 
-  constructor(refresh: () => Promise<void>, pauseMs: () => number, stop: AbortSignal) {
-    this.#refresh = refresh;
-    this.#pauseMs = pauseMs;
+  constructor(job: Job, stop: AbortSignal) {
+    this.#job = job;
     this.#stop = stop;
   }
 
@@ -21,17 +27,15 @@ export class Refresher {
     this.#isRunning = true;
     while (this.#isWanted && !this.#stop.aborted) {
       this.#isWanted = false;
-      const hasFailed = await this.#refresh().then(
+      const hasFailed = await this.#job.refresh(this.#stop).then(
         () => false,
         () => true,
       );
       this.#isWanted ||= hasFailed;
-      await pause(Math.max(this.#pauseMs(), hasFailed ? retryMs : 0));
+      await pause(Math.max(this.#job.pauseMs(), hasFailed ? retryMs : 0));
     }
     this.#isRunning = false;
   }
 }
-
-const retryMs = 2_000;
 
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -3,7 +3,8 @@ import { address } from './address.ts';
 import { AgentList, agents } from './agents.ts';
 import type { ClusterEvent } from './answers.ts';
 import { type Caller, caller } from './caller.ts';
-import { addEvents, followEvents, loadEvents } from './events.ts';
+import { deadLetters, refreshDeadLetters } from './dead-letters.ts';
+import { addEvents, followEvents, forgetEvents, loadEvents } from './events.ts';
 import { loadNodesHere, nodes, notReady, refreshNodes } from './nodes.ts';
 import { pause, Refresher } from './refresher.ts';
 import { RequestFailed, request } from './request.ts';
@@ -31,28 +32,17 @@ class Watch {
   readonly #events: Refresher;
   readonly #nodes: Refresher;
   readonly #agents: Refresher;
+  readonly #deadLetters: Refresher;
 
   constructor(stop: AbortSignal) {
     this.#stop = stop;
-    this.#events = new Refresher(
-      async () => addEvents(this.#arrived.splice(0)),
-      () => batchMs,
-      stop,
-    );
-    this.#nodes = new Refresher(
-      () => refreshNodes(stop),
-      () => Math.max(500, nodeCount() * 3),
-      stop,
-    );
-    this.#agents = new Refresher(
-      () => this.#list.refresh(stop),
-      () => batchMs * 2,
-      stop,
-    );
+    this.#events = new Refresher({ refresh: async () => this.#showEvents(), pauseMs: () => batchMs }, stop);
+    this.#nodes = new Refresher({ refresh: refreshNodes, pauseMs: () => Math.max(500, nodeCount() * 3) }, stop);
+    this.#agents = new Refresher({ refresh: () => this.#list.refresh(stop), pauseMs: () => 500 }, stop);
+    this.#deadLetters = new Refresher({ refresh: refreshDeadLetters, pauseMs: () => 2_000 }, stop);
   }
 
   async run(): Promise<void> {
-    this.#stop.addEventListener('abort', () => addEvents(this.#arrived.splice(0)));
     void this.#pollLoad();
     let waitMs = reconnectMsMin;
     while (!this.#stop.aborted) {
@@ -78,14 +68,15 @@ class Watch {
         lost.value = undefined;
         this.#agents.want();
         this.#nodes.want();
-        loadEvents('warn', stop).catch(() => undefined);
+        loadEvents('warn', stop)
+          .then(() => this.#deadLetters.want())
+          .catch(() => undefined);
       },
       onEvent: (event) => this.#onEvent(event),
     });
   }
 
   #onEvent(event: ClusterEvent): void {
-    eventsUpTo = Math.max(eventsUpTo ?? 0, event.index);
     this.#arrived.push(event);
     this.#events.want();
     if (this.#list.note(event)) this.#agents.want();
@@ -94,11 +85,21 @@ class Watch {
     if (!isAboutAgent || nodes.peek()?.some(({ drain }) => drain?.done === false)) this.#nodes.want();
   }
 
+  #showEvents(): void {
+    const batch = this.#arrived.splice(0);
+    addEvents(batch);
+    eventsUpTo = batch.reduce((upTo, { index }) => Math.max(upTo, index), eventsUpTo ?? 0);
+    if (batch.some(({ kind }) => kind === 'taskSetAside')) this.#deadLetters.want();
+  }
+
   async #pollLoad(): Promise<void> {
     while (!this.#stop.aborted) {
       await pause(loadPollMs());
       const isShown = address.peek().view === 'cluster' || notReady.peek() !== undefined;
-      if (isShown && lost.peek() === undefined) this.#nodes.want();
+      if (isShown && lost.peek() === undefined) {
+        this.#nodes.want();
+        this.#deadLetters.want();
+      }
       // An open stream outlives its token. The node's clock decides, so the node is asked.
       if (Date.now() > (caller.peek()?.expires_ms ?? 0)) await loadCaller(this.#stop).catch(() => undefined);
     }
@@ -118,13 +119,19 @@ export function watchCluster(): void {
   document.addEventListener('visibilitychange', () => {
     isVisible.value = !document.hidden;
   });
+  // The next token may be one of another cluster at the same address.
+  token.subscribe(forgetCluster);
   effect(() => {
-    if (token.value === undefined) {
-      for (const each of [caller, nodes, agents, lost]) each.value = undefined;
-    }
     if (token.value === undefined || !isVisible.value) return undefined;
     const stop = new AbortController();
     void new Watch(stop.signal).run();
     return () => stop.abort();
   });
+}
+
+function forgetCluster(): void {
+  for (const each of [caller, nodes, notReady, agents, lost]) each.value = undefined;
+  deadLetters.value = [];
+  eventsUpTo = undefined;
+  forgetEvents();
 }

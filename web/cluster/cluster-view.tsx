@@ -16,6 +16,12 @@ const warningsShownMax = 6;
 const shareText = <T,>(all: readonly T[], counts: (item: T) => boolean): string =>
   `${numberText(all.filter(counts).length)} of ${numberText(all.length)}`;
 
+function activeText(): string {
+  // Without a majority the log stands still, and its status of an agent may be long untrue.
+  if (notReady.value !== undefined) return 'unknown';
+  return agents.value === undefined ? '…' : shareText(agents.value, ({ status }) => status === 'active');
+}
+
 function Totals({ all }: { all: readonly ClusterNode[] }) {
   const members = all.filter(({ membership }) => membership !== 'left');
   const totals = {
@@ -25,7 +31,7 @@ function Totals({ all }: { all: readonly ClusterNode[] }) {
       ({ reachable }) => reachable,
     ),
     'Nodes up': shareText(members, ({ reachable }) => reachable),
-    'Agents active': agents.value === undefined ? '…' : shareText(agents.value, ({ status }) => status === 'active'),
+    'Agents active': activeText(),
     'Tasks a second': numberText(members.reduce((sum, node) => sum + (loadOf(node)?.tasks_per_s ?? 0), 0)),
   };
   return (

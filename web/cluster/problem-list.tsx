@@ -1,6 +1,7 @@
 import { computed } from '@preact/signals';
 import { linkTo } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
+import { deadLetters } from '../client/dead-letters.ts';
 import { events } from '../client/events.ts';
 import { nodes, notReady } from '../client/nodes.ts';
 import { countText } from '../parts/format.ts';
@@ -12,6 +13,7 @@ const problems = computed(() =>
     nodes: nodes.value ?? [],
     agents: agents.value ?? [],
     events: events.value,
+    deadLetters: deadLetters.value,
     notReady: notReady.value,
     nowMs: Date.now(),
   }),

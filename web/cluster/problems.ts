@@ -1,4 +1,5 @@
 import type { AgentSummary, ClusterEvent, ClusterNode } from '../client/answers.ts';
+import type { DeadLetters } from '../client/dead-letters.ts';
 import { countText, namesText, sentence, timeText } from '../parts/format.ts';
 
 export interface Problem {
@@ -15,6 +16,7 @@ export interface Observed {
   nodes: readonly ClusterNode[];
   agents: readonly AgentSummary[];
   events: readonly ClusterEvent[];
+  deadLetters: readonly DeadLetters[];
   /** Why the page's node hears no leader with a majority. */
   notReady: string | undefined;
   nowMs: number;
@@ -34,7 +36,7 @@ function quorumProblems({ nodes, notReady }: Observed): Problem[] {
       left < needed
         ? `Bring back ${namesText(missing)}, or the network to them. If they are lost for good, see \`conclave recover\`.`
         : 'An election normally ends within seconds. If this lasts, check the network and the load of the voters.';
-    const title = 'This node hears no leader with a majority: nothing can be decided';
+    const title = 'This node hears no leader with a majority: its fenced agents wait';
     return [{ tone: 'bad', title, cause: left < needed ? cause : notReady, advice }];
   }
   if (missing.length === 0 || left > needed) return [];
@@ -165,9 +167,23 @@ function agentProblems({ agents }: Observed): Problem[] {
   });
 }
 
+function deadLetterProblems({ deadLetters }: Observed): Problem[] {
+  const [first] = deadLetters;
+  if (first === undefined) return [];
+  const names = deadLetters.map(({ agent }) => agent);
+  return [
+    {
+      tone: 'warn',
+      title: subject(names, 'has dead-lettered tasks', 'have dead-lettered tasks'),
+      cause: causeOf(names.length, first.agent, first.tasks.at(-1)?.reason),
+      advice: 'Such a task kept ending its agent. Correct the cause and retry the task, or cancel it.',
+      link: { text: 'Show the tasks', view: 'agents', item: first.agent, query: { panel: 'tasks' } },
+    },
+  ];
+}
+
 /** Troubles of which only an event tells. No event tells of their end, so they are listed for a while. */
 const eventAdvice: Record<string, readonly [title: string, advice: string, panel?: string]> = {
-  taskSetAside: ['A task was dead-lettered', 'Correct the cause, then retry the task, or cancel it.', 'tasks'],
   letterDropped: ['A message was not delivered', 'Check that its receiver exists and answers.'],
   stateNearLimit: ['A state is near its limit', 'Let the agent keep less in its state.', 'state'],
   holderFull: ['A node has no room for a state', 'Add nodes, or delete agents.'],
@@ -197,7 +213,7 @@ const urgency = { bad: 0, warn: 1, plain: 2 };
 
 /** What is wrong or under way, the most urgent first. Each kind is listed once, however many nodes or agents it affects. */
 export function problemsOf(observed: Observed): Problem[] {
-  return [quorumProblems, nodeProblems, agentProblems, eventProblems]
+  return [quorumProblems, nodeProblems, agentProblems, deadLetterProblems, eventProblems]
     .flatMap((find) => find(observed))
     .map((problem) => ({ ...problem, cause: problem.cause && sentence(problem.cause) }))
     .sort((a, b) => urgency[a.tone] - urgency[b.tone]);

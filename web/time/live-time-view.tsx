@@ -1,29 +1,25 @@
 import { useEffect, useState } from 'preact/hooks';
 import { goTo, linkTo } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
-import { events, loadEvents } from '../client/events.ts';
+import { events, hasHistory, loadEvents } from '../client/events.ts';
 import { nodes, self } from '../client/nodes.ts';
 import { Refresher } from '../client/refresher.ts';
 import { lost } from '../client/watch.ts';
 import { TimeView } from './time-view.tsx';
 
-/** The page keeps the events that it has loaded and follows the later ones, so the stored ones are asked for once. */
-let hasStoredEvents = false;
-
 /** The view Time with the page's copy of the cluster. Other views need few events, so this one loads the rest. */
 export function LiveTimeView() {
-  const [state, setState] = useState<'loading' | 'loaded' | 'failed'>(hasStoredEvents ? 'loaded' : 'loading');
+  const [state, setState] = useState<'loading' | 'loaded' | 'failed'>(hasHistory.peek() ? 'loaded' : 'loading');
   useEffect(() => {
     const stop = new AbortController();
     const load = async (): Promise<void> => {
       try {
         await loadEvents('info', stop.signal);
-        hasStoredEvents = true;
       } finally {
-        setState(hasStoredEvents ? 'loaded' : 'failed');
+        setState(hasHistory.peek() ? 'loaded' : 'failed');
       }
     };
-    if (!hasStoredEvents) new Refresher(load, () => 0, stop.signal).want();
+    if (!hasHistory.peek()) new Refresher({ refresh: load, pauseMs: () => 0 }, stop.signal).want();
     return () => stop.abort();
   }, []);
   if (state === 'loading') return <p class="empty">Loading…</p>;

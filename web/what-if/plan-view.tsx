@@ -68,7 +68,7 @@ export function PlanView({ change }: { change: Change }) {
               <h2>
                 <Status tone={toneOf(plan)}>{headlineOf(plan)}</Status>
               </h2>
-              <p>{consequencesOf(plan).join(' ')}</p>
+              <p hidden={consequencesOf(plan).length === 0}>{consequencesOf(plan).join(' ')}</p>
             </div>
             <button type="button" onClick={planAgain}>
               Plan again
