@@ -32,7 +32,7 @@ async function openPage(browser: Browser, url: string) {
   const page = await browser.newPage();
   const start = performance.now();
   await page.goto(url, { waitUntil: 'commit' });
-  await page.waitForFunction(`document.querySelectorAll('table[aria-label=Nodes] a').length === ${nodes}`);
+  await page.waitForFunction((count) => document.querySelectorAll('table[aria-label=Nodes] a').length === count, nodes);
   return { page, drawnMs: performance.now() - start };
 }
 
