@@ -5,7 +5,7 @@ import { type EndingSignal, Screen } from './screen.ts';
 import { afterKey, type Extent, needsAllAgents, type View } from './view.ts';
 
 /** Changes within this time share a frame, so that a burst of events is drawn once. */
-const frameMs = 100;
+const frameMs = 250;
 
 export interface LiveOptions {
   monitor: Monitor;

@@ -9,7 +9,7 @@ export type AgentJson = Omit<FullAgent, 'decision'>;
 export type AgentRow = AgentJson & { host_up: boolean; holders_up: number };
 export type EventRow = ReturnType<typeof reportJson>;
 
-/** All that `top` knows of the cluster; `--json` prints it. */
+/** All that `top` knows of the cluster; `--json` prints it, with the rows filtered and sorted. */
 export interface Snapshot {
   /** When a node last answered, ms since 1970. */
   at_ms: number;
@@ -28,7 +28,7 @@ export interface Snapshot {
   agents: AgentRow[];
   /** Whether `agents` has all agents of the cluster. */
   agents_complete: boolean;
-  /** Oldest first. */
+  /** In order of arrival. */
   events: EventRow[];
 }
 
