@@ -80,7 +80,9 @@ describe('conclave verify with --admin and --token', () => {
   });
 
   it('without a majority the verdict names the voters to bring back, and nothing is deployed', async () => {
-    const nodes = [1, 2, 3].map((n) => nodeView(n, { admin: here.url, voter: true, status: n === 1 ? 'active' : 'inactive' }));
+    const nodes = [1, 2, 3].map((n) =>
+      nodeView(n, { admin: here.url, voter: true, status: n === 1 ? 'active' : 'inactive' }),
+    );
     here.node.answers.nodes = ({ consistency }) => (consistency === 'linearizable' ? errors.leaderUnknown({}) : nodes);
     const { code, phase } = await verify();
     expect(code).toBe(3);
