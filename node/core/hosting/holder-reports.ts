@@ -17,7 +17,7 @@ const newLeaderMsPerMember = 50;
 
 interface LastReport {
   what: string;
-  /** Number of times that the report was sent. */
+  /** Number of times that the report was sent to this leader. */
   count: number;
   /** When the report is to be repeated, ms. */
   dueMs: number;
@@ -75,7 +75,8 @@ export class HolderReports {
   onLeadershipChanged(): void {
     const { nowMs, random } = this.#context;
     const dueMs = this.#isEager ? nowMs : nowMs + random() * this.#members.size * newLeaderMsPerMember;
-    for (const last of this.#lastReports.values()) last.dueMs = Math.min(last.dueMs, dueMs);
+    for (const last of this.#lastReports.values())
+      Object.assign(last, { count: 0, dueMs: Math.min(last.dueMs, dueMs) });
     this.#nextMs = 0;
     this.#number = 0;
   }

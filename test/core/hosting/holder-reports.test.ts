@@ -48,11 +48,12 @@ describe('the reports of a host about holders', () => {
     expect(run(15_000)[0]).toBe(1);
   });
 
-  test('a new leader of a large cluster gets all reports, but not from all hosts at once', () => {
+  test('a new leader of a large cluster gets all reports, not from all hosts at once, and soon a second time', () => {
     const { run, reports } = hostAmong(1_000);
     run(hourMs);
     reports.onLeadershipChanged();
     expect(run(10_000)).toEqual([]);
-    expect(run(40_000)).toEqual([10]);
+    const [first, repeated] = run(40_000);
+    expect([first, repeated]).toEqual([10, 10]);
   });
 });
