@@ -208,7 +208,7 @@ export class Node {
     // The decisions of a leader, and the requests of users.
     const manager = new Manager({ context, decisions, detector, loads, holder, branches: autonomy.board });
     this.#manager = manager;
-    this.#webhook = new WebhookController(context, decisions);
+    this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits });
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
@@ -424,6 +424,7 @@ export class Node {
       return;
     }
     if (this.#disks.isRefused(from, disk)) return;
+    if (isRaftMessage(message) && this.#membership.isTooOld(from)) return;
     this.#disks.onMessage(from, disk);
     if (showsContact.has(message.type)) this.#detector.onHeard(from);
     this.#connections.onMessage(from, message.type);

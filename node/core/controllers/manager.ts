@@ -6,6 +6,7 @@ import type { Decisions } from '../log/decisions.ts';
 import { DeadMembers } from '../membership/dead-members.ts';
 import type { Detector } from '../membership/detector.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import { LogUpgrade } from '../membership/log-upgrade.ts';
 import { VoterChanges } from '../membership/voter-changes.ts';
 import type { StepName } from '../model/branch.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
@@ -137,6 +138,7 @@ export class Manager {
   /** Fences deleted agents. */
   readonly deletions: AgentDeletion;
   readonly voters: VoterChanges;
+  readonly logUpgrade: LogUpgrade;
   readonly drains: DrainController;
   readonly migrations: MigrationController;
   readonly rebalancer: Rebalancer;
@@ -176,6 +178,7 @@ export class Manager {
     this.#queue = new WorkQueue(state, deadMembers, loads);
 
     // Which nodes vote, and which keep the states of agents.
+    this.logUpgrade = new LogUpgrade(context, decisions, loads);
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,
@@ -278,6 +281,7 @@ export class Manager {
     this.#nextMs = nowMs + Math.max(passEveryMs, this.#decisions.state.members.size * passMsPerMember);
     this.#deadMembers.tick();
     this.voters.tick();
+    this.logUpgrade.tick();
     this.migrations.tick();
     this.crashLoops.tick();
     this.rollouts.tick();

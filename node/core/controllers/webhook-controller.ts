@@ -1,14 +1,17 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { type WebhookCommand, webhookLimits } from '../model/webhook.ts';
 
 /** Brings the webhook's backlog in line with the leader's settings, and reports the events that were lost. */
 export class WebhookController {
   readonly #context: Context;
   readonly #decisions: Decisions;
+  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
   #nextLossReportMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raise'>) {
+    this.#logUpgrade = logUpgrade;
     this.#context = context;
     this.#decisions = decisions;
   }
@@ -20,7 +23,9 @@ export class WebhookController {
     const wanted = settings.webhookLevel;
     // While the nodes get their webhook one by one, a leader that has none yet must leave the backlog to the next one.
     const isAbandoned = wallMs - oldestMs > webhookLimits.retryForMs;
-    if (wanted !== level && (wanted !== undefined || isAbandoned)) this.#propose({ kind: 'webhookSet', level: wanted });
+    const isDue = wanted !== level && (wanted !== undefined || isAbandoned);
+    // An older node keeps no backlog, and would lack it for good, also after its upgrade.
+    if (isDue && this.#logUpgrade.raise() === undefined) this.#propose({ kind: 'webhookSet', level: wanted });
     if (!hasLoss || nowMs < this.#nextLossReportMs) return;
     this.#nextLossReportMs = nowMs + webhookLimits.lossReportPauseMs;
     this.#propose({ kind: 'webhookLossReport' });

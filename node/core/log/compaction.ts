@@ -12,6 +12,9 @@ const entriesPerAgent = 2;
 /** The log grows to this share of the state before the next snapshot, so that an entry costs the same at any size. */
 const logShare = 1 / 4;
 
+/** The largest snapshot that a node of log version 1 accepts. */
+const firstSnapshotBytesMax = 256 * 1024 * 1024;
+
 /** Work in steps. A step yields a number of ms, which is the pause until the next one. */
 type Steps = Generator<number, void>;
 
@@ -62,7 +65,8 @@ export class Compaction {
     const hasManyBytes = this.#bytesBehind >= Math.max(compactBytes, logShare * raft.snapshotBytes);
     if (this.#steps !== undefined || !(hasManyEntries || hasManyBytes)) return;
     this.#bytesBehind = 0;
-    if (agents.size <= snapshotStepAgents) {
+    // An older program cannot read parts that were written ahead, and an operator may still go back to one.
+    if (agents.size <= snapshotStepAgents || this.#state.logVersion === 1) {
       const data = encodeState(this.#state);
       if (this.#fits(data.byteLength)) raft.compact(data, keptEntries);
       return;
@@ -121,7 +125,7 @@ export class Compaction {
    * cluster can do without those nodes.
    */
   #fits(bytes: number): boolean {
-    const bytesMax = defaultOptions.snapshotBytesMax;
+    const bytesMax = this.#state.logVersion === 1 ? firstSnapshotBytesMax : defaultOptions.snapshotBytesMax;
     if (bytes <= bytesMax) return true;
     this.#tooLargeIndex = this.#state.index;
     const text = `the state is too large for a snapshot (${bytes} bytes), so the log grows: delete agents or keys`;

@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { LoadSample } from '../interface/event.ts';
-import { limits } from '../model/settings.ts';
+import { limits, logVersion } from '../model/settings.ts';
 import type { Load, MessageOf, NodeId } from '../wire/message.ts';
 
 const cpuChange = 0.15;
@@ -98,6 +98,7 @@ export class LoadBoard {
       memoryBytes: sample.memoryBytes,
       loopDelayMs: sample.loopDelayMs,
       ...own,
+      logVersion,
       tasksPerS: this.#tasks / seconds,
       writeDelayMs: out.writeDelay.takeMs(nowMs),
       ...(sample.engineDown === true && { engineDown: true }),

@@ -3,7 +3,7 @@ import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits, logVersion } from '../model/settings.ts';
-import { whyNoMember } from '../state-machine/cluster-limits.ts';
+import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { joinsIn } from '../state-machine/command.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
@@ -23,6 +23,11 @@ const joinAskedMax = 3;
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. Give it an empty one: ` +
   'it joins as a new member and gets its state from the others';
+
+const exitCodeOtherFormat = 73;
+const whyTooOld = (version: number): string =>
+  `the log has version ${version}, and this program knows only ${logVersion}. Keep the data directory, and start the ` +
+  'node with the program of the others';
 
 /** Lets this node join the cluster, stay a member and leave. On the leader, it also admits other nodes. */
 export class Membership {
@@ -92,11 +97,16 @@ export class Membership {
 
   /**
    * Exits when this node's disk is an older copy. It lacks what the node has promised since, so the node must not go
-   * on, least of all as a voter.
+   * on, least of all as a voter. Also exits when this program is too old for the log.
    */
   #isOver(): boolean {
     const { self, boot, start, profile, out } = this.#context;
-    if (!this.#decisions.state.isOutdated(self, boot, start)) return false;
+    const { state } = this.#decisions;
+    if (state.logVersion > logVersion) {
+      out.push({ type: 'exit', code: exitCodeOtherFormat, reason: whyTooOld(state.logVersion) });
+      return true;
+    }
+    if (!state.isOutdated(self, boot, start)) return false;
     out.push({ type: 'exit', code: exitCodeOutdated, reason: whyOutdated(profile.name) });
     return true;
   }
@@ -173,6 +183,12 @@ export class Membership {
     if (this.#turnedAway.size < limits.contactsMax) this.#turnedAway.add(node);
     const text = `${name} is not admitted: ${why}`;
     reportLocally(this.#context, 'joinRefused', text, { node, name, boot });
+  }
+
+  /** Whether a peer's program cannot apply the log. Such a node must not vote or lead, though it may still be a voter. */
+  isTooOld(node: NodeId): boolean {
+    const profile = this.#peers.peer(node)?.profile;
+    return profile !== undefined && isTooOld(this.#decisions.state, profile);
   }
 
   turnAwayStranger(node: NodeId, cluster: string): void {

@@ -145,6 +145,7 @@ export const eventCodes = {
   planApplied: cluster('info', 'a plan is being carried out'),
   rebalanceAsked: cluster('info', 'an operator started a rebalance'),
   rebalanceSuspended: cluster('info', 'rebalancing is suspended'),
+  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more'),
   tokenListed: cluster('info', 'a token with a name was made'),
   tokenRevoked: cluster('info', 'a token was revoked'),
   rebalanceResumed: cluster('info', 'rebalancing is allowed again'),

@@ -323,7 +323,7 @@ export const agentPriorityDefault = 5;
  */
 export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 300_000 } as const;
 
-/** Version of the rules by which this program applies the log. Version 2 has higher limits, and the list of tokens. */
+/** Version of the rules by which this program applies the log. Version 2 has higher limits, tokens and the webhook. */
 export const logVersion = 2;
 
 /** Limits on what a node stores. Beyond them, a node refuses requests instead of using more memory. */

@@ -256,7 +256,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     ok: true,
     result: tokensIn(decisions.state),
   })),
-  listToken: command(check.checkListToken, ({ decisions }, ...info) => listToken(decisions, ...info)),
+  listToken: command(check.checkListToken, listToken),
   revokeToken: command(check.checkRevokeToken, ({ decisions }, ...info) => revokeToken(decisions, ...info)),
   orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
   reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),

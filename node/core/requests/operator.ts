@@ -353,6 +353,11 @@ export class Operator {
     });
   }
 
+  /** See `LogUpgrade.raise`. */
+  raiseLogVersion(): string | undefined {
+    return this.#manager.logUpgrade.raise();
+  }
+
   orderRebalance({ wish }: OperationOf<'orderRebalance'>, by: Serial, done: Done<'orderRebalance'>): void {
     this.#decisions.propose({ kind: 'rebalanceOrder', wish, by }, (result) =>
       done(result.ok ? { ok: true, result: this.#views.rebalance() } : result),

@@ -22,7 +22,7 @@ import type { NodeId } from '../wire/message.ts';
 import { applyAcceptLoss, whyOvertaken } from './accept-loss-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { branchAppliers } from './branch-apply.ts';
-import { limitsOf, noteGrowth, roomForAgents, whyNoMember } from './cluster-limits.ts';
+import { limitsOf, roomForAgents, whyNoMember } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { crashLoopAppliers } from './crash-loop-apply.ts';
@@ -86,7 +86,6 @@ const appliers: Appliers = {
     const drain = drainOfNextStart(known, index);
     state.members.set(node, { node, boot, start, profile, membership: 'alive', since: index, drain });
     state.sessions.open(String(index), index);
-    noteGrowth(state);
     const text = `${profile.name} joined${drain === undefined ? '' : ', and is drained as before'}`;
     return accepted('memberJoined', text, { node, boot, name: profile.name, draining: drain !== undefined });
   },
@@ -112,6 +111,12 @@ const appliers: Appliers = {
     if (member.drain?.stopping !== true) return refuse('that node is not to stop');
     state.changeMembership(member, 'left', index);
     return accepted('memberLeft', `${member.profile.name} left`, { node, boot, name: member.profile.name });
+  },
+
+  logVersionRaise(state, { version }) {
+    if (version <= state.logVersion) return refuse(`the log has version ${state.logVersion} already`);
+    state.logVersion = version;
+    return accepted('logVersionRaised', `the log has version ${version}: older programs are not admitted`, { version });
   },
 
   voterNote(state, { node, votes, reason }) {
@@ -159,7 +164,6 @@ const appliers: Appliers = {
       });
     }
     state.rememberRequest(command, ids);
-    noteGrowth(state);
     const text = `${ids.join(', ')} deployed (${command.strategy})`;
     const { agentType, strategy } = command;
     return accepted('agentsCreated', text, { agents: ids, type: agentType, strategy, version }, ids);

@@ -13,6 +13,7 @@ const rare: ReadonlySet<string> = new Set([
   'drainUndone',
   'drainDone',
   'agentRecovered',
+  'logVersionRaised',
   'tokenListed',
   'tokenRevoked',
 ]);

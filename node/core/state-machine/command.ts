@@ -101,6 +101,8 @@ export type Command = { atMs: number; by?: Serial } & (
   | CrashLoopCommand
   | RebalanceCommand
   | TokenCommand
+  /** Proposed only when every member knows that version. */
+  | { kind: 'logVersionRaise'; version: number }
   | KvCommand
   | EventCommand
   | WebhookCommand

@@ -1,8 +1,7 @@
 import { errors } from '../model/errors.ts';
 import type { TokenCommand } from '../model/listed-token.ts';
-import { limits, logVersion } from '../model/settings.ts';
+import { limits } from '../model/settings.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
-import { haveAllPresentVersion } from './cluster-limits.ts';
 import type { ClusterState } from './cluster-state.ts';
 
 type Of<K extends TokenCommand['kind']> = Extract<TokenCommand, { kind: K }> & { atMs: number };
@@ -13,8 +12,6 @@ const keptMs = 7 * 24 * 3_600_000;
 /** Applies the commands about tokens. Deterministic, like `apply`. */
 export const tokenAppliers = {
   tokenList(state: ClusterState, { token, atMs }: Of<'tokenList'>): Applied {
-    // An older node would leave the list out of its snapshots, and a revoked token would be valid again.
-    if (!haveAllPresentVersion(state)) return refuse('a member runs a program that knows no list of tokens');
     const { tokens } = state;
     const { id, name, role, listedBy } = token;
     if (tokens.has(id)) return refuse(`a token with the id ${id} is listed already`);
@@ -23,7 +20,6 @@ export const tokenAppliers = {
       return refuse(`the cluster lists ${limits.tokensMax} tokens, each until a week after its end`);
     for (const old of expired) tokens.delete(old.id);
     tokens.set(id, token);
-    state.logVersion = logVersion;
     return accepted('tokenListed', `${listedBy} made the token "${name}" with the role ${role}`, {
       id,
       name,

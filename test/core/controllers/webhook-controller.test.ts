@@ -17,7 +17,7 @@ function leader() {
   const proposeOnce = (_topic: string, _name: string, command: Command) =>
     events.push(applyOnce(state, command, 9).news?.kind);
   const decisions = { state, isReady: () => true, proposeOnce } as unknown as Decisions;
-  const controller = new WebhookController(context as Context, decisions);
+  const controller = new WebhookController(context as Context, decisions, { raise: () => undefined });
   const eventsAt = (atMs: number) => {
     events = [];
     Object.assign(context, { nowMs: atMs, wallMs: atMs });

@@ -2,8 +2,9 @@ import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { GoneMembers } from '../../../node/core/membership/gone-members.ts';
-import { defaultSettings, limits, logVersion } from '../../../node/core/model/settings.ts';
+import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
+import { limitsOf } from '../../../node/core/state-machine/cluster-limits.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { proposals } from '../proposals.ts';
@@ -34,7 +35,7 @@ class Log {
   }
 
   join(node: string, boot = 1) {
-    const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10, logVersion };
+    const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10 };
     return this.apply({ kind: 'memberJoin', node, boot, start: `${node}-${boot}`, profile });
   }
 
@@ -85,14 +86,15 @@ describe('a member that is gone', () => {
 
   test('gone members are removed at once when the cluster is nearly full', () => {
     const log = new Log();
-    for (let i = 0; i < 2 * limits.membersMax; i++) {
+    const { membersMax } = limitsOf(log.state);
+    for (let i = 0; i < 2 * membersMax; i++) {
       expect(log.join(`n${i}`), `n${i}`).toMatchObject({ ok: true });
       log.die(`n${i}`);
       log.later(0);
     }
     const members = log.later(0);
-    expect(members).toHaveLength(limits.membersMax - limits.membersSpare);
-    expect(members).toEqual(expect.arrayContaining(['a', 'b', 'c', `n${2 * limits.membersMax - 1}`]));
+    expect(members).toHaveLength(membersMax - limits.membersSpare);
+    expect(members).toEqual(expect.arrayContaining(['a', 'b', 'c', `n${2 * membersMax - 1}`]));
   });
 
   test('a gone member stays listed while an agent, even a deleted one, may need its disk', () => {

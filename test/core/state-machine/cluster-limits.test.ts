@@ -32,38 +32,36 @@ const create = (count: number): Draft => ({
   request: undefined,
 });
 
-function clusterOf(members: number): ClusterState {
-  const state = new ClusterState();
-  for (let n = 1; n <= members; n++) expect(refusalOf(state, join(`n${n}`, 'new'))).toBeUndefined();
-  return state;
+const raise: Draft = { kind: 'logVersionRaise', version: logVersion };
+
+function fill(state: ClusterState, members: number): void {
+  while (state.members.size < members) expect(refusalOf(state, join(`n${state.members.size}`, 'new'))).toBeUndefined();
 }
 
 describe('the limits of a cluster', () => {
-  test('a cluster takes 5,000 members and no more', () => {
-    expect(refusalOf(clusterOf(5_000), join('late', 'new'))).toContain('limit of 5000 members');
+  test('a cluster takes 1,000 members, and 5,000 once its log has version 2', () => {
+    const state = new ClusterState();
+    fill(state, 1_000);
+    expect(refusalOf(state, join('late', 'new'))).toContain('limit of 1000 members');
+    refusalOf(state, raise);
+    fill(state, 5_000);
+    expect(refusalOf(state, join('late', 'new'))).toContain('limit of 5000 members');
   });
 
-  test('agents beyond 50,000 are refused until the last old member is upgraded, even if it is dead', () => {
-    const state = clusterOf(2);
-    refusalOf(state, join('old', 'old'));
+  test('a cluster takes 50,000 agents, and more once its log has version 2', () => {
+    const state = new ClusterState();
     expect(refusalOf(state, create(50_000))).toBeUndefined();
     expect(refusalOf(state, create(1))).toContain('limit of 50000 agents');
-    refusalOf(state, { kind: 'memberDead', node: 'old', boot: 1, accusers: [] });
-    expect(refusalOf(state, create(1))).toContain('limit of 50000 agents');
-    refusalOf(state, join('old', 'new', 2));
+    refusalOf(state, raise);
     expect(refusalOf(state, create(1))).toBeUndefined();
     expect(limitsOf(state).agentsMax).toBe(1_000_000);
   });
 
-  test('an old program does not become the member beyond its own limit', () => {
-    expect(refusalOf(clusterOf(1_000), join('old', 'old'))).toContain('limit of 1000 members');
-  });
-
-  test('a cluster that was larger than old programs allow admits none of them, also after a snapshot', () => {
-    const state = new ClusterState();
-    loadState(state, encodeState(clusterOf(1_001)));
-    for (let n = 2; n <= 1_001; n++) state.members.delete(`n${n}`);
-    expect(refusalOf(state, join('old', 'old'))).toContain('too old to read its log');
-    expect(refusalOf(state, join('n1', 'old', 2))).toContain('too old to read its log');
+  test('a log of version 2 admits no old program, also after a snapshot', () => {
+    const [raised, state] = [new ClusterState(), new ClusterState()];
+    for (const draft of [join('n', 'new'), raise]) refusalOf(raised, draft);
+    loadState(state, encodeState(raised));
+    expect(refusalOf(state, join('old', 'old'))).toContain('too old to read a log of version 2');
+    expect(refusalOf(state, join('n', 'old', 2))).toContain('too old to read a log of version 2');
   });
 });

@@ -1,12 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { limits, logVersion } from '../../../node/core/model/settings.ts';
+import { limits } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 
 const dayMs = 86_400_000;
-const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
 /** Applies a command; returns the message of its refusal. */
 function refusalOf(state: ClusterState, draft: Draft, atMs = 0): string | undefined {
@@ -45,21 +44,5 @@ describe('the list of tokens', () => {
     for (let n = 0; n < limits.tokensMax; n++) refusalOf(state, list(`t${n}`));
     expect(refusalOf(state, list('late'), 7 * dayMs)).toContain('lists 1000 tokens');
     expect(refusalOf(state, list('late'), 9 * dayMs)).toBeUndefined();
-  });
-
-  test('no token is listed beside an old member, and no old node joins after one was', () => {
-    const state = new ClusterState();
-    const join = (boot: number, more = {}): Draft => ({
-      kind: 'memberJoin',
-      node: 'n',
-      boot,
-      start: `${boot}`,
-      profile: { ...profile, ...more },
-    });
-    refusalOf(state, join(1));
-    expect(refusalOf(state, list('a'))).toContain('knows no list of tokens');
-    refusalOf(state, join(2, { logVersion }));
-    expect(refusalOf(state, list('a'))).toBeUndefined();
-    expect(refusalOf(state, join(3))).toContain('too old');
   });
 });

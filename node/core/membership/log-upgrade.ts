@@ -1,0 +1,59 @@
+import type { Context } from '../interface/context.ts';
+import type { Decisions } from '../log/decisions.ts';
+import { logVersion } from '../model/settings.ts';
+import type { Member } from '../state-machine/cluster-state.ts';
+import type { LoadBoard } from './load-board.ts';
+
+/** With more members, the limit of log version 1 is near. */
+const manyMembers = 900;
+const namesToldMax = 5;
+
+/**
+ * The leader raises the version of the log when a feature needs that and every member's program knows the version, like
+ * the cluster version of etcd. It does not do so earlier, because older nodes are shut out from then on.
+ */
+export class LogUpgrade {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #loads: LoadBoard;
+
+  constructor(context: Context, decisions: Decisions, loads: LoadBoard) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#loads = loads;
+  }
+
+  /** Raises the version for a cluster that has grown: it needs snapshots in steps, and soon the higher limits. */
+  tick(): void {
+    const { agents, members } = this.#decisions.state;
+    if (agents.size > this.#context.settings.snapshotStepAgents || members.size > manyMembers) this.raise();
+  }
+
+  /**
+   * Proposes the present version unless the log has it; a command that is proposed next is applied under it. Returns the
+   * reason when that is not possible yet.
+   */
+  raise(): string | undefined {
+    const decisions = this.#decisions;
+    if (decisions.state.logVersion >= logVersion || decisions.isProposed('logVersion', '')) return undefined;
+    if (decisions.countProposed('memberJoin') > 0 || decisions.state.members.size === 0) return 'a node is joining';
+    const older = [...decisions.state.members.values()].filter((member) => this.#mayBeOlder(member));
+    if (older.length > 0) {
+      const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);
+      const more = older.length > namesToldMax ? ` and ${older.length - namesToldMax} more` : '';
+      return `every member needs a program of log version ${logVersion}, so upgrade ${names.join(', ')}${more} first`;
+    }
+    decisions.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version: logVersion });
+    return undefined;
+  }
+
+  /**
+   * A dead member counts, since it may come back with the program that it had. An older leader leaves the version out of
+   * the entry that admits a node, so the node's load reports have it as well.
+   */
+  #mayBeOlder({ node, boot, profile, membership }: Member): boolean {
+    const load = this.#loads.of(node);
+    const version = profile.logVersion ?? (load?.boot === boot ? load.logVersion : undefined);
+    return membership !== 'left' && (version ?? 1) < logVersion;
+  }
+}
