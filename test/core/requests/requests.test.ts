@@ -8,6 +8,7 @@ import { Requests } from '../../../node/core/requests/requests.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
+const within = (_span: unknown, work: () => void): void => work();
 
 /** An entry node that leads, is a member, and gets these refusals, one for each try. */
 function entryNodeThatMeets(refusals: ConclaveError[]) {
@@ -15,7 +16,7 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
   const serials: number[] = [];
   const parts = {
     context,
-    decisions: { mayLead: () => true, leader: 'n1', state: { sessionOf: () => '7' } },
+    decisions: { mayLead: () => true, within, leader: 'n1', state: { sessionOf: () => '7' } },
     peers: { canReach: () => true },
     operator: {
       delete(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
@@ -56,6 +57,7 @@ test('thousands of tasks with one key behind a slow one do not block other reque
     context: { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out: {} },
     decisions: {
       mayLead: () => true,
+      within,
       leader: 'n1',
       state: { agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])) },
     },
@@ -104,6 +106,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
     context: { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out },
     decisions: {
       mayLead: () => true,
+      within,
       leader: 'n1',
       state: { agents: new Map([['a', { placement: { host: 'n1' } }]]) },
     },
@@ -147,6 +150,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
     context,
     decisions: {
       mayLead: () => true,
+      within,
       leader: 'n1',
       state: { agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
