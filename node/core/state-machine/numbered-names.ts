@@ -16,7 +16,7 @@ export class NumberedNames {
     let number = this.#firstFree.get(base) ?? 1;
     while (this.#isTaken(`${base}-${number}`)) number += 1;
     if (this.#firstFree.size >= basesMax) this.forget();
-    this.#firstFree.set(base, number);
+    this.#note(base, number);
     for (; names.length < count; number++) if (!this.#isTaken(`${base}-${number}`)) names.push(`${base}-${number}`);
     return names;
   }
@@ -25,7 +25,13 @@ export class NumberedNames {
   onReleased(name: string): void {
     const [, base = '', number] = /^(.*)-([1-9]\d*)$/s.exec(name) ?? [];
     const known = this.#firstFree.get(base);
-    if (known !== undefined && Number(number) < known) this.#firstFree.set(base, Number(number));
+    if (known !== undefined && Number(number) < known) this.#note(base, Number(number));
+  }
+
+  /** Nothing is kept of a base whose agents are all gone. */
+  #note(base: string, firstFree: number): void {
+    if (firstFree === 1) this.#firstFree.delete(base);
+    else this.#firstFree.set(base, firstFree);
   }
 
   forget(): void {
