@@ -3,15 +3,13 @@ import {
   type AgentMessage,
   type BranchOutputs,
   decodeMailbox,
-  encodeMailbox,
+  fitted,
   type Mailbox,
   mailboxOf,
   readTimerId,
   type Timer,
-  whyTooMuch,
 } from '../model/mailbox.ts';
 import { replyIdOf } from '../model/message-id.ts';
-import { limits } from '../model/settings.ts';
 import { isOver, type ResultTable } from '../tasks/result-table.ts';
 import type { BranchRecord, TaskResult } from '../wire/message.ts';
 
@@ -102,5 +100,5 @@ export function joinMailboxes(
   const timers = [...ours.timers.filter((timer) => !isGone(timer)), ...set];
   const after = mailboxOf({ ...ours, letters: [...ours.letters, ...messages], timers });
   if (messages.length === 0 && set.length === 0 && timers.length === ours.timers.length) return ours;
-  return whyTooMuch(after, encodeMailbox(after).byteLength, limits.mailboxBytesMax) ?? after;
+  return fitted(after);
 }

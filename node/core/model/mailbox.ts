@@ -88,6 +88,24 @@ export function mailboxOf({ letters, timers, awaited = [] }: Mailbox): Mailbox {
   return awaited.length === 0 ? { letters, timers } : { letters, timers, awaited };
 }
 
+const hasTrace = ({ trace }: AgentMessage | Timer): boolean => trace !== undefined;
+const untraced = <T extends AgentMessage | Timer>({ trace: _, ...rest }: T): T => rest as T;
+
+/** The mailbox without its trace contexts, which must not take the room of messages; the same object if it has none. */
+export function withoutTraces(mailbox: Mailbox): Mailbox {
+  const { letters, timers } = mailbox;
+  if (!letters.some(hasTrace) && !timers.some(hasTrace)) return mailbox;
+  return { ...mailbox, letters: letters.map(untraced), timers: timers.map(untraced) };
+}
+
+/** The mailbox, without its trace contexts if it fits only then. A string says why it does not fit at all. */
+export function fitted(mailbox: Mailbox): Mailbox | string {
+  const why = whyTooMuch(mailbox, encodeMailbox(mailbox).byteLength, limits.mailboxBytesMax);
+  if (why === undefined) return mailbox;
+  const smaller = withoutTraces(mailbox);
+  return smaller === mailbox ? why : fitted(smaller);
+}
+
 /**
  * Reads a timer's task id. `set`: the part that stays the same however often the timer fires; `step`: the step that set
  * the timer; `fired`: how often it has fired.

@@ -5,14 +5,14 @@ import { type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors
 import type { Delivery } from '../model/inspection.ts';
 import {
   type AgentMessage,
-  encodeMailbox,
+  fitted,
   isEmpty,
   type Mailbox,
   mailboxOf,
   readTimerId,
   type Timer,
   type Unsent,
-  whyTooMuch,
+  withoutTraces,
 } from '../model/mailbox.ts';
 import { answeredBy, answeredLateBy, isReplyTask, messageId, replyIdOf } from '../model/message-id.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
@@ -181,13 +181,18 @@ export class Mail {
       messages.push(...(trace === undefined ? more : more.map((message) => ({ ...message, trace }))));
       for (const { to } of more) unsent.set(to, (unsent.get(to) ?? 0) + 1);
     }
-    const after = mailboxOf({ ...left, letters: messages, timers });
-    const own = {
-      letters: messages.slice(left.letters.length),
-      timers: timers.filter((timer) => !left.timers.includes(timer)),
+    const isOwn = timers.map((timer) => !left.timers.includes(timer));
+    const judge = (before: Mailbox, after: Mailbox): string | NoRoom | undefined => {
+      const own = {
+        letters: after.letters.slice(left.letters.length),
+        timers: after.timers.filter((_, at) => isOwn[at]),
+      };
+      return whyNoRoom({ left: before, own, after, isClients: !over.startsWith('~') });
     };
-    const why = whyNoRoom({ left, own, after, isClients: !over.startsWith('~') });
-    if (why !== undefined && trace !== undefined) return this.after(sequence, over, outputs, leftMs);
+    const traced = mailboxOf({ ...left, letters: messages, timers });
+    const whyTraced = judge(left, traced);
+    const after = whyTraced === undefined ? traced : withoutTraces(traced);
+    const why = after === traced ? whyTraced : judge(withoutTraces(left), after);
     if (typeof why === 'string') this.#reportRefused(over, outputs.send, why);
     if (why !== undefined) return why;
     for (const { to } of unread) this.#drops.report({ to, ...none });
@@ -256,14 +261,13 @@ export class Mail {
     if (answerTo === undefined || outcome === undefined) return mailbox;
     const about = { task: step.task, agent: this.#agent, answer: replyOf(outcome) };
     const message = { ...lateAnswer(about, { answerTo }, sequence), ...traceField(trace) };
-    const after = mailboxOf({ ...mailbox, letters: [...mailbox.letters, message] });
-    const why = whyTooMuch(after, encodeMailbox(after).byteLength, limits.mailboxBytesMax);
-    if (why === undefined) return after;
+    const after = fitted(mailboxOf({ ...mailbox, letters: [...mailbox.letters, message] }));
+    if (typeof after !== 'string') return after;
     this.#drops.report({
       task: message.id,
       to: answerTo,
       code: 'backlogFull',
-      message: `There is no room for it: ${why}.`,
+      message: `There is no room for it: ${after}.`,
     });
     return mailbox;
   }

@@ -138,4 +138,18 @@ describe('the trace context of a task', () => {
     scene.untilRan('message');
     expect(scene.runs.slice(0, 2).map((run) => run.trace)).toEqual([trace, undefined]);
   });
+
+  test('the contexts of earlier timers do not take the room of a message', () => {
+    const scene = new Scene('timers');
+    const trace = { ...contextOf('a'), tracestate: `shop=${'1'.repeat(250)}` };
+    const timers = Array.from({ length: 60 }, (_, at) => ({
+      name: `t${at}`,
+      afterMs: 600_000,
+      everyMs: 600_000,
+      task: {},
+    }));
+    expect(scene.order({ timers }, trace)?.ok).toBe(true);
+    const large = orderOf({ send: [{ to: 'worker', task: { text: 'x'.repeat(240 * 1024) } }] });
+    expect(scene.ask({ ...large, task: 'large' } as Operation)).toMatchObject({ ok: true });
+  });
 });
