@@ -1,13 +1,19 @@
-import type { Context } from '../interface/context.ts';
+import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { type WebhookCommand, webhookLimits } from '../model/webhook.ts';
+
+/** A joining node or a missing load report is in the way for some seconds only. */
+const blockedAfterMs = 30_000;
+const blockedEveryMs = 3_600_000;
 
 /** Brings the webhook's backlog in line with the leader's settings, and reports the events that were lost. */
 export class WebhookController {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
+  /** When to report that the webhook cannot be turned on, ms; undefined while nothing is in its way. */
+  #blockedReportMs: number | undefined;
   #nextLossReportMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raise'>) {
@@ -25,10 +31,22 @@ export class WebhookController {
     const isAbandoned = wallMs - oldestMs > webhookLimits.retryForMs;
     const isDue = wanted !== level && (wanted !== undefined || isAbandoned);
     // An older node keeps no backlog, and would lack it for good, also after its upgrade.
-    if (isDue && this.#logUpgrade.raise() === undefined) this.#propose({ kind: 'webhookSet', level: wanted });
+    const obstacle = isDue ? this.#logUpgrade.raise() : undefined;
+    if (isDue && obstacle === undefined) this.#propose({ kind: 'webhookSet', level: wanted });
+    this.#reportIfBlocked(obstacle);
     if (!hasLoss || nowMs < this.#nextLossReportMs) return;
     this.#nextLossReportMs = nowMs + webhookLimits.lossReportPauseMs;
     this.#propose({ kind: 'webhookLossReport' });
+  }
+
+  #reportIfBlocked(reason: string | undefined): void {
+    const { nowMs } = this.#context;
+    this.#blockedReportMs = reason === undefined ? undefined : (this.#blockedReportMs ?? nowMs + blockedAfterMs);
+    if (this.#blockedReportMs === undefined || nowMs < this.#blockedReportMs) return;
+    this.#blockedReportMs = nowMs + blockedEveryMs;
+    reportLocally(this.#context, 'webhookFailing', `the webhook is off, and events are not kept for it: ${reason}`, {
+      reason,
+    });
   }
 
   #propose(command: WebhookCommand): void {

@@ -180,7 +180,7 @@ export const eventCodes = {
   webhookChanged: cluster('info', 'the webhook was turned on or off, or gets events of other levels'),
   webhookFailing: reported(
     'warn',
-    "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day",
+    "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day. Or the webhook is off until all members are upgraded",
   ),
   webhookEventsLost: cluster(
     'error',
