@@ -45,7 +45,11 @@ export function forgetEvents(): void {
 /** Loads the events of a level that the node has stored, and merges them with the known ones. */
 export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal): Promise<void> {
   const stored = await request<ClusterEvent[]>(`/events?follow=false&level=${level}`, { signal: stop });
-  publish([...takeNew(stored), ...events.peek()].sort((a, b) => (a.at_ms ?? 0) - (b.at_ms ?? 0) || a.index - b.index));
+  // A node first tells its own events without a log index, and later stores the copy from the log in their place.
+  const storedKinds = new Set(stored.map(({ at_ms, kind }) => `${at_ms} ${kind}`));
+  const kept = events.peek().filter(({ index, at_ms, kind }) => index > 0 || !storedKinds.has(`${at_ms} ${kind}`));
+  known = new Set(kept.map(keyOf));
+  publish([...takeNew(stored), ...kept].sort((a, b) => (a.at_ms ?? 0) - (b.at_ms ?? 0) || a.index - b.index));
   if (level === 'info') hasHistory.value = true;
 }
 
