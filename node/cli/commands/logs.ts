@@ -91,7 +91,7 @@ export function remoteLogs(session: Session, agent: string, count: number): Prom
       return void out.write(`${JSON.stringify({ ok: true, begins: answer.begins, lines: lines.map(asJson) })}\n`);
     if (answer.begins !== 'creation' && lines.length < count) err.write(`${printable(answer.note)}\n`);
     else if (lines.length === 0) err.write(`${agent} has printed nothing.\n`);
-    for (const line of lines) out.write(`${printable(stripVTControlCharacters(textOf(line, true)))}\n`);
+    for (const line of lines) out.write(`${textOf(line, true)}\n`);
   });
 }
 
@@ -164,5 +164,6 @@ const asJson = ({ node, atMs, agent, text }: Line): object => ({
 
 function textOf({ node, atMs, agent, text }: Line, isOfAgent: boolean): string {
   const who = isOfAgent ? `${node}  ` : agent === undefined ? '' : `${agent}: `;
-  return [timeOf(atMs), who + text].filter((part) => part !== undefined).join('  ');
+  const lines = stripVTControlCharacters(who + text).split('\n');
+  return [timeOf(atMs), lines.map(printable).join('\n')].filter((part) => part !== undefined).join('  ');
 }
