@@ -4,6 +4,7 @@ import Table from 'cli-table3';
 import { createColors } from 'picocolors';
 import { FleetError } from '../../../docker/fleet.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, Unconfirmed, UsageError } from './command-error.ts';
+import { printableLines } from './printable.ts';
 
 /** Output streams of a command. */
 export interface Console {
@@ -59,7 +60,7 @@ function paragraphOf(head: readonly string[], [name = '', ...cells]: readonly st
 
 /** Prints an object for programs or text for people. */
 export function print(console: Console, json: boolean | undefined, value: unknown, text: () => string): void {
-  console.out.write(json ? `${JSON.stringify(value)}\n` : `${text()}\n`);
+  console.out.write(json ? `${JSON.stringify(value)}\n` : `${printableLines(text())}\n`);
 }
 
 /** Error codes of a node through which the cluster as a whole cannot be reached. */
@@ -79,7 +80,7 @@ export function printError(console: Console, json: boolean | undefined, error: u
   // Programs expect one object, which may be printed already.
   const isAnswered = error instanceof CommandRefused && error.isAnswered;
   if (json && !isAnswered) console.out.write(`${JSON.stringify({ ok: false, error: body })}\n`);
-  console.err.write(`${error instanceof CallRefused ? `${error.body.code}: ` : ''}${message}\n`);
+  console.err.write(`${error instanceof CallRefused ? `${error.body.code}: ` : ''}${printableLines(message)}\n`);
   if (error instanceof UsageError) return exitCodes.usage;
   if (error instanceof Unconfirmed) return exitCodes.unconfirmed;
   if (error instanceof FleetError) return error.exitCode;
