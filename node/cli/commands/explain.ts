@@ -42,7 +42,7 @@ function explanationText({
   const { status, decision, now } = told;
   const since = sinceMs === null ? '' : ` since ${new Date(sinceMs).toISOString()}`;
   const lines = [
-    `${agent} ${host === null ? 'has no node' : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
+    `${agent} ${host === null || status === 'pending' ? 'has no node' : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
     `${text}.`,
   ];
   // The decision for an agent that still waits is left out: it equals the current one, or is out of date.

@@ -46,8 +46,10 @@ function figure<Row>(
   return { title, number, text, from };
 }
 
-const nodeStatus = ({ status, health }: NodeRow): string =>
-  status === 'active' && health?.degraded_since_ms ? 'degraded' : status;
+function nodeStatus({ status, membership, health }: NodeRow): string {
+  if (status === 'inactive' && (membership === 'dead' || membership === 'left')) return membership;
+  return status === 'active' && health?.degraded_since_ms ? 'degraded' : status;
+}
 
 function agentStatus({ status, stuck, migration, host_up: isHostUp }: AgentRow): string {
   if (stuck) return 'stuck';
@@ -58,7 +60,11 @@ function agentStatus({ status, stuck, migration, host_up: isHostUp }: AgentRow):
 
 function statusColumn<Row>(text: (row: Row) => string): Column<Row> {
   const rank = (row: Row): number =>
-    text(row) === 'active' ? 0 : ['inactive', 'stuck', 'host_down', 'crash_looping'].includes(text(row)) ? 2 : 1;
+    text(row) === 'active'
+      ? 0
+      : ['inactive', 'dead', 'stuck', 'host_down', 'crash_looping'].includes(text(row))
+        ? 2
+        : 1;
   return { title: 'status', text, rank, tone: (row) => (['green', 'yellow', 'red'] as const)[rank(row)] };
 }
 

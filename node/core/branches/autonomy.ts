@@ -11,6 +11,7 @@ import { limits } from '../model/settings.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Restored } from '../replication/restored.ts';
 import { findBranch } from '../state-machine/branch-apply.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { ActingManager } from './acting-manager.ts';
@@ -159,9 +160,14 @@ export class Autonomy {
     const acting = this.board.actingManager();
     if (acting === this.#actingManager) return;
     this.#actingManager = acting;
-    reportLocally(this.#context, 'actingManagerChanged', `regards ${acting} as the acting manager of its side`, {
-      acting,
-    });
+    reportLocally(
+      this.#context,
+      'actingManagerChanged',
+      `regards ${nameOf(this.#decisions.state, acting ?? this.#context.self)} as the acting manager of its side`,
+      {
+        acting,
+      },
+    );
   }
 
   #sendReports(): void {

@@ -117,7 +117,8 @@ function whyWaits(
   if (waits !== undefined) return waits.text;
   if (waitsForOthers(agent)) return 'it waits until there is room for all agents that are placed together with it';
   if (placement === undefined || !state.stands(placement)) {
-    if (now.node === undefined) return `it waits for a node: ${whyNone(now, nodesNamedMax)}`;
+    if (now.node === undefined)
+      return `it waits for a node: ${whyNone(now, nodesNamedMax)}${lostHostText(state, agent)}`;
     return isNextText(state, now.node);
   }
   if (migration !== undefined) return whyMoves(state, migration);
@@ -128,6 +129,13 @@ function whyWaits(
   if (!state.isDraining(placement.host)) return undefined;
   if (now.node === undefined) return `${host} is draining, but ${whyNoOther(now, placement.host)}`;
   return `${host} is draining: it moves to ${nameOf(state, now.node)} next`;
+}
+
+/** A node that is gone is no candidate, so no rejection names it. Yet it may be the only one that suits the agent. */
+function lostHostText(state: ClusterState, { placement }: AgentRecord): string {
+  const host = state.members.get(placement?.host ?? '');
+  if (host === undefined || host.membership === 'alive') return '';
+  return `; its last host, ${host.profile.name}, ${host.membership === 'dead' ? 'is dead' : 'has left'}`;
 }
 
 function whyMoves(state: ClusterState, { phase, target, reason, waitsForTask }: MigrationView): string {

@@ -133,7 +133,8 @@ const waitOf = ({ reports }: Repeated): number => delayAfter(reports + 1, waits)
 function textOf({ text }: Report, others: readonly string[], count: number, firstMs: number): string {
   const more = others.length === 0 ? '' : `; the same of ${others.length} more: ${others.slice(0, 5).join(', ')}`;
   const often = count > others.length + 1 ? `; ${count} times since ${timeOfDay(firstMs)}` : '';
-  return `${text.slice(0, limits.reasonLengthMax)}${more}${others.length > 5 ? ', …' : ''}${often}`;
+  const first = text.slice(0, limits.reasonLengthMax);
+  return `${more + often === '' ? first : first.replace(/\.$/, '')}${more}${others.length > 5 ? ', …' : ''}${often}`;
 }
 
 function detailsOf({ details }: Report, others: readonly string[]): Record<string, unknown> {
