@@ -3,6 +3,7 @@ import type { Fact } from '../../timeline/settings.ts';
 import type { ClusterEvent, ClusterNode } from '../client/answers.ts';
 import { type Mark, markOf, type Surroundings } from './marks.ts';
 import { NodeNames } from './node-names.ts';
+import { Gaps, outagesOf } from './outages.ts';
 import { type Hosted, Spans } from './spans.ts';
 import { Stories } from './stories.ts';
 
@@ -15,6 +16,8 @@ export interface Known {
   agents?: readonly Hosted[] | undefined;
   /** Id of the node that answers. Without it, the events that only this node saw belong to no lane. */
   self?: string | undefined;
+  /** Whether that node hears no leader with a majority now. */
+  isCutOff?: boolean | undefined;
 }
 
 /** Events that have left the page's list are kept until there are this many in all. */
@@ -34,6 +37,7 @@ function inLogOrder(events: readonly ClusterEvent[]): ClusterEvent[] {
 export class LiveHistory {
   /** Outlasts a new beginning, so that the selected event remains the same object. */
   readonly #marksBySource = new WeakMap<ClusterEvent, Mark>();
+  readonly #gaps = new Gaps();
   #known: Known = { nodes: [], events: [] };
   #names = new NodeNames([]);
   #spans = new Spans(this.#names);
@@ -59,9 +63,11 @@ export class LiveHistory {
     if (added.length > 0) this.#add(added, nowMs);
     const startMs = this.#marks[0]?.atMs ?? nowMs;
     const endMs = this.#marks.at(-1)?.atMs ?? nowMs;
-    const spans = this.#spans.all(nodes, agents, endMs);
+    const whole = { spans: this.#spans.all(nodes, agents, endMs), moves: this.#spans.moves };
+    const self = known.self ? this.#names.of(known.self) : '';
+    const bars = this.#gaps.cutInto(whole, outagesOf(this.#marks, self, known.isCutOff === true), self);
     const lanes = this.#laneNames.map((id) => ({ id, joinedMs: this.#spans.joinedMs.get(id) ?? 0 }));
-    return { startMs, endMs, nodes: lanes, events: this.#marks, spans, moves: this.#spans.moves };
+    return { startMs, endMs, nodes: lanes, events: this.#marks, ...bars };
   }
 
   storyOf(event: TimelineEvent): readonly TimelineEvent[] {

@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { goTo, linkTo } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
 import { events, hasHistory, loadEvents } from '../client/events.ts';
-import { nodes, self } from '../client/nodes.ts';
+import { nodes, notReady, self } from '../client/nodes.ts';
 import { Refresher } from '../client/refresher.ts';
 import { lost } from '../client/watch.ts';
 import { TimeView } from './time-view.tsx';
@@ -37,6 +37,7 @@ export function LiveTimeView() {
       events={events.value}
       agents={agents.value}
       self={self.value}
+      isCutOff={notReady.value !== undefined}
       lostAtMs={lost.value?.sinceMs}
       onAgent={(id) => goTo(linkTo('agents', id))}
     />

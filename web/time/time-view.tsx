@@ -36,16 +36,16 @@ function open(host: HTMLElement, first: Known, latest: () => Props) {
 
 /** The cluster over time: a lane for each node, with its states, agents and events. It follows the present. */
 export function TimeView(props: Props) {
-  const { nodes, events, agents, self } = props;
+  const { nodes, events, agents, self, isCutOff } = props;
   const host = useRef<HTMLDivElement>(null);
   const opened = useRef<ReturnType<typeof open> | undefined>(undefined);
   const latest = useRef(props);
   latest.current = props;
   useEffect(() => {
-    const known = { nodes, events, agents, self };
+    const known = { nodes, events, agents, self, isCutOff };
     if (opened.current !== undefined) opened.current.show(known);
     else if (host.current !== null) opened.current = open(host.current, known, () => latest.current);
-  }, [nodes, events, agents, self]);
+  }, [nodes, events, agents, self, isCutOff]);
   useEffect(() => () => opened.current?.close(), []);
   return <div class="time-view" ref={host} />;
 }

@@ -16,7 +16,7 @@ export const wording: Wording = {
     ['leading', 'leads', 'the node is the leader, in the term that is written there'],
     ['off', 'off', 'striped: the node was declared dead, or has left'],
     ['paused', 'paused', 'dotted: the process stood still'],
-    ['cut', 'cut off', 'dashed frame: the answering node hears no leader with a majority'],
+    ['cut', 'cut off', 'dashed frame: the answering node hears no majority; bars that it cannot know have a gap'],
     ['draining', 'draining', 'everything is moved away from the node, or has been'],
     ['degraded', 'degraded', 'the node is slow, and gets no new agents'],
     ['agent', 'agent', 'the agent is placed on the node; without a solid left edge, since before the oldest event'],

@@ -72,6 +72,19 @@ describe('the bars of a live cluster', () => {
     expect(history.spans.at(-1)).toMatchObject({ fromMs: cluster.atMs - 5, toMs: cluster.atMs });
   });
 
+  test('leadership and the agents of other nodes have a gap while the answering node hears no majority', () => {
+    const cluster = new ScriptedCluster(2);
+    cluster.deploy('a', 'b');
+    const seen = (isCutOff: boolean) => historyOf({ ...knownOf(cluster), self: idOf(2), isCutOff });
+    const ended = ['node-1 leading 2', 'node-1 a', 'node-2 b …'];
+    expect(bars(seen(true)), 'a node that started without a majority').toEqual(ended);
+    cluster.add('quorumLost', 'no leader', {}, 0);
+    expect(bars(seen(true))).toEqual([...ended, 'node-2 cut the majority …']);
+    cluster.add('quorumFound', 'a leader', {}, 0);
+    const gap = [{ toMs: cluster.atMs - 10 }, { fromMs: cluster.atMs, toMs: Number.POSITIVE_INFINITY }];
+    expect(seen(false).spans.filter(({ node }) => node === 'node-1')).toMatchObject([...gap, ...gap]);
+  });
+
   test('the lists tell of states that began before the oldest event', () => {
     const cluster = new ScriptedCluster(3);
     cluster.events.length = 0;
