@@ -1,11 +1,15 @@
 import { logIn, tokenRefusal } from './client/token.ts';
 import { sentence } from './parts/format.ts';
 
+/** The token in pasted text: alone, as in a header, or in the address from `conclave open --print`. */
+const pasted = String.raw`\s*(?:[Bb]earer\s+|\S*#token=)?([\w.\-]+)\s*`;
+
 /** What to do without a valid token. */
 export function LogIn() {
   const onSubmit = (event: SubmitEvent): void => {
     event.preventDefault();
-    logIn(String(new FormData(event.target as HTMLFormElement).get('token')).trim());
+    const text = String(new FormData(event.target as HTMLFormElement).get('token'));
+    logIn(new RegExp(`^${pasted}$`).exec(text)?.[1] ?? text);
   };
   return (
     <section class="card stack log-in" aria-labelledby="log-in">
@@ -29,7 +33,8 @@ export function LogIn() {
             type="password"
             autocomplete="off"
             required
-            pattern="\s*[\w.\-]+\s*"
+            pattern={pasted}
+            title="A token, or the address that conclave open --print gives"
           />
           <button type="submit" class="primary">
             Log in
