@@ -5,7 +5,9 @@ import { App } from './app.tsx';
 import { watchCluster } from './client/watch.ts';
 
 addEventListener('keydown', (event) => {
-  const search = document.querySelector<HTMLElement>('input[type=search]');
+  // The timeline has its search in a shadow root.
+  const root = document.querySelector('.time-view')?.shadowRoot ?? document;
+  const search = root.querySelector<HTMLElement>('input[type=search]');
   const isTyping = (event.target as Element).closest('input, select, textarea, dialog') !== null;
   if (event.key !== '/' || event.defaultPrevented || isTyping || search === null) return;
   event.preventDefault();
