@@ -3,14 +3,12 @@ import type { OutputJson } from '../../node/api/json/inspection-json.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';
-import { countText, timeText } from '../parts/format.ts';
+import { countText, plainText, timeText } from '../parts/format.ts';
 import { BranchNote } from './branch-note.tsx';
 import './inspection.css';
 
 /** Distance from the end, in pixels, within which the reader counts as being at the end. */
 const endSlackPx = 8;
-/** Programs write these for terminals: the control character ESC, then numbers. */
-const colourCodes = /\p{Cc}\[[\d;]*m/gu;
 
 /** The latest lines that an agent printed. */
 export function OutputPanel({ agent }: { agent: string }) {
@@ -58,7 +56,7 @@ function Output({ latest }: { latest: OutputJson }) {
         <section class="printed" aria-label="Printed lines" tabIndex={0} ref={box} onScroll={onScroll}>
           {shown.map(({ at_ms: atMs, text }, at) => (
             <div key={at}>
-              <span class="muted">{timeText(atMs)}</span> <span>{text.replaceAll(colourCodes, '')}</span>
+              <span class="muted">{timeText(atMs)}</span> <span>{plainText(text)}</span>
             </div>
           ))}
         </section>

@@ -38,3 +38,13 @@ export const sentence = (text: string): string =>
     /^(it|its|no|most|the|an?|was|deployed)\b(?!-)/,
     (word) => word.charAt(0).toUpperCase() + word.slice(1),
   ) + (/[.!?]$/.test(text) ? '' : '.');
+
+const esc = '\u001b';
+/** A colour or a cursor move, a title or a link, another escape sequence, or a control character alone. */
+const terminalCodes = new RegExp(
+  String.raw`${esc}(?:\[[0-?]*[ -/]*[@-~]|\]\P{Cc}*|[ -/]*[0-~])|(?![\t\n])\p{Cc}`,
+  'gu',
+);
+
+/** Printed text without what it tells a terminal. */
+export const plainText = (text: string): string => text.replaceAll(terminalCodes, '');
