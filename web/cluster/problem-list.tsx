@@ -23,7 +23,11 @@ const problems = computed(() =>
 export const problemCount = computed(() => problems.value.filter(({ tone }) => tone !== 'plain').length);
 
 function Verdict() {
-  if (problemCount.value > 0) return countText(problemCount.value, 'thing needs attention', 'things need attention');
+  if (problemCount.value > 0) {
+    const others = problems.value.length - problemCount.value;
+    const rest = others > 0 ? `, and ${countText(others, 'is', 'are')} for your information` : '';
+    return countText(problemCount.value, 'thing needs attention', 'things need attention') + rest;
+  }
   if (agents.value === undefined) return <Status tone="plain">Loading the agents…</Status>;
   return <Status tone="good">Nothing needs attention</Status>;
 }

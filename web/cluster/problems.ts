@@ -109,7 +109,15 @@ function nodeProblems({ nodes }: Observed): Problem[] {
       ...verbs,
     );
     const link = { text: `Show ${first.name}`, view: 'cluster', item: first.id };
-    return [{ tone, title, cause: causeOf(found.length, first.name, cause(first)), advice, link }];
+    return [
+      {
+        tone,
+        title,
+        cause: causeOf(found.length, first.name, cause(first)),
+        advice: advice.replace('<node>', () => first.name),
+        link,
+      },
+    ];
   });
 }
 
@@ -163,7 +171,15 @@ function agentProblems({ agents }: Observed): Problem[] {
       ...verbs,
     );
     const link = { text: 'Show why', view: 'agents', item: first.id, query: { state } };
-    return [{ tone, title, cause: causeOf(found.length, first.id, cause(first)), advice, link }];
+    return [
+      {
+        tone,
+        title,
+        cause: causeOf(found.length, first.id, cause(first)),
+        advice: advice.replace('<agent>', () => first.id),
+        link,
+      },
+    ];
   });
 }
 

@@ -35,7 +35,7 @@ export function PlannedNodes({ plan: { nodes } }: { plan: Plan }) {
       widthPx: 116,
       fromPx: 500,
       isNumber: true,
-      cell: ({ before, after }) => arrow(before.full, after?.full, ' %'),
+      cell: ({ before, after }) => (after === null ? '–' : arrow(before.full, after.full, ' %')),
     },
   ];
   const rows = nodes.toSorted((a, b) => weightOf(b) - weightOf(a));

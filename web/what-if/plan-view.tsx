@@ -15,7 +15,7 @@ import { consequencesOf, headlineOf } from './plan-text.ts';
 function applicationOf({ request: { kind, node = '', deploy }, moves }: Plan) {
   if (kind === 'drain') {
     const name = nodeName(node);
-    const more = `${name} gets no new agents, and hands over its replicas and its vote, until the drain is undone.`;
+    const more = `${name} gets no new agents until the drain is undone. It hands over its replicas and its vote as far as other nodes can take them.`;
     return { verb: 'Drain', what: name, more, done: `${name} is draining.`, next: linkTo('cluster', node) };
   }
   if (deploy !== undefined) {
