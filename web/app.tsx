@@ -5,7 +5,7 @@ import { AgentsView } from './agents/agents-view.tsx';
 import { ApiView } from './api-document/api-view.tsx';
 import { address, linkTo } from './client/address.ts';
 import { caller } from './client/caller.ts';
-import { nodeName, nodes, self } from './client/nodes.ts';
+import { nodeName, nodes, notReady, self } from './client/nodes.ts';
 import { logOut, token } from './client/token.ts';
 import { lost } from './client/watch.ts';
 import { ClusterView } from './cluster/cluster-view.tsx';
@@ -33,12 +33,18 @@ const views: readonly [View, ...View[]] = [
   { name: 'api', title: 'API', Content: ApiView, isOpen: true },
 ];
 
+function Liveness() {
+  if (lost.value !== undefined) return <Status tone="bad">offline</Status>;
+  if (notReady.value !== undefined) return <Status tone="bad">no majority</Status>;
+  return <Status tone="good">live from {nodeName(self.value)}</Status>;
+}
+
 function Session() {
   if (caller.value === undefined || nodes.value === undefined) return null;
   const { name, role, expires_ms: expiresMs } = caller.value;
   return (
     <div class="row last session">
-      {lost.value ? <Status tone="bad">offline</Status> : <Status tone="good">live from {nodeName(self.value)}</Status>}
+      <Liveness />
       <span class="muted caller">
         {name}, role {role}, until {timeText(expiresMs).slice(0, -3)}
       </span>
@@ -56,6 +62,16 @@ function ConnectionLost() {
       <strong>{lost.value.reason}</strong> The page keeps trying
       {nodes.value !== undefined && `, and shows the cluster as it was at ${timeText(lost.value.sinceMs)}`}.{' '}
       <code>npx conclave open</code> opens the page of a node that answers.
+    </p>
+  );
+}
+
+function MajorityLost() {
+  if (notReady.value === undefined || nodes.value === undefined || lost.value !== undefined) return null;
+  return (
+    <p class="note bad" role="alert">
+      <strong>{nodeName(self.value)} hears no leader with a majority.</strong> The page shows the last known state, and
+      offers no actions. <a href={linkTo('cluster')}>See what to do</a>
     </p>
   );
 }
@@ -95,6 +111,7 @@ export function App() {
       <main class="stack">
         <Title view={view} />
         <ConnectionLost />
+        <MajorityLost />
         <Shown key={view.name} view={view} />
         {token.value !== undefined && <ActionDialogs />}
       </main>

@@ -83,6 +83,8 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByText('of 1 events in view').waitFor();
     here.node.report(43, 'agentActive', { agent: 'counter', host: nodeView(2).id });
     await page.getByText('of 2 events in view').waitFor();
+    await page.keyboard.press('/');
+    await page.locator('#filter:focus').waitFor();
     await button(page, 'Next event').click();
     await page.getByText('The story: 2 events').waitFor();
     await button(page, 'Open counter').click();
@@ -103,6 +105,27 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await button(page, 'Drain').click();
     await page.getByText('node-3 is draining.').waitFor();
     expect(asked('applyPlan')).toMatchObject([{ version: 42, drain: nodeView(3).id, moves: [{ agent: 'counter' }] }]);
+  });
+
+  test('the page says at once what a pending agent, a lost host and a lost majority prevent', async () => {
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/agents/render?panel=state`);
+    await page.getByText('render runs nowhere').waitFor();
+    await link(page, 'counter').click();
+    await button(page, 'Move…').waitFor();
+    nodes[1] = nodeView(2, { reachable: false });
+    here.node.readiness = { ready: false, reason: 'no leader' };
+    here.node.report(43, 'quorumLost');
+    await page.getByRole('alert').getByText('hears no leader with a majority').waitFor();
+    await page.getByText('node-2 cannot be reached').waitFor();
+    expect(await page.locator('.status.good, main button').allInnerTexts()).toEqual([]);
+    await page.getByRole('row', { name: 'counter host down' }).waitFor();
+    await link(page, 'Placement').click();
+    await page.getByText('Only a leader can explain').waitFor();
+    here.node.readiness = { ready: true, reason: '' };
+    here.node.report(44, 'quorumFound');
+    await button(page, 'Delete…').waitFor();
+    expect(await page.getByRole('alert').count()).toBe(0);
   });
 
   test('a dead-lettered task is a problem until it is cancelled', async () => {
@@ -162,7 +185,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByText('/api/v1/cluster/agents/deploy').click();
     await page.getByText('agent_type', { exact: true }).waitFor();
     await link(page, 'Cluster').click();
-    await page.getByLabel('Or paste a token').fill(await tokenFor('read'));
+    await page.getByLabel('Or paste a token').fill(` ${here.url}/#token=${await tokenFor('read')} `);
     await page.keyboard.press('Enter');
     await page.getByText('render waits for a node').waitFor();
 

@@ -1,7 +1,7 @@
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';
 import { may } from '../client/caller.ts';
-import { nodeName, nodes } from '../client/nodes.ts';
+import { nodeName, nodes, notReady } from '../client/nodes.ts';
 import { agentPath, request } from '../client/request.ts';
 import { Action } from '../parts/action.tsx';
 
@@ -60,7 +60,7 @@ function Delete({ agent: { id } }: { agent: Agent }) {
 }
 
 export function AgentActions({ agent }: { agent: Agent }) {
-  if (!may('operate')) return null;
+  if (!may('operate') || notReady.value !== undefined) return null;
   return (
     <div class="row">
       {agent.migration === null ? <Move agent={agent} /> : <CancelMove agent={agent} />}

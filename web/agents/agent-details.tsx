@@ -44,8 +44,9 @@ export function AgentDetails({ id }: { id: string }) {
     link: linkTo('agents', id, { ...query, panel: name }),
     isCurrent: name === shown?.name,
   }));
+  const obstacle = agent && shown?.obstacleOf(agent);
   const status = agent && (
-    <AgentStatus agent={{ status: agent.status, stuck: agent.stuck !== null, moving: agent.migration !== null }} />
+    <AgentStatus agent={{ ...agent, stuck: agent.stuck !== null, moving: agent.migration !== null }} />
   );
   return (
     <Details title={id} status={status} closeLink={linkTo('agents', undefined, query)}>
@@ -55,7 +56,7 @@ export function AgentDetails({ id }: { id: string }) {
             <AgentFacts agent={value} />
             <AgentActions agent={value} />
             <Tabs label="About the agent" tabs={tabs} />
-            {shown && <shown.Content key={id} agent={id} />}
+            {obstacle ? <p class="note warn">{obstacle}</p> : shown && <shown.Content key={id} agent={id} />}
           </>
         )}
       </Answered>

@@ -1,4 +1,6 @@
 import type { ComponentType } from 'preact';
+import type { Agent } from '../client/answers.ts';
+import { nodeName, nodesById, notReady } from '../client/nodes.ts';
 import { HistoryPanel } from './history-panel.tsx';
 import { MailboxPanel } from './mailbox-panel.tsx';
 import { OutputPanel } from './output-panel.tsx';
@@ -13,14 +15,30 @@ interface Panel {
   title: string;
   /** `agent`: the agent's id. Headings in a panel begin at `h3`. */
   Content: ComponentType<{ agent: string }>;
+  /** Why the panel's request would only wait; undefined if it can be answered. */
+  obstacleOf(agent: Agent): string | undefined;
+}
+
+const atLeader = (): string | undefined =>
+  notReady.value === undefined ? undefined : 'Only a leader can explain a placement, and this node hears none.';
+
+function atHost({ id, status, host, partition }: Agent): string | undefined {
+  if (status === 'pending' || host === null)
+    return `${id} runs nowhere, so no node can answer this. Placement says why.`;
+  // A branch may answer, also on another node than the host.
+  if (notReady.value !== undefined && partition === 'autonomous') return undefined;
+  if (nodesById.value.get(host)?.reachable === false) {
+    return `Only the host of ${id} can answer this, and ${nodeName(host)} cannot be reached.`;
+  }
+  return notReady.value === undefined ? undefined : `${id} is fenced: it answers only while its node hears a majority.`;
 }
 
 export const panels: readonly Panel[] = [
   // The first one is shown when the address names none.
-  { name: 'placement', title: 'Placement', Content: PlacementPanel },
-  { name: 'tasks', title: 'Tasks', Content: TasksPanel },
-  { name: 'state', title: 'State', Content: StatePanel },
-  { name: 'history', title: 'History', Content: HistoryPanel },
-  { name: 'output', title: 'Output', Content: OutputPanel },
-  { name: 'mailbox', title: 'Messages and timers', Content: MailboxPanel },
+  { name: 'placement', title: 'Placement', Content: PlacementPanel, obstacleOf: atLeader },
+  { name: 'tasks', title: 'Tasks', Content: TasksPanel, obstacleOf: atHost },
+  { name: 'state', title: 'State', Content: StatePanel, obstacleOf: atHost },
+  { name: 'history', title: 'History', Content: HistoryPanel, obstacleOf: atHost },
+  { name: 'output', title: 'Output', Content: OutputPanel, obstacleOf: atHost },
+  { name: 'mailbox', title: 'Messages and timers', Content: MailboxPanel, obstacleOf: atHost },
 ];

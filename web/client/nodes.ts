@@ -26,15 +26,17 @@ async function load(query: string, stop: AbortSignal): Promise<number> {
 /** Loads the nodes as the page's own node sees them, which needs no leader. Returns the log index of the answer. */
 export const loadNodesHere = (stop: AbortSignal): Promise<number> => load('', stop);
 
+/** Asks the page's node whether it hears a leader with a majority. It answers at once. */
+export async function loadReadiness(stop: AbortSignal): Promise<void> {
+  const health = await fetch('health/ready', { signal: stop });
+  const { ready, reason } = (await health.json()) as { ready: boolean; reason: string };
+  notReady.value = ready ? undefined : reason;
+}
+
 /** Loads the nodes from the leader, which alone knows their health, or else from the page's own node. */
 export async function refreshNodes(stop: AbortSignal): Promise<void> {
-  try {
-    await load('?consistency=leader', AbortSignal.any([stop, AbortSignal.timeout(leaderWithinMs)]));
-    notReady.value = undefined;
-  } catch {
-    await loadNodesHere(stop);
-    const health = await fetch('health/ready', { signal: stop });
-    const { ready, reason } = (await health.json()) as { ready: boolean; reason: string };
-    notReady.value = ready ? undefined : reason;
-  }
+  const soon = AbortSignal.any([stop, AbortSignal.timeout(leaderWithinMs)]);
+  await load('?consistency=leader', soon).catch(() => loadNodesHere(stop));
+  // A leader that has just lost its majority still answers.
+  await loadReadiness(stop);
 }

@@ -5,7 +5,7 @@ import type { ClusterEvent } from './answers.ts';
 import { type Caller, caller } from './caller.ts';
 import { deadLetters, refreshDeadLetters } from './dead-letters.ts';
 import { addEvents, followEvents, forgetEvents, loadEvents } from './events.ts';
-import { loadNodesHere, nodes, notReady, refreshNodes } from './nodes.ts';
+import { loadNodesHere, loadReadiness, nodes, notReady, refreshNodes } from './nodes.ts';
 import { pause, Refresher } from './refresher.ts';
 import { RequestFailed, request } from './request.ts';
 import { logOut, token } from './token.ts';
@@ -59,7 +59,7 @@ class Watch {
 
   async #connect(): Promise<void> {
     const stop = this.#stop;
-    const [index] = await Promise.all([loadNodesHere(stop), loadCaller(stop)]);
+    const [index] = await Promise.all([loadNodesHere(stop), loadCaller(stop), loadReadiness(stop)]);
     // The node may have restarted or forgotten events meanwhile, so each connection begins with the whole list.
     this.#list.outdateAll();
     eventsUpTo ??= index;
@@ -95,7 +95,9 @@ class Watch {
   async #pollLoad(): Promise<void> {
     while (!this.#stop.aborted) {
       await pause(loadPollMs());
-      const isShown = address.peek().view === 'cluster' || notReady.peek() !== undefined;
+      // No event tells that a suspected node answers again.
+      const isAnySuspected = nodes.peek()?.some(({ membership, reachable }) => membership === 'alive' && !reachable);
+      const isShown = address.peek().view === 'cluster' || notReady.peek() !== undefined || isAnySuspected;
       if (isShown && lost.peek() === undefined) {
         this.#nodes.want();
         this.#deadLetters.want();

@@ -3,7 +3,7 @@ import { address } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
 import type { ClusterNode } from '../client/answers.ts';
 import { events } from '../client/events.ts';
-import { nodes, notReady } from '../client/nodes.ts';
+import { nodes, nodesById, notReady } from '../client/nodes.ts';
 import { numberText, timeText } from '../parts/format.ts';
 import { Status } from '../parts/marks.tsx';
 import { NodeDetails } from './node-details.tsx';
@@ -19,7 +19,9 @@ const shareText = <T,>(all: readonly T[], counts: (item: T) => boolean): string 
 function activeText(): string {
   // Without a majority the log stands still, and its status of an agent may be long untrue.
   if (notReady.value !== undefined) return 'unknown';
-  return agents.value === undefined ? '…' : shareText(agents.value, ({ status }) => status === 'active');
+  if (agents.value === undefined) return '…';
+  const isUp = (host: string | null): boolean => nodesById.value.get(host ?? '')?.reachable !== false;
+  return shareText(agents.value, ({ status, host }) => status === 'active' && isUp(host));
 }
 
 function Totals({ all }: { all: readonly ClusterNode[] }) {

@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Role } from '../../node/core/model/listed-token.ts';
 import { may } from '../client/caller.ts';
+import { notReady } from '../client/nodes.ts';
 
 interface ActionProps {
   /** Text of the button, and of the button that confirms. */
@@ -24,9 +25,9 @@ const asked = signal<ActionProps | undefined>(undefined);
 const outcome = signal('');
 const outcomeShownMs = 8_000;
 
-/** A button that changes the cluster, after a confirmation. A token whose role forbids the action gets no button. */
+/** A button that changes the cluster, after a confirmation. It is missing if the role forbids it, or no leader could decide. */
 export function Action(props: ActionProps) {
-  if (!may(props.role)) return null;
+  if (!may(props.role) || notReady.value !== undefined) return null;
   return (
     <button type="button" aria-haspopup="dialog" onClick={() => (asked.value = props)}>
       {props.verb}…

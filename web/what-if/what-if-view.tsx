@@ -2,7 +2,7 @@ import './what-if.css';
 import type { ComponentType } from 'preact';
 import { address, linkTo, setQuery } from '../client/address.ts';
 import type { Change } from '../client/answers.ts';
-import { nodes } from '../client/nodes.ts';
+import { nodes, notReady } from '../client/nodes.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Choice } from '../parts/fields.tsx';
 import { Tabs } from '../parts/marks.tsx';
@@ -17,9 +17,12 @@ interface Question {
 
 const members = () => nodes.value?.filter(({ membership }) => membership === 'alive') ?? [];
 
-const NodeChoice = () => (
-  <Choice name="node" label="Node" none="Choose a node" options={members().map(({ id, name }) => [id, name])} />
-);
+function NodeChoice() {
+  // An address may give the node by its name.
+  const { node } = address.value.query;
+  const options = members().map(({ id, name }) => [name === node ? name : id, name] as const);
+  return <Choice name="node" label="Node" none="Choose a node" options={options} />;
+}
 
 function SiteChoice() {
   const sites = [...new Set(members().map(({ site }) => site))].sort();
@@ -124,7 +127,11 @@ export function WhatIfView() {
           <p class="muted">A plan changes nothing.</p>
         </div>
       </section>
-      {change && <PlanView change={change} />}
+      {notReady.value === undefined ? (
+        change && <PlanView change={change} />
+      ) : (
+        <p class="note warn">Only a leader can make a plan, and this node hears none.</p>
+      )}
     </div>
   );
 }
