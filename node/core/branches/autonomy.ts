@@ -151,7 +151,7 @@ export class Autonomy {
   #begin(): void {
     this.#since = { nowMs: this.#context.nowMs, wallMs: this.#context.wallMs };
     const text =
-      `${this.#context.profile.name} has heard no majority for a long time: fenced agents wait, and autonomous ones continue as branches. ` +
+      `${this.#context.profile.name} hears no majority, and has stopped waiting for one: fenced agents wait, and autonomous ones continue as branches. ` +
       'Check which nodes are down or disconnected';
     reportLocally(this.#context, 'autonomyBegan', text);
   }

@@ -223,16 +223,8 @@ export class Manager {
     });
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
     this.#groups = new GroupController(context, decisions, placer, migrations);
-    const moveCosts = () => rebalancer.moveCosts();
-    this.plans = new PlanController(context, decisions, {
-      loads,
-      holders,
-      migrations,
-      placer,
-      isSilent,
-      isAvoided,
-      moveCosts,
-    });
+    const planParts = { loads, holders, migrations, placer, isSilent, isAvoided };
+    this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => rebalancer.moveCosts() });
   }
 
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */

@@ -13,6 +13,8 @@ import { ClusterStability, type LeaderObservations } from './cluster-stability.t
 import type { MigrationController } from './migration-controller.ts';
 import { moveCostsOf } from './move-costs.ts';
 
+const movesText = (count: number): string => `${count} ${count === 1 ? 'move' : 'moves'}`;
+
 /** Moves of one plan. The rest is planned again later, so that no plan takes the leader long. */
 const movesMax = 256;
 /** Moves at the same time, and of those to the same node, so that new nodes fill up gradually. */
@@ -124,7 +126,7 @@ export class Rebalancer {
     this.#run = undefined;
     this.#isUnfinished = true;
     this.#dueMs = this.#context.nowMs + againShare * this.#context.settings.rebalanceCalmMs;
-    const text = `rebalancing stops after ${done} of ${all} moves: ${reason}`;
+    const text = `rebalancing stops after ${done} of ${movesText(all)}: ${reason}`;
     reportLocally(this.#context, 'rebalanceStopped', text, { done, all, reason });
   }
 
@@ -150,7 +152,7 @@ export class Rebalancer {
       this.#stays = `${others ?? ''}${stays}`;
       return;
     }
-    const text = `rebalancing begins with ${moves.length} moves: nodes are ${rangeOf(fullness)} full`;
+    const text = `rebalancing begins with ${movesText(moves.length)}: nodes are ${rangeOf(fullness)} full`;
     reportLocally(this.#context, 'rebalanceBegun', text, { moves: moves.length, fullness });
     this.#run = { waiting: moves, underWay: [], all: moves.length, done: 0 };
     this.#goOn(this.#run);
@@ -184,7 +186,7 @@ export class Rebalancer {
     this.#isUnfinished = done > 0;
     if (done > 0) this.#dueMs = this.#context.nowMs;
     const fullness = this.#scales.evenness();
-    const text = `rebalancing ended with ${done} of ${all} moves: nodes are ${rangeOf(fullness)} full`;
+    const text = `rebalancing ended with ${done} of ${movesText(all)}: nodes are ${rangeOf(fullness)} full`;
     reportLocally(this.#context, 'rebalanceEnded', text, { done, failed: all - done, all, fullness });
   }
 
@@ -223,7 +225,7 @@ export class Rebalancer {
     const reason = this.#whyWaits();
     if (reason !== undefined) return viewOf('waiting', `waits: ${reason}`);
     if (moves !== undefined)
-      return viewOf('moving', `${done} of ${all} moves done${failed > 0 ? `, ${failed} failed` : ''}`);
+      return viewOf('moving', `${done} of ${movesText(all)} done${failed > 0 ? `, ${failed} failed` : ''}`);
     if (this.#isAsked) return viewOf('due', 'begins at once');
     return viewOf('idle', `nodes are ${rangeOf(fullness)} full: ${this.#whyIdle()}`);
   }
