@@ -89,7 +89,11 @@ export function mailboxOf({ letters, timers, awaited = [] }: Mailbox): Mailbox {
 }
 
 const hasTrace = ({ trace }: AgentMessage | Timer): boolean => trace !== undefined;
-const untraced = <T extends AgentMessage | Timer>({ trace: _, ...rest }: T): T => rest as T;
+
+function untraced<T extends AgentMessage | Timer>(entry: T): T {
+  const { trace: _, ...rest } = entry;
+  return rest as T;
+}
 
 /** The mailbox without its trace contexts, which must not take the room of messages; the same object if it has none. */
 export function withoutTraces(mailbox: Mailbox): Mailbox {
