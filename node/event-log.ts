@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
 import type { Report } from './core/interface/effect.ts';
 import { levelOf } from './core/model/event-codes.ts';
-import { kvChanged } from './core/state-machine/kv-apply.ts';
+import { kvChanged } from './core/state-machine/appliers/kv-apply.ts';
 
 /** Logs an event. An event from before this start was logged then, or is old, so it gets the level `debug`. */
 export function logReport(

@@ -34,8 +34,8 @@ import { ReportedEvents } from './requests/reported-events.ts';
 import { Requests, type TaskEvents } from './requests/requests.ts';
 import { Views } from './requests/views.ts';
 import type { Applied } from './state-machine/applied.ts';
+import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
-import { kvChanged } from './state-machine/kv-apply.ts';
 import { queuedTask } from './tasks/task-queue.ts';
 import {
   type Message,

@@ -1,5 +1,5 @@
 import type { Report } from '../../core/interface/effect.ts';
-import { kvChanged } from '../../core/state-machine/kv-apply.ts';
+import { kvChanged } from '../../core/state-machine/appliers/kv-apply.ts';
 
 /** The source of the reports that `EventStream` sends. */
 export interface ReportSource {

@@ -10,7 +10,7 @@ import { instanceName, isBranch } from '../model/branch.ts';
 import { limits } from '../model/settings.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Restored } from '../replication/restored.ts';
-import { findBranch } from '../state-machine/branch-apply.ts';
+import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';

@@ -2,7 +2,7 @@ import { baseOf, doneOn } from '../hosting/branch-copy.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type BranchCommand, branchPattern, isBranch } from '../model/branch.ts';
-import { findBranch, forksFirst, whyNotFound } from '../state-machine/branch-apply.ts';
+import { findBranch, forksFirst, whyNotFound } from '../state-machine/appliers/branch-apply.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { BranchStore, KeptBranch } from './branch-store.ts';
 

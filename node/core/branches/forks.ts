@@ -3,7 +3,7 @@ import type { Operation, Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { isFork } from '../model/branch.ts';
 import { errors, refusal } from '../model/errors.ts';
-import { findBranch } from '../state-machine/branch-apply.ts';
+import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { BranchStore } from './branch-store.ts';

@@ -5,7 +5,7 @@ import { decodeMailbox } from '../model/mailbox.ts';
 import { replicatedBytesMax } from '../model/settings.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
-import { findBranch } from '../state-machine/branch-apply.ts';
+import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { BranchRecord, Checkpoint, MessageOf, NodeId, TaskResult } from '../wire/message.ts';
 import type { BranchParts } from './branch-runs.ts';

@@ -5,10 +5,10 @@ import type { GroupRecord } from '../model/group.ts';
 import { limits } from '../model/settings.ts';
 import type { Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
+import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
-import { needsFor, whyNotHere } from '../state-machine/group-apply.ts';
 import type { MigrationController } from './migration-controller.ts';
 
 /** Decisions about agents of a group that may be on their way to the log at the same time. */

@@ -1,7 +1,7 @@
 import { isOvertaken } from '../model/agent-loss.ts';
 import { engineDownText } from '../placement/explanation.ts';
+import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
-import { waitsForOthers } from '../state-machine/group-apply.ts';
 import { nameOf, whyHostIsGone } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { VersionOverride } from './rollout-controller.ts';

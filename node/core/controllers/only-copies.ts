@@ -1,6 +1,6 @@
 import { type BranchEntry, isFork, isOpen } from '../model/branch.ts';
 import { limits } from '../model/settings.ts';
-import { findBranch } from '../state-machine/branch-apply.ts';
+import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { BranchHere, NodeId } from '../wire/message.ts';

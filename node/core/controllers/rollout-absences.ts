@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import { startMsMax } from '../model/type-capability.ts';
+import { isAway } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
-import { isAway } from '../state-machine/rollout-apply.ts';
 
 /** What the leader knows of agents that do not answer. */
 export interface AwayReasons {

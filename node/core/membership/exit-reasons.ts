@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type ExitReason, exitReasonLengthMax } from '../model/exit-reason.ts';
-import { isCurrent, isKnown } from '../state-machine/exit-reason-apply.ts';
+import { isCurrent, isKnown } from '../state-machine/appliers/exit-reason-apply.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { Peers } from './peers.ts';
 

@@ -1,9 +1,9 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
+import { namedNodes } from '../state-machine/appliers/gone-members-apply.ts';
 import { limitsOf } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
-import { namedNodes } from '../state-machine/gone-members-apply.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /**

@@ -20,7 +20,7 @@ import type { RolloutCommand } from '../model/rollout.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
-import type { MembersForgetCommand } from './gone-members-apply.ts';
+import type { MembersForgetCommand } from './appliers/gone-members-apply.ts';
 import type { TopicsCommand } from './topics.ts';
 
 /** A preempted agent, as it was when it was chosen. */

@@ -3,10 +3,10 @@ import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { reservedNodeOf, Together } from '../../../node/core/placement/together.ts';
+import { waitsForOthers } from '../../../node/core/state-machine/appliers/group-apply.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
-import { waitsForOthers } from '../../../node/core/state-machine/group-apply.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { proposals } from '../proposals.ts';
 

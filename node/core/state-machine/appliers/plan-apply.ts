@@ -1,9 +1,9 @@
-import { askedBefore } from '../model/asked-before.ts';
-import { type ConclaveError, errors } from '../model/errors.ts';
-import type { PlanCommand, PlannedMove, PlanToApply } from '../model/plan.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
-import type { Command, CommandKind } from './command.ts';
+import { askedBefore } from '../../model/asked-before.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import type { PlanCommand, PlannedMove, PlanToApply } from '../../model/plan.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
+import type { Command, CommandKind } from '../command.ts';
 
 /** Commands that outdate plans, since they change the available nodes, the agents or where the agents are. */
 const outdating: ReadonlySet<CommandKind> = new Set<CommandKind>([

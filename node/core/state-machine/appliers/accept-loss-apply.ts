@@ -1,8 +1,8 @@
-import { type AgentLoss, type AgentRecoverCommand, isOvertaken, lostText } from '../model/agent-loss.ts';
-import { errors } from '../model/errors.ts';
-import { type Applied, accepted } from './applied.ts';
-import type { AgentRecord, ClusterState } from './cluster-state.ts';
-import { nameOf } from './member-name.ts';
+import { type AgentLoss, type AgentRecoverCommand, isOvertaken, lostText } from '../../model/agent-loss.ts';
+import { errors } from '../../model/errors.ts';
+import { type Applied, accepted } from '../applied.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { nameOf } from '../member-name.ts';
 
 /**
  * Applies an operator's decision to let an agent go on without a majority of its holders. Deterministic, like `apply`.

@@ -1,8 +1,8 @@
-import { type BranchCommand, type BranchEntry, branchOutcomes, isFork, isOpen } from '../model/branch.ts';
-import { errors } from '../model/errors.ts';
-import { limits } from '../model/settings.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { AgentRecord, ClusterState } from './cluster-state.ts';
+import { type BranchCommand, type BranchEntry, branchOutcomes, isFork, isOpen } from '../../model/branch.ts';
+import { errors } from '../../model/errors.ts';
+import { limits } from '../../model/settings.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 type BranchAppliers = {
   [K in BranchCommand['kind']]: (

@@ -1,13 +1,13 @@
-import { reasonText } from '../../../strategies/reason.ts';
-import { errors } from '../model/errors.ts';
-import type { HostNeeds, Migration, MigrationCommand } from '../model/migration.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { AgentRecord, ClusterState, Placement } from './cluster-state.ts';
-import type { Command, CommandOf } from './command.ts';
+import { reasonText } from '../../../../strategies/reason.ts';
+import { errors } from '../../model/errors.ts';
+import type { HostNeeds, Migration, MigrationCommand } from '../../model/migration.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { AgentRecord, ClusterState, Placement } from '../cluster-state.ts';
+import type { Command, CommandOf } from '../command.ts';
+import { nameOf } from '../member-name.ts';
+import { capabilitiesAt, versionOf } from '../type-version.ts';
 import { needsOnMove } from './group-apply.ts';
-import { nameOf } from './member-name.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
-import { capabilitiesAt, versionOf } from './type-version.ts';
 
 type MigrationAppliers = {
   [K in MigrationCommand['kind']]: (

@@ -1,6 +1,6 @@
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
-import type { CommandOf } from './command.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
+import type { CommandOf } from '../command.ts';
 
 /** Applies the commands about the webhook. Deterministic, like `apply`. */
 export const webhookAppliers = {

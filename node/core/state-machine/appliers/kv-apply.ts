@@ -1,8 +1,8 @@
-import { type ConclaveError, errors } from '../model/errors.ts';
-import type { KvCommand, KvDeleteCommand, KvPutCommand } from '../model/kv-command.ts';
-import { limits } from '../model/settings.ts';
-import { type Applied, accepted } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import type { KvCommand, KvDeleteCommand, KvPutCommand } from '../../model/kv-command.ts';
+import { limits } from '../../model/settings.ts';
+import { type Applied, accepted } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
 
 /** Kind of the event for a change of the key-value space. The event names the key and never carries the value. */
 export const kvChanged = 'kvChanged';

@@ -1,6 +1,6 @@
-import type { ExitReason, ExitReasonCommand } from '../model/exit-reason.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState, Member } from './cluster-state.ts';
+import type { ExitReason, ExitReasonCommand } from '../../model/exit-reason.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState, Member } from '../cluster-state.ts';
 
 /**
  * Whether an exit report is about the member's last start. A report may arrive late: when the node runs again, or when

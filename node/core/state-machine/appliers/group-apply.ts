@@ -1,16 +1,16 @@
-import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
-import { reasonText } from '../../../strategies/reason.ts';
-import { type AgentSpec, agentSpecOf } from '../model/agent-spec.ts';
-import { needOf } from '../model/constraints.ts';
-import { errors } from '../model/errors.ts';
-import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../model/group.ts';
-import type { HostNeeds } from '../model/migration.ts';
-import { limits } from '../model/settings.ts';
-import { neededCapabilities } from '../model/type-capability.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { AgentRecord, ClusterState } from './cluster-state.ts';
-import { candidateOf } from './reservations.ts';
-import { codeIn, versionOf } from './type-version.ts';
+import { filters, whyInfeasible } from '../../../../strategies/feasibility.ts';
+import { reasonText } from '../../../../strategies/reason.ts';
+import { type AgentSpec, agentSpecOf } from '../../model/agent-spec.ts';
+import { needOf } from '../../model/constraints.ts';
+import { errors } from '../../model/errors.ts';
+import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../../model/group.ts';
+import type { HostNeeds } from '../../model/migration.ts';
+import { limits } from '../../model/settings.ts';
+import { neededCapabilities } from '../../model/type-capability.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { candidateOf } from '../reservations.ts';
+import { codeIn, versionOf } from '../type-version.ts';
 
 type GroupCommandOf<K extends GroupCommand['kind']> = Extract<GroupCommand, { kind: K }>;
 

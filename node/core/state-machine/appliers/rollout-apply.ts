@@ -1,12 +1,12 @@
-import { askedBefore } from '../model/asked-before.ts';
-import { errors } from '../model/errors.ts';
-import type { Rollout, RolloutCommand, RolloutEnd } from '../model/rollout.ts';
-import { limits } from '../model/settings.ts';
-import { isSameCode, runtimeName, runtimeOf } from '../model/type-capability.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
-import type { Command, CommandOf } from './command.ts';
-import { codeOf, hasRoom, pruned, versionOf, versionWith, withPresent } from './type-version.ts';
+import { askedBefore } from '../../model/asked-before.ts';
+import { errors } from '../../model/errors.ts';
+import type { Rollout, RolloutCommand, RolloutEnd } from '../../model/rollout.ts';
+import { limits } from '../../model/settings.ts';
+import { isSameCode, runtimeName, runtimeOf } from '../../model/type-capability.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
+import type { Command, CommandOf } from '../command.ts';
+import { codeOf, hasRoom, pruned, versionOf, versionWith, withPresent } from '../type-version.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (

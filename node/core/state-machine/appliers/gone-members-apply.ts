@@ -1,7 +1,7 @@
-import { isFork, isOpen } from '../model/branch.ts';
-import type { NodeId } from '../wire/message.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState, Placement } from './cluster-state.ts';
+import { isFork, isOpen } from '../../model/branch.ts';
+import type { NodeId } from '../../wire/message.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState, Placement } from '../cluster-state.ts';
 
 /**
  * Forgets members that are dead or have left, and to which nothing in the state refers. `since`: as the proposer saw

@@ -1,7 +1,7 @@
-import type { EventCode } from '../model/event-codes.ts';
-import type { RebalanceCommand, RebalanceWish } from '../model/rebalance.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
+import type { EventCode } from '../../model/event-codes.ts';
+import type { RebalanceCommand, RebalanceWish } from '../../model/rebalance.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
 
 const orders = { suspended: false, askedAt: 0 };
 const texts: { [W in RebalanceWish]: [kind: EventCode, text: string] } = {

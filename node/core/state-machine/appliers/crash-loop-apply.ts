@@ -1,7 +1,7 @@
-import type { CrashLoopCommand } from '../model/crash-loop.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
-import type { Command } from './command.ts';
+import type { CrashLoopCommand } from '../../model/crash-loop.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
+import type { Command } from '../command.ts';
 
 type CrashLoopAppliers = {
   [K in CrashLoopCommand['kind']]: (

@@ -1,8 +1,8 @@
-import { errors } from '../model/errors.ts';
-import type { TokenCommand } from '../model/listed-token.ts';
-import { limits } from '../model/settings.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState } from './cluster-state.ts';
+import { errors } from '../../model/errors.ts';
+import type { TokenCommand } from '../../model/listed-token.ts';
+import { limits } from '../../model/settings.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
 
 type Of<K extends TokenCommand['kind']> = Extract<TokenCommand, { kind: K }> & { atMs: number };
 

@@ -1,7 +1,7 @@
-import type { Drain, DrainCommand } from '../model/drain.ts';
-import { errors } from '../model/errors.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
-import type { ClusterState, Member } from './cluster-state.ts';
+import type { Drain, DrainCommand } from '../../model/drain.ts';
+import { errors } from '../../model/errors.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { ClusterState, Member } from '../cluster-state.ts';
 import { takePlan } from './plan-apply.ts';
 
 type DrainAppliers = {
