@@ -2,7 +2,7 @@ import { Command, CommanderError, InvalidArgumentError, Option } from 'commander
 import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
-import { registerAgentCommands } from './commands/agent-commands.ts';
+import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
 import { down } from './commands/down.ts';

@@ -3,7 +3,7 @@ import { roleOf, shortId } from '../output/cluster-table.ts';
 import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
 import { stuckText } from '../output/stuck-text.ts';
-import { branchesTable } from './forks.ts';
+import { branchesTable } from './agents/forks.ts';
 
 export type StatusJson = ReturnType<typeof statusJson>;
 export type NodeJson = ReturnType<typeof nodeJson>;

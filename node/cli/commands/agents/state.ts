@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import type { HistoryJson } from '../../api/json/inspection-json.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { historyText } from '../output/history-text.ts';
-import { print } from '../output/output.ts';
+import type { HistoryJson } from '../../../api/json/inspection-json.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { historyText } from '../../output/history-text.ts';
+import { print } from '../../output/output.ts';
 import { printProvisional } from './task-commands.ts';
 
 /** Registers `conclave state`. */

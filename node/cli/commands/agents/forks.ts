@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import type { branchJson, branchOutputsJson } from '../../api/json/views.ts';
-import { partOf, pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { UsageError } from '../output/command-error.ts';
-import { print, tableOf } from '../output/output.ts';
+import type { branchJson, branchOutputsJson } from '../../../api/json/views.ts';
+import { partOf, pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { UsageError } from '../../output/command-error.ts';
+import { print, tableOf } from '../../output/output.ts';
 
 export type BranchJson = ReturnType<typeof branchJson>;
 

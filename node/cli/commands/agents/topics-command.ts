@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import type { FullAgent } from '../../api/json/views.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { UsageError } from '../output/command-error.ts';
-import { print } from '../output/output.ts';
+import type { FullAgent } from '../../../api/json/views.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { UsageError } from '../../output/command-error.ts';
+import { print } from '../../output/output.ts';
 
 /** Registers `conclave topics`, which sets the topics that an agent subscribes to. */
 export function registerTopics(program: Command, session: Session): void {

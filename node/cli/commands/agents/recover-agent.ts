@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import type { FullAgent, lossJson } from '../../api/json/views.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { CommandRefused, UsageError } from '../output/command-error.ts';
-import { print } from '../output/output.ts';
-import { stuckText } from '../output/stuck-text.ts';
+import type { FullAgent, lossJson } from '../../../api/json/views.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { print } from '../../output/output.ts';
+import { stuckText } from '../../output/stuck-text.ts';
 
 interface Recovered extends ReturnType<typeof lossJson> {
   agent: string;

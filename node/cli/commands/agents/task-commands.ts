@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
-import type { agentTasksJson } from '../../api/json/views.ts';
-import { parseExactly } from '../../core/primitives/exact-json.ts';
-import { partOf, pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { whole } from '../options/whole-number.ts';
-import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../output/command-error.ts';
-import { onInterrupt } from '../output/interrupt.ts';
-import { colors, exitCodes, print, tableOf } from '../output/output.ts';
+import type { agentTasksJson } from '../../../api/json/views.ts';
+import { parseExactly } from '../../../core/primitives/exact-json.ts';
+import { partOf, pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { whole } from '../../options/whole-number.ts';
+import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../../output/command-error.ts';
+import { onInterrupt } from '../../output/interrupt.ts';
+import { colors, exitCodes, print, tableOf } from '../../output/output.ts';
 
 type AgentTasksJson = ReturnType<typeof agentTasksJson>;
 

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { FullAgent } from '../../api/json/views.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Client } from '../client/client.ts';
-import type { Session } from '../client/session.ts';
-import { CommandRefused, UsageError } from '../output/command-error.ts';
-import { print } from '../output/output.ts';
-import { agentsTable, migrationText } from './status.ts';
+import type { FullAgent } from '../../../api/json/views.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Client } from '../../client/client.ts';
+import type { Session } from '../../client/session.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { print } from '../../output/output.ts';
+import { agentsTable, migrationText } from '../status.ts';
 
 interface MigrateOptions {
   wait?: boolean;

@@ -1,21 +1,21 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { FullAgent } from '../../api/json/views.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Client } from '../client/client.ts';
-import type { Session } from '../client/session.ts';
-import { type DeployOptions, deploymentOf, withDeployOptions } from '../options/deploy-options.ts';
-import { CommandRefused } from '../output/command-error.ts';
-import { print } from '../output/output.ts';
+import type { FullAgent } from '../../../api/json/views.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Client } from '../../client/client.ts';
+import type { Session } from '../../client/session.ts';
+import { type DeployOptions, deploymentOf, withDeployOptions } from '../../options/deploy-options.ts';
+import { CommandRefused } from '../../output/command-error.ts';
+import { print } from '../../output/output.ts';
+import { agentsTable, agentText } from '../status.ts';
+import { registerUpgrade } from '../upgrade.ts';
 import { registerExplain } from './explain.ts';
 import { registerForks } from './forks.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerRecoverAgent } from './recover-agent.ts';
 import { registerState } from './state.ts';
-import { agentsTable, agentText } from './status.ts';
 import { registerTaskCommands } from './task-commands.ts';
 import { registerTopics } from './topics-command.ts';
-import { registerUpgrade } from './upgrade.ts';
 
 /** Pause between two queries. Replicas report to the leader within some 50 ms. */
 const failuresPauseMs = 60;

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import type { explanationJson } from '../../api/routes/explain-routes.ts';
-import { pathOf } from '../client/agent-path.ts';
-import type { Session } from '../client/session.ts';
-import { decisionLines } from '../output/decision-lines.ts';
-import { print } from '../output/output.ts';
+import type { explanationJson } from '../../../api/routes/explain-routes.ts';
+import { pathOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { decisionLines } from '../../output/decision-lines.ts';
+import { print } from '../../output/output.ts';
 
 type ExplanationJson = ReturnType<typeof explanationJson>;
 
