@@ -4,7 +4,7 @@ import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../docker-engine.ts';
 import { engineSocket, nodeImage } from '../runtime/containers/container-image.ts';
 import { processCounter } from '../runtime/process-agents.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 interface TaskJson {
   result: unknown;

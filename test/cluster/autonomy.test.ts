@@ -5,7 +5,7 @@ import { unlessStatus } from '../../docker/engine.ts';
 import type { agentJson } from '../../node/api/json/views.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../docker-engine.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Remembers its tasks by id, so that a lost or doubled task shows. */
 const source = `

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { freePort } from '../../docker/host-port.ts';
 import { describeWithDocker } from '../docker-engine.ts';
-import { damageStore, live, newNode, start, untilReady } from './node-process.ts';
-import { Testbed } from './testbed.ts';
+import { damageStore, live, newNode, start, untilReady } from './harness/node-process.ts';
+import { Testbed } from './harness/testbed.ts';
 
 async function snapshot(directory: string): Promise<Record<string, string>> {
   const files = await readdir(directory, { recursive: true, withFileTypes: true });

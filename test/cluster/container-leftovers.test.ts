@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../docker/host-port.ts';
 import { EngineImitation } from '../docker/engine-imitation.ts';
-import { damageStore, newNode, start, untilReady } from './node-process.ts';
+import { damageStore, newNode, start, untilReady } from './harness/node-process.ts';
 
 type Environment = Record<string, string>;
 

@@ -2,7 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 interface EventJson {
   kind: string;

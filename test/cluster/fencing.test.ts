@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { findPython } from '../python.ts';
-import { OutsideLedger, problemsOf } from './outside-ledger.ts';
-import { deskSource, settled } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { OutsideLedger, problemsOf } from './harness/outside-ledger.ts';
+import { deskSource, settled } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 const python = findPython();
 const runtimes = python === undefined ? (['worker'] as const) : (['worker', 'process'] as const);

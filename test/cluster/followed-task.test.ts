@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { openRequest, readServerEvents } from '../../node/cli/local-cluster/http-request.ts';
-import { OutsideLedger } from './outside-ledger.ts';
-import { settled } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { OutsideLedger } from './harness/outside-ledger.ts';
+import { settled } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Counts its tasks; each reports progress before and after a gate. */
 const source = `

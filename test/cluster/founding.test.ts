@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { describeWithDocker } from '../docker-engine.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Once for each change, since the simulator runs many more starts; 20 and more on demand. */
 const times = Number(process.env.FOUNDING_TIMES ?? 1);

@@ -3,8 +3,8 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { connectEngine } from '../../docker/engine.ts';
 import { dockerAvailable } from '../docker-engine.ts';
 import { engineSocket, nodeImage } from '../runtime/containers/container-image.ts';
-import { say, settled } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { say, settled } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Each start of the code draws a number, which is in no state. Every task returns it. */
 const workerSource = `

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { HistoryJson, MailboxJson, OutputJson } from '../../node/api/json/inspection-json.ts';
 import { processCounter } from '../runtime/process-agents.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 const diarySource = `
 export default {

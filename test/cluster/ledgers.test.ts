@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { bookAfter, readTicks, type Tick } from '../examples/reference.ts';
-import { type Effect, OutsideLedger, problemsOf } from './outside-ledger.ts';
-import { type Account, compare, readAccounts, TaskLedger } from './task-ledger.ts';
+import { type Effect, OutsideLedger, problemsOf } from './harness/outside-ledger.ts';
+import { type Account, compare, readAccounts, TaskLedger } from './harness/task-ledger.ts';
 
 const ticks = readTicks().slice(0, 20);
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { agentJson } from '../../node/api/json/views.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 type AgentJson = ReturnType<typeof agentJson>;
 

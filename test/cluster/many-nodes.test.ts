@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { Random } from '../../sim/engine/random.ts';
 import { dockerAvailable } from '../docker-engine.ts';
-import { say, settled } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { say, settled } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 const nodes = Number(process.env['CONCLAVE_MANY_NODES'] ?? 20);
 const agents = 5 * nodes;

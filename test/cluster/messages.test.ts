@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { say, settled } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { say, settled } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Counts its tasks, and sends messages on request. */
 const clerkSource = `

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { agentTasksJson } from '../../node/api/json/views.ts';
 import { limits } from '../../node/core/model/settings.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /**
  * Counts its tasks. One kind of task ends the whole node, as a fault in native code would, and first writes a line to a

@@ -1,7 +1,7 @@
 import { describe, test } from 'vitest';
 import { dockerAvailable } from '../docker-engine.ts';
-import { stormSeed, weather } from './storm.ts';
-import { Testbed } from './testbed.ts';
+import { stormSeed, weather } from './harness/storm.ts';
+import { Testbed } from './harness/testbed.ts';
 
 /** Processes share one loopback interface, which cannot be partitioned. A paused node is silent as well. */
 const kinds = ['SIGKILL', 'pause', 'migrate', 'drain'];

@@ -5,7 +5,7 @@ import type { ReportJson } from '../../node/cli/commands/events.ts';
 import type { AgentJson, StatusJson } from '../../node/cli/commands/status.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
 import { Printed } from '../cli/run.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 async function conclave(...argv: string[]): Promise<{ code: number; out: string; err: string }> {
   const console = { out: new Printed(), err: new Printed() };

@@ -4,10 +4,10 @@ import { connectEngine, type Engine } from '../../docker/engine.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../docker-engine.ts';
 import { findPython } from '../python.ts';
-import { say, stormSeconds, stormSeed, weather } from './storm.ts';
-import { faultKinds } from './storm-faults.ts';
-import { stormImages } from './storm-images.ts';
-import { Testbed } from './testbed.ts';
+import { say, stormSeconds, stormSeed, weather } from './harness/storm.ts';
+import { faultKinds } from './harness/storm-faults.ts';
+import { stormImages } from './harness/storm-images.ts';
+import { Testbed } from './harness/testbed.ts';
 
 const python = findPython();
 const [workers, processes, containers] = [30, 10, 10];

@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { FleetNode } from '../../docker/fleet.ts';
 import { findPython } from '../python.ts';
-import { type Collected, Collector } from './collector.ts';
-import { settled } from './storm.ts';
-import { leaderOf, Testbed } from './testbed.ts';
+import { type Collected, Collector } from './harness/collector.ts';
+import { settled } from './harness/storm.ts';
+import { leaderOf, Testbed } from './harness/testbed.ts';
 
 const python = findPython();
 const secret = 'key-of-the-collector';

@@ -8,7 +8,7 @@ import type { typeJson } from '../../node/api/routes/type-routes.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
 import { Printed } from '../cli/run.ts';
-import { Testbed } from './testbed.ts';
+import { Testbed } from './harness/testbed.ts';
 
 const trading = fileURLToPath(new URL('../../examples/trading/agent.ts', import.meta.url));
 const symbols = ['MSFT', 'AMZN', 'IBM'];

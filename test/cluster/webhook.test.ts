@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Webhook } from 'standardwebhooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { newSecret, WebhookReceiver } from '../webhook-receiver.ts';
-import { leaderOf, Testbed } from './testbed.ts';
+import { leaderOf, Testbed } from './harness/testbed.ts';
 
 interface EventJson {
   index: number;

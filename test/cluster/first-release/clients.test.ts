@@ -2,7 +2,7 @@ import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { Testbed } from '../testbed.ts';
+import { Testbed } from '../harness/testbed.ts';
 import { type Answer, missing, shapeOf, takeTour } from './tour.ts';
 
 const modules = join(import.meta.dirname, '..', '..', '..', 'node_modules');

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { freePort } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
-import { Testbed } from '../testbed.ts';
+import { Testbed } from '../harness/testbed.ts';
 
 /** Answers of the first release about its cluster, right before it was stopped. */
 interface Told {

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../sim/engine/random.ts';
-import { readTicks, type Tick } from '../examples/reference.ts';
+import type { Random } from '../../../sim/engine/random.ts';
+import { readTicks, type Tick } from '../../examples/reference.ts';
 import type { TaskLedger } from './task-ledger.ts';
 import type { Testbed } from './testbed.ts';
 

@@ -4,17 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { AgentPrograms } from '../../docker/agent-programs.ts';
-import { createDockerFleet, type DockerFleet } from '../../docker/docker-fleet.ts';
-import type { Fleet, FleetNode } from '../../docker/fleet.ts';
-import { isPortTaken } from '../../docker/host-port.ts';
-import type { StatusJson } from '../../node/cli/commands/status.ts';
-import { bringUp } from '../../node/cli/local-cluster/bring-up.ts';
-import { type Home, openHome } from '../../node/cli/local-cluster/home.ts';
-import { createProcessFleet } from '../../node/cli/local-cluster/process-fleet.ts';
-import { signToken } from '../../node/cli/local-cluster/token.ts';
+import type { AgentPrograms } from '../../../docker/agent-programs.ts';
+import { createDockerFleet, type DockerFleet } from '../../../docker/docker-fleet.ts';
+import type { Fleet, FleetNode } from '../../../docker/fleet.ts';
+import { isPortTaken } from '../../../docker/host-port.ts';
+import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { bringUp } from '../../../node/cli/local-cluster/bring-up.ts';
+import { type Home, openHome } from '../../../node/cli/local-cluster/home.ts';
+import { createProcessFleet } from '../../../node/cli/local-cluster/process-fleet.ts';
+import { signToken } from '../../../node/cli/local-cluster/token.ts';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(new URL('../../..', import.meta.url));
 const pollMs = 100;
 /** A large cluster is polled less often: its answers are longer, and its nodes have less of the machine. */
 const pollMsPerNode = 20;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { volumeOf } from '../../docker/container.ts';
-import type { StatusJson } from '../../node/cli/commands/status.ts';
-import type { Random } from '../../sim/engine/random.ts';
+import { volumeOf } from '../../../docker/container.ts';
+import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import type { Random } from '../../../sim/engine/random.ts';
 import { leaderOf, type Testbed } from './testbed.ts';
 
 export const faultKinds = [

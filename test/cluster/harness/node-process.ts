@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { freePort } from '../../docker/host-port.ts';
-import { openHome } from '../../node/cli/local-cluster/home.ts';
-import { signToken } from '../../node/cli/local-cluster/token.ts';
+import { freePort } from '../../../docker/host-port.ts';
+import { openHome } from '../../../node/cli/local-cluster/home.ts';
+import { signToken } from '../../../node/cli/local-cluster/token.ts';
 
-const program = fileURLToPath(new URL('../../dist/node.mjs', import.meta.url));
+const program = fileURLToPath(new URL('../../../dist/node.mjs', import.meta.url));
 
 export interface Ended {
   code: number | null;
@@ -29,7 +29,7 @@ export async function newNode(): Promise<{ directory: string; env: Record<string
     CONCLAVE_ADMIN_PORT: String(await freePort()),
     CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
-    CONCLAVE_TYPES: fileURLToPath(new URL('../../dist/agents', import.meta.url)),
+    CONCLAVE_TYPES: fileURLToPath(new URL('../../../dist/agents', import.meta.url)),
   };
   return { directory, env, token: await signToken(home) };
 }

@@ -1,12 +1,12 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ensureOwnBase } from '../../docker/base-image.ts';
-import type { Engine } from '../../docker/engine.ts';
-import { buildImage, importPython, type Python } from '../python.ts';
+import { ensureOwnBase } from '../../../docker/base-image.ts';
+import type { Engine } from '../../../docker/engine.ts';
+import { buildImage, importPython, type Python } from '../../python.ts';
 
 const python = 'conclave-test-storm-python:1';
-const example = fileURLToPath(new URL('../../examples/trading-python', import.meta.url));
+const example = fileURLToPath(new URL('../../../examples/trading-python', import.meta.url));
 
 export interface StormImages {
   /** Node and Python, for nodes that run processes of both. */

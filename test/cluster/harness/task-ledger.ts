@@ -1,5 +1,5 @@
 import { closeSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
-import { bookAfter, differences, expectedStatistics, type Tick } from '../examples/reference.ts';
+import { bookAfter, differences, expectedStatistics, type Tick } from '../../examples/reference.ts';
 
 type Line =
   | { what: 'sent'; agent: string; task: string; tick: Tick }

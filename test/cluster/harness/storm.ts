@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
-import type { StatusJson } from '../../node/cli/commands/status.ts';
-import { tableOf } from '../../node/cli/output/output.ts';
-import { bundle } from '../../node/cli/packaging/bundle.ts';
-import { packPython } from '../../node/cli/packaging/python-pack.ts';
-import { Random } from '../../sim/engine/random.ts';
+import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { tableOf } from '../../../node/cli/output/output.ts';
+import { bundle } from '../../../node/cli/packaging/bundle.ts';
+import { packPython } from '../../../node/cli/packaging/python-pack.ts';
+import { Random } from '../../../sim/engine/random.ts';
 import { Load } from './load.ts';
 import { OutsideLedger, problemsOf } from './outside-ledger.ts';
 import { type FaultKind, faultKinds, isHeld, isWhole, Storm } from './storm-faults.ts';
@@ -23,8 +23,8 @@ const silenceWithinMs = 5_000;
 const logLinesMax = 100_000;
 const kindsMin = 4;
 
-const agentsFolder = fileURLToPath(new URL('./agents', import.meta.url));
-const pythonExample = fileURLToPath(new URL('../../examples/trading-python', import.meta.url));
+const agentsFolder = fileURLToPath(new URL('../agents', import.meta.url));
+const pythonExample = fileURLToPath(new URL('../../../examples/trading-python', import.meta.url));
 
 export interface StormPlan {
   seed: string;
