@@ -42,6 +42,9 @@ ${Object.entries(roleMeanings)
   .map(([role, meaning]) => `  ${role.padEnd(9)}${meaning}`)
   .join('\n')}
 
+The first token with a name raises the cluster's log to version 2. Nodes with an
+older program cannot join after that.
+
 Examples:
   curl -H "Authorization: Bearer $(conclave token)" http://127.0.0.1:8000/api/v1/cluster/status
   conclave token --role read --token-name prometheus --expires 90d
