@@ -19,12 +19,13 @@ import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
+import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
-import { listToken, revokeToken, tokensIn } from './tokens.ts';
+import { listToken, revokeToken } from './tokens.ts';
 import type { Views } from './views.ts';
 import { nextWebhookEvents } from './webhook-feed.ts';
 

@@ -2,13 +2,8 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Done, OperationOf } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
-import type { ListedToken } from '../model/listed-token.ts';
-import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { Operator } from './operator.ts';
-
-/** The listed tokens, oldest first; with `wanted`, those with this id or name. */
-export const tokensIn = ({ tokens }: ClusterState, wanted?: string): ListedToken[] =>
-  [...tokens.values()].filter(({ id, name }) => wanted === undefined || id === wanted || name === wanted);
 
 export function listToken(
   { decisions, operator }: { decisions: Decisions; operator: Operator },

@@ -1,5 +1,5 @@
 import { errors } from '../../model/errors.ts';
-import type { TokenCommand } from '../../model/listed-token.ts';
+import type { ListedToken, TokenCommand } from '../../model/listed-token.ts';
 import { limits } from '../../model/settings.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -8,6 +8,10 @@ type Of<K extends TokenCommand['kind']> = Extract<TokenCommand, { kind: K }> & {
 
 /** An expired token stays listed for this long, since a node whose clock is behind would accept it again, ms. */
 const keptMs = 7 * 24 * 3_600_000;
+
+/** The listed tokens, oldest first; with `wanted`, those with this id or name. */
+export const tokensIn = ({ tokens }: ClusterState, wanted?: string): ListedToken[] =>
+  [...tokens.values()].filter(({ id, name }) => wanted === undefined || id === wanted || name === wanted);
 
 /** Applies the commands about tokens. Deterministic, like `apply`. */
 export const tokenAppliers = {
@@ -29,7 +33,7 @@ export const tokenAppliers = {
   },
 
   tokenRevoke(state: ClusterState, { token: wanted, revokedBy, atMs }: Of<'tokenRevoke'>): Applied {
-    const found = [...state.tokens.values()].filter(({ id, name }) => id === wanted || name === wanted);
+    const found = tokensIn(state, wanted);
     const [first] = found;
     if (first === undefined) return { ok: false, error: errors.tokenUnknown({ token: wanted }) };
     for (const token of found) state.tokens.set(token.id, { ...token, revokedMs: token.revokedMs ?? atMs });
