@@ -24,7 +24,7 @@ export function readWebhook(
   const secretFile = text('CONCLAVE_WEBHOOK_SECRET_FILE', '');
   if (url === '') return undefined;
   const parsed = URL.parse(url);
-  if (parsed?.protocol !== 'http:' && parsed?.protocol !== 'https:') throw wrongUrl('is no http or https URL');
+  if (parsed?.protocol !== 'http:' && parsed?.protocol !== 'https:') throw wrongUrl('is not an http or https URL');
   if (parsed.username !== '' || parsed.password !== '')
     throw wrongUrl('has a user or a password; the receiver checks the signature instead');
   if (secretFile === '') throw wrongSecret('is missing beside CONCLAVE_WEBHOOK_URL');

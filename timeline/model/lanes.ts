@@ -86,7 +86,7 @@ function crowdOf(stays: readonly Span[], node: string): Span[] {
   return crowd;
 }
 
-/** Stacks the stays of a node. In a full lane the wanted stays get rows first, and the last row counts the rest. */
+/** Gives the agents' bars on a node their rows. In a full lane, filtered agents come first; the last row counts the rest. */
 function stackAgents(stays: readonly Span[], node: string, isWanted: (stay: Span) => boolean): Stack {
   const all = stack(stays, 0, rowsMax);
   if (all.rest.length === 0) return all;

@@ -20,7 +20,7 @@ export interface ScreenEvents {
   onSignal(signal: EndingSignal): void;
 }
 
-/** The whole terminal. It is given back as it was at `close`, at any exit of the process, and while that is stopped. */
+/** The terminal's alternate screen. The terminal is restored at `close`, at any exit, and while the process is stopped. */
 export class Screen {
   readonly #input: ReadStream;
   readonly #output: WriteStream;

@@ -33,7 +33,7 @@ export class Compaction {
   /** Log index at which the state was last too large for a snapshot. */
   #tooLargeIndex = 0;
   #steps: Steps | undefined;
-  /** When the next step is due, ms; Infinity when there is none, or when it waits for the disk. */
+  /** When the next step is due, ms; Infinity when no snapshot is in progress, or a part is being written. */
   #deadlineMs = Number.POSITIVE_INFINITY;
 
   constructor(context: Context, state: ClusterState, records: LogRecords) {

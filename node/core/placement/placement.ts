@@ -116,7 +116,7 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
  * answer and do not become holders. They stay when there are no others, since the host may reach them. If the last
  * placement never became active and the next one would need them as well, they are dropped as if they were dead.
- * With `ring`, the host's neighbours on it are chosen wherever they are as far apart as any nodes.
+ * With `ring`, the host's neighbours are preferred, unless other nodes would cover more sites or machines.
  */
 export function chooseHolders(
   state: ClusterState,
