@@ -1,5 +1,6 @@
 import { linkTo } from '../client/address.ts';
 import type { Plan } from '../client/answers.ts';
+import { nodeName } from '../client/nodes.ts';
 import { countText, numberText } from '../parts/format.ts';
 import { type Column, LongTable } from '../parts/long-table.tsx';
 import { Status } from '../parts/marks.tsx';
@@ -56,7 +57,7 @@ type Fate = Plan['unplaced'][number] & { to_name?: string | null };
 
 const fateColumns: readonly Column<Fate>[] = [
   { title: 'Agent', widthPx: 140, cell: ({ agent }) => agent },
-  { title: 'From', widthPx: 96, cell: ({ from, from_name: name }) => name ?? from ?? 'new' },
+  { title: 'From', widthPx: 96, cell: ({ from, from_name: name }) => name ?? (from === null ? 'new' : nodeName(from)) },
   { title: 'To', widthPx: 110, cell: ({ to_name: name }) => name ?? <Status tone="warn">no node</Status> },
   {
     title: 'Why',
