@@ -40,7 +40,7 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_ON_DAMAGE', 'ignore', /is "ignore", not one of rejoin, stop/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example/', /has "https:\/\/a.example\/", not the scheme/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example,*', /has "\*"/],
-  ['CONCLAVE_WEBHOOK_URL', 'a.example/hook', /is no http or https URL/],
+  ['CONCLAVE_WEBHOOK_URL', 'a.example/hook', /is not an http or https URL/],
   ['CONCLAVE_WEBHOOK_URL', 'https://me:word@a.example/', /^(?!.*me:word).*has a user or a password/],
   ['CONCLAVE_WEBHOOK_SECRET_FILE', '', /is missing beside CONCLAVE_WEBHOOK_URL/],
   ['CONCLAVE_WEBHOOK_LEVEL', 'debug', /is "debug", not one of info, warn, error/],

@@ -63,7 +63,7 @@ function readUrl(variables: Variables, warn: Warn): string | undefined {
   }
   if (/^https?:\/\//i.test(url) && URL.canParse(url)) return url;
   const example = `http://collector:4318${whole === undefined ? '' : '/v1/traces'}`;
-  warn(`${name} is no http or https address, so tracing is off. Set it, for example: ${name}=${example}`);
+  warn(`${name} is not an http or https address, so tracing is off. Set it, for example: ${name}=${example}`);
   return undefined;
 }
 

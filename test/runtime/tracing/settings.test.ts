@@ -20,7 +20,7 @@ describe('the variables of OpenTelemetry', () => {
     [{ OTEL_SDK_DISABLED: 'TRUE' }, /^$/],
     [{ OTEL_TRACES_EXPORTER: 'none' }, /^$/],
     [{ OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc' }, /cannot send traces by gRPC/],
-    [{ OTEL_EXPORTER_OTLP_ENDPOINT: 'user:secret@127.0.0.1:4318' }, /^(?!.*secret).*is no http or https address/],
+    [{ OTEL_EXPORTER_OTLP_ENDPOINT: 'user:secret@127.0.0.1:4318' }, /^(?!.*secret).*is not an http or https address/],
   ])('%j leaves tracing off', (variables, warning) => {
     expect(read(variables)).toEqual({ settings: undefined, warned: expect.stringMatching(warning) });
   });
