@@ -31,7 +31,7 @@ export class WebhookController {
     const isAbandoned = wallMs - oldestMs > webhookLimits.retryForMs;
     const isDue = wanted !== level && (wanted !== undefined || isAbandoned);
     // An older node keeps no backlog, and would lack it for good, also after its upgrade.
-    const obstacle = isDue ? this.#logUpgrade.raise() : undefined;
+    const obstacle = isDue ? this.#logUpgrade.raise('webhook') : undefined;
     if (isDue && obstacle === undefined) this.#propose({ kind: 'webhookSet', level: wanted });
     this.#reportIfBlocked(obstacle);
     if (!hasLoss || nowMs < this.#nextLossReportMs) return;

@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { logVersion } from '../model/settings.ts';
+import { type LogFeature, logVersionFor } from '../model/settings.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import type { LoadBoard } from './load-board.ts';
 
@@ -26,34 +26,35 @@ export class LogUpgrade {
   /** Raises the version for a cluster that has grown: it needs snapshots in steps, and soon the higher limits. */
   tick(): void {
     const { agents, members } = this.#decisions.state;
-    if (agents.size > this.#context.settings.snapshotStepAgents || members.size > manyMembers) this.raise();
+    const isLarge = agents.size > this.#context.settings.snapshotStepAgents || members.size > manyMembers;
+    if (isLarge) this.raise('largeCluster');
   }
 
   /**
-   * Proposes the present version unless the log has it; a command that is proposed next is applied under it. Returns the
-   * reason when that is not possible yet.
+   * Proposes the version that the feature needs, unless the log has it; a command that is proposed next is applied under
+   * it. Returns the reason when that is not possible yet.
    */
-  raise(): string | undefined {
+  raise(feature: LogFeature): string | undefined {
     const decisions = this.#decisions;
-    if (decisions.state.logVersion >= logVersion || decisions.isProposed('logVersion', '')) return undefined;
+    const version = logVersionFor[feature];
+    if (decisions.state.logVersion >= version || decisions.isProposed('logVersion', `${version}`)) return undefined;
     if (decisions.countProposed('memberJoin') > 0 || decisions.state.members.size === 0) return 'a node is joining';
-    const older = [...decisions.state.members.values()].filter((member) => this.#mayBeOlder(member));
+    // A dead member counts, since it may come back with the program that it had.
+    const older = [...decisions.state.members.values()].filter(
+      (member) => this.#versionOf(member) < version && member.membership !== 'left',
+    );
     if (older.length > 0) {
       const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);
       const more = older.length > namesToldMax ? ` and ${older.length - namesToldMax} more` : '';
-      return `every member needs a program of log version ${logVersion}, so upgrade ${names.join(', ')}${more} first`;
+      return `every member needs a program of log version ${version}, so upgrade ${names.join(', ')}${more} first`;
     }
-    decisions.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version: logVersion });
+    decisions.proposeOnce('logVersion', `${version}`, { kind: 'logVersionRaise', version });
     return undefined;
   }
 
-  /**
-   * A dead member counts, since it may come back with the program that it had. An older leader leaves the version out of
-   * the entry that admits a node, so the node's load reports have it as well.
-   */
-  #mayBeOlder({ node, boot, profile, membership }: Member): boolean {
+  /** An older leader leaves the version out of the entry that admits a node, so the node's load reports have it as well. */
+  #versionOf({ node, boot, profile }: Member): number {
     const load = this.#loads.of(node);
-    const version = profile.logVersion ?? (load?.boot === boot ? load.logVersion : undefined);
-    return membership !== 'left' && (version ?? 1) < logVersion;
+    return profile.logVersion ?? (load?.boot === boot ? load.logVersion : undefined) ?? 1;
   }
 }

@@ -323,8 +323,15 @@ export const agentPriorityDefault = 5;
  */
 export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 300_000 } as const;
 
-/** Version of the rules by which this program applies the log. Version 2 has higher limits, tokens and the webhook. */
-export const logVersion = 2;
+/**
+ * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
+ * audit of requests.
+ */
+export const logVersionFor = { largeCluster: 2, tokens: 2, webhook: 2, access: 3, registrants: 3 } as const;
+export type LogFeature = keyof typeof logVersionFor;
+
+/** The newest version of the rules by which this program can apply the log. */
+export const logVersion = Math.max(...Object.values(logVersionFor));
 
 /** Limits on what a node stores. Beyond them, a node refuses requests instead of using more memory. */
 export const limits = {

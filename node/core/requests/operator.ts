@@ -9,6 +9,7 @@ import type { Fitness } from '../membership/fitness.ts';
 import { lostText } from '../model/agent-loss.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
+import type { LogFeature } from '../model/settings.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -354,8 +355,8 @@ export class Operator {
   }
 
   /** See `LogUpgrade.raise`. */
-  raiseLogVersion(): string | undefined {
-    return this.#manager.logUpgrade.raise();
+  raiseLogVersion(feature: LogFeature): string | undefined {
+    return this.#manager.logUpgrade.raise(feature);
   }
 
   orderRebalance({ wish }: OperationOf<'orderRebalance'>, by: Serial, done: Done<'orderRebalance'>): void {

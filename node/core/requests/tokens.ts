@@ -12,7 +12,7 @@ export function listToken(
   done: Done<'listToken'>,
 ): void {
   // An older node would leave the list out of its snapshots, and a revoked token would be valid again.
-  const reason = operator.raiseLogVersion();
+  const reason = operator.raiseLogVersion('tokens');
   if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
   decisions.propose({ kind: 'tokenList', token, by }, (result) =>
     done(result.ok ? { ok: true, result: tokensIn(decisions.state, token.id) } : result),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { logVersion } from '../../../node/core/model/settings.ts';
+import { logVersionFor } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { limitsOf } from '../../../node/core/state-machine/cluster-limits.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -19,7 +19,7 @@ const join = (node: string, program: 'old' | 'new', boot = 1): Draft => ({
   node,
   boot,
   start: `${node}/${boot}`,
-  profile: program === 'old' ? profile : { ...profile, logVersion },
+  profile: program === 'old' ? profile : { ...profile, logVersion: logVersionFor.largeCluster },
 });
 
 const spec = { agentType: 't', source: 'code', strategy: 'least_loaded', capabilities: [], holders: 1 };
@@ -32,7 +32,7 @@ const create = (count: number): Draft => ({
   request: undefined,
 });
 
-const raise: Draft = { kind: 'logVersionRaise', version: logVersion };
+const raise: Draft = { kind: 'logVersionRaise', version: logVersionFor.largeCluster };
 
 function fill(state: ClusterState, members: number): void {
   while (state.members.size < members) expect(refusalOf(state, join(`n${state.members.size}`, 'new'))).toBeUndefined();
