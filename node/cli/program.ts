@@ -2,6 +2,7 @@ import { Command, CommanderError, InvalidArgumentError, Option } from 'commander
 import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
+import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
@@ -55,7 +56,7 @@ Examples:
 
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
-  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens'],
+  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'accounts'],
   'Cluster and nodes': [
     'status',
     'top',
@@ -206,6 +207,7 @@ function registerFleetCommands(program: Command, session: Session): void {
       session.exitCode = await logs(wanted, { name, json, lines }, console);
     });
   registerToken(program, session);
+  registerAccounts(program, session);
 }
 
 interface Reading {

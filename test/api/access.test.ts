@@ -37,6 +37,7 @@ const read = [
   ...guarded
     .filter(({ method }) => method === 'GET')
     .map(nameOf)
+    .filter((name) => name !== 'GET /accounts')
     .filter((name) => name !== 'GET /tokens'),
   'POST /events/ticket',
   'POST /plan',
@@ -73,6 +74,10 @@ const admin = [
   ...operate,
   'POST /agents/:agent/recover',
   'DELETE /agents/:agent/forks/:fork',
+  'GET /accounts',
+  'POST /accounts',
+  'PUT /accounts/:account/password',
+  'DELETE /accounts/:account',
   'GET /tokens',
   'POST /tokens',
   'DELETE /tokens/:token',

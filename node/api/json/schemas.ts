@@ -1,6 +1,7 @@
 import { type Static, Type } from 'typebox';
 import { consistencies } from '../../core/interface/operation.ts';
 import { taskPattern } from '../../core/interface/operation-check.ts';
+import { accountNamePattern } from '../../core/model/access/account.ts';
 import { isolations, partitions } from '../../core/model/agent-spec.ts';
 import { eventLevels } from '../../core/model/event-codes.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../core/model/settings.ts';
@@ -21,6 +22,7 @@ export const patternWords: ReadonlyMap<string, string> = new Map([
   [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
   [idsPattern, '1 to 100 names of agents, separated by commas'],
+  [accountNamePattern.source, '1 to 128 letters, digits and "._@+-", beginning with a letter or digit'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ]);

@@ -1,4 +1,5 @@
 import { Type } from 'typebox';
+import { accountRoutes } from './access/account-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
@@ -34,6 +35,7 @@ export const allRoutes: readonly Route[] = [
   ...typeRoutes,
   ...groupRoutes,
   ...eventRoutes,
+  ...accountRoutes,
   ...tokenRoutes,
   {
     method: 'GET',

@@ -16,6 +16,7 @@ interface Schema {
 const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
   ['Cluster and nodes', /\/cluster\/(status|nodes|rebalance|plan)/],
+  ['Accounts', /\/cluster\/accounts/],
   ['Tokens', /\/cluster\/token/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],

@@ -1,6 +1,7 @@
 import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -101,6 +102,7 @@ export type Operation =
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
+  | AccountOperation
   | { type: 'tokens'; consistency: 'leader' }
   | { type: 'listToken'; token: ListedToken }
   /** `token`: an id, or the name of any number of tokens. */
@@ -404,6 +406,10 @@ export interface Results {
   applyPlan: PlanApplied;
   rebalance: RebalanceView;
   orderRebalance: RebalanceView;
+  accounts: Account[];
+  addAccount: Account[];
+  setAccountPassword: Account[];
+  removeAccount: Account[];
   tokens: ListedToken[];
   listToken: ListedToken[];
   revokeToken: ListedToken[];

@@ -52,6 +52,17 @@ const definitions = {
     (d) =>
       `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the path, or use another token.`,
   ),
+  accountUnknown: define<{ name: string }>(
+    404,
+    'there is no such account',
+    (d) => `There is no account "${d.name}". Nothing was changed. "conclave accounts" lists the accounts.`,
+  ),
+  accountExists: define<{ name: string }>(
+    409,
+    'an account has this name',
+    (d) =>
+      `There is an account "${d.name}" already. Nothing was changed. "conclave accounts password" sets its password.`,
+  ),
   tokenUnknown: define<{ token: string }>(
     404,
     'no listed token has this name or id',

@@ -17,10 +17,13 @@ import { decodeOperation } from '../interface/operation-codec.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
+import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount } from '../model/access/account.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
+import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
+import { changeAccounts } from './accounts.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
@@ -253,6 +256,13 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
   undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
+  accounts: query(checkAccounts, 'leader', ({ name }, { decisions }) => ({
+    ok: true,
+    result: accountsIn(decisions.state, name),
+  })),
+  addAccount: command<'addAccount'>(checkAddAccount, changeAccounts),
+  setAccountPassword: command<'setAccountPassword'>(checkAccountPassword, changeAccounts),
+  removeAccount: command<'removeAccount'>(checkAccountName, changeAccounts),
   tokens: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
     ok: true,
     result: tokensIn(decisions.state),

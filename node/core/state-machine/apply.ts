@@ -21,6 +21,7 @@ import type { TypeCode } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
+import { accountAppliers } from './appliers/account-apply.ts';
 import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
 import { drainAppliers, drainOfNextStart } from './appliers/drain-apply.ts';
@@ -69,6 +70,7 @@ const appliers: Appliers = {
   ...planAppliers,
   ...groupAppliers,
   ...rebalanceAppliers,
+  ...accountAppliers,
   ...tokenAppliers,
   ...goneMembersAppliers,
   ...exitReasonAppliers,

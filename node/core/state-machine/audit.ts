@@ -14,6 +14,9 @@ const rare: ReadonlySet<string> = new Set([
   'drainDone',
   'agentRecovered',
   'logVersionRaised',
+  'accountAdded',
+  'accountPasswordSet',
+  'accountRemoved',
   'tokenListed',
   'tokenRevoked',
 ]);

@@ -1,4 +1,5 @@
 import { Sessions } from '../../../consensus/sessions.ts';
+import type { Account } from '../model/access/account.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
@@ -119,6 +120,8 @@ export class ClusterState {
    * `limits.requestsRememberedMax`.
    */
   readonly requests = new Map<string, RememberedRequest>();
+  /** The accounts for the earlier system's login, by name. */
+  readonly accounts = new Map<string, Account>();
   /** The tokens that can be revoked, by id. */
   readonly tokens = new Map<string, ListedToken>();
   readonly audit = new Audit();

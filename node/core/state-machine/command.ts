@@ -1,6 +1,7 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import type { AccountCommand } from '../model/access/account.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -99,6 +100,7 @@ export type Command = { atMs: number; by?: Serial } & (
   | BranchCommand
   | RolloutCommand
   | CrashLoopCommand
+  | AccountCommand
   | RebalanceCommand
   | TokenCommand
   /** Proposed only when every member knows that version. */

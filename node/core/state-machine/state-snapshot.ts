@@ -1,4 +1,5 @@
 import type { Report } from '../interface/effect.ts';
+import type { Account } from '../model/access/account.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { ListedToken } from '../model/listed-token.ts';
@@ -27,6 +28,8 @@ interface Head {
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
   audit: readonly Report[];
+  /** Left out when there are none. */
+  accounts?: [string, Account][] | undefined;
   /** Left out when there are none. */
   tokens?: [string, ListedToken][] | undefined;
   /** Left out when it is 1. */
@@ -120,6 +123,7 @@ function headOf(state: ClusterState): Head {
     voterNote,
     rebalance,
     audit: audit.reports,
+    accounts: state.accounts.size > 0 ? [...state.accounts] : undefined,
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
@@ -197,6 +201,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.logVersion = head.logVersion ?? 1;
   state.webhook.load(head.webhook);
   state.names.forget();
+  fill(state.accounts, head.accounts ?? []);
   fill(state.tokens, head.tokens ?? []);
   let at = lengthBytes + headBytes;
   const next = (length: number): Uint8Array => {

@@ -1,0 +1,89 @@
+import { readFile } from 'node:fs/promises';
+import type { Command } from 'commander';
+import type { AccountsAnswer } from '../../../api/routes/access/account-routes.ts';
+import { fileText, isGarbled } from '../../../core/primitives/file-text.ts';
+import { partOf } from '../../client/agent-path.ts';
+import type { Client } from '../../client/client.ts';
+import type { Session } from '../../client/session.ts';
+import { UsageError } from '../../output/command-error.ts';
+import { print, tableOf } from '../../output/output.ts';
+import { roleOption } from '../token.ts';
+
+/** Reads a password as an editor or a shell saved it. Throws `UsageError`, which has nothing of the file's content. */
+export async function readPassword(file: string): Promise<string> {
+  const wrong = (problem: string): UsageError =>
+    new UsageError(`The password file ${file} ${problem}. Nothing was changed. Give a file with one line in UTF-8.`);
+  const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
+    throw wrong(`cannot be read (${error.code})`);
+  });
+  const [password, second] = fileText(bytes)
+    .split(/[\r\n]/)
+    .filter((line) => line.trim() !== '');
+  if (password === undefined) throw wrong('is empty');
+  if (second !== undefined) throw wrong('has more than one line');
+  if (isGarbled(password)) throw wrong('is in another encoding');
+  return password;
+}
+
+function accountsText({ accounts }: AccountsAnswer): string {
+  if (accounts.length === 0) return 'There is no account. "conclave accounts add <name>" makes one.';
+  const rows = accounts.map(({ name, login, role, changed_ms: changedMs }) => [
+    name,
+    login,
+    role,
+    `${new Date(changedMs).toISOString().slice(0, 16)}Z`,
+  ]);
+  return tableOf(['NAME', 'LOGIN', 'ROLE', 'PASSWORD SET'], rows);
+}
+
+const addHelp = `
+The first account raises the cluster's log to version 3. Nodes with an older
+program cannot join after that.
+
+Examples:
+  conclave accounts add admin@trading.system --role admin --password-file pw
+  conclave accounts add site-1 --login admin@trading.system --role task \\
+    --password-file site-1.pw`;
+
+const passwordFile = ['--password-file <file>', 'file with the password, of at least 8 characters'] as const;
+
+export function registerAccounts(program: Command, session: Session): void {
+  const show = (call: (client: Client) => Promise<AccountsAnswer>) =>
+    session.withClient(async (client, { json }) => {
+      const answer = await call(client);
+      print(session.console, json, answer, () => accountsText(answer));
+    });
+  const accounts = program.command('accounts').description("list, add or remove accounts for the earlier system's API");
+  accounts
+    .command('list', { isDefault: true })
+    .description('list the accounts')
+    .addHelpText('after', '\nExample:\n  conclave accounts list')
+    .action(() => show((client) => client.get('/accounts')));
+  accounts
+    .command('add')
+    .argument('<name>', 'name of the account')
+    .description('add an account')
+    .addOption(roleOption('read'))
+    .requiredOption(...passwordFile)
+    .option('--login <name>', "the name that its clients send (default: the account's)")
+    .addHelpText('after', addHelp)
+    .action(
+      (name: string, { role, login, passwordFile: file }: { role: string; login?: string; passwordFile: string }) =>
+        show(async (client) => client.post('/accounts', { name, login, role, password: await readPassword(file) })),
+    );
+  accounts
+    .command('password')
+    .argument('<name>', 'name of the account')
+    .description('set a new password, which ends the tokens of the account')
+    .requiredOption(...passwordFile)
+    .addHelpText('after', '\nExample:\n  conclave accounts password site-1 --password-file new.pw')
+    .action((name: string, { passwordFile: file }: { passwordFile: string }) =>
+      show(async (client) => client.put(`/accounts/${partOf(name)}/password`, { password: await readPassword(file) })),
+    );
+  accounts
+    .command('remove')
+    .argument('<name>', 'name of the account')
+    .description('remove an account, which ends its tokens')
+    .addHelpText('after', '\nExample:\n  conclave accounts remove site-1')
+    .action((name: string) => show((client) => client.delete(`/accounts/${partOf(name)}`)));
+}
