@@ -4,7 +4,7 @@ import { isAbsolute } from 'node:path';
 import { imagePattern } from './core/model/container-spec.ts';
 import { eventLevels } from './core/model/event-codes.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
-import { nameText, whatIsWrongWithName } from './core/primitives/name-text.ts';
+import { nameText, nodeNamePattern, whatIsWrongWithName } from './core/primitives/name-text.ts';
 import type { Profile } from './core/wire/message.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 import { readOffer } from './offer-settings.ts';
@@ -175,7 +175,7 @@ function readName(variable: string, text: string, example: string): string {
 }
 
 function checkNodeName(name: string): string {
-  if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(name)) return name;
+  if (nodeNamePattern.test(name)) return name;
   const problem = `is ${quoted(name)}, not up to 63 letters from a to z, digits, dots, dashes and underscores, the first a letter or a digit`;
   throw new EnvironmentError('CONCLAVE_NAME', problem, 'node-1');
 }

@@ -1,6 +1,7 @@
 import { ownResources } from './control-groups.ts';
 import { idPattern } from './core/interface/operation-check.ts';
 import { namePattern } from './core/model/constraints.ts';
+import { labelPattern } from './core/primitives/name-text.ts';
 import type { Profile } from './core/wire/message.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 
@@ -18,7 +19,7 @@ interface PartForm {
 }
 
 const labelForm: PartForm = {
-  pattern: /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}(=[A-Za-z0-9._/:-]{0,62})?$/,
+  pattern: labelPattern,
   rule: 'a name of up to 63 letters from a to z, digits, dots, dashes, underscores and slashes, perhaps with = and a value of the same kind',
 };
 const typeForm: PartForm = {

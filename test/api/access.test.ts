@@ -38,7 +38,7 @@ const read = [
     .filter(({ method }) => method === 'GET')
     .map(nameOf)
     .filter((name) => name !== 'GET /accounts')
-    .filter((name) => name !== 'GET /tokens'),
+    .filter((name) => !['GET /tokens', 'GET /invitations'].includes(name)),
   'POST /events/ticket',
   'POST /plan',
   'POST /types/:type/compare',
@@ -78,6 +78,9 @@ const admin = [
   'POST /accounts',
   'PUT /accounts/:account/password',
   'DELETE /accounts/:account',
+  'GET /invitations',
+  'POST /invitations',
+  'DELETE /invitations/:invitation',
   'GET /tokens',
   'POST /tokens',
   'DELETE /tokens/:token',

@@ -14,6 +14,7 @@ import type {
   Outcome,
   Results,
 } from '../../node/core/interface/operation.ts';
+import type { InvitationView } from '../../node/core/model/access/invitation.ts';
 import type { BranchEntry } from '../../node/core/model/branch.ts';
 import type { DrainView } from '../../node/core/model/drain.ts';
 import { type ConclaveError, toErrorBody } from '../../node/core/model/errors.ts';
@@ -24,6 +25,16 @@ import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
+
+const invitationView: InvitationView = {
+  id: 'i1',
+  status: 'open',
+  expiresMs: 1_000,
+  uses: 1,
+  admitted: [],
+  mayVote: true,
+  invitedBy: 'operator',
+};
 
 const keys = generateKeyPairSync('ed25519');
 export const privateKey = keys.privateKey;
@@ -315,6 +326,14 @@ const defaults: Required<Answers> = {
   }),
   applyPlan: ({ moves }) => ({ index: 43, moves: moves.length }),
   undrain: ({ node }) => ({ node: nodeView(3, { id: node }) }),
+  invite: ({ invitation: { secretHash: _, ...invitation }, validMs }) => ({
+    ...invitationView,
+    ...invitation,
+    expiresMs: validMs,
+  }),
+  invitations: () => [invitationView],
+  withdrawInvitation: ({ id }) => ({ ...invitationView, id, status: 'withdrawn' }),
+  redeemInvitation: () => ({ invitedBy: 'operator', mayVote: true }),
   rebalance: () => rebalanceView(),
   accounts: () => [],
   addAccount: ({ account }) => [{ ...account, changedMs: 1_000 }],

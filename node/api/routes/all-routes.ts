@@ -1,5 +1,6 @@
 import { Type } from 'typebox';
 import { accountRoutes } from './access/account-routes.ts';
+import { invitationRoutes } from './access/invitation-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
@@ -24,6 +25,7 @@ export const allRoutes: readonly Route[] = [
   ...healthRoutes,
   ...metricsRoutes,
   ...nodeRoutes,
+  ...invitationRoutes,
   ...planRoutes,
   ...rebalanceRoutes,
   ...agentRoutes,

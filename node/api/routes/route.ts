@@ -2,6 +2,7 @@ import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
+import { tokenNameLengthMax } from '../../core/model/listed-token.ts';
 import { validate } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
@@ -116,6 +117,9 @@ export const rawHeaders = (api: Api, reply: FastifyReply): Record<string, string
   ...(reply.getHeaders() as Record<string, string>),
   ...api.headers(),
 });
+
+/** The name of the request's token, as the log records it. */
+export const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
 
 export const agentOf = (request: FastifyRequest): string => (request.params as AgentParams).agent;
 

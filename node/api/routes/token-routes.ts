@@ -1,10 +1,9 @@
-import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
 import { type ListedToken, roles, tokenNameLengthMax } from '../../core/model/listed-token.ts';
 import { list, number, orNull, text } from '../json/fields.ts';
 import { idPattern } from '../json/schemas.ts';
 import type { Caller } from './access.ts';
-import { base, perform, type Route, read } from './route.ts';
+import { base, nameOfCaller, perform, type Route, read } from './route.ts';
 
 const claims = {
   name: text(),
@@ -52,8 +51,6 @@ const tokensJson = (tokens: readonly ListedToken[]): TokensAnswer => ({
     revoked_ms: revokedMs ?? null,
   })),
 });
-
-const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
 
 /** The routes about the caller's token, and about the list of those that can be revoked. */
 export const tokenRoutes: readonly Route[] = [

@@ -1,4 +1,5 @@
 import { isCapability } from '../../../strategies/capability.ts';
+import { invitationLimits } from '../model/access/invitation.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
@@ -7,6 +8,7 @@ import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
 import { limits } from '../model/settings.ts';
 import { interpreterPattern } from '../model/type-capability.ts';
+import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../primitives/name-text.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../primitives/plain-json.ts';
 import type { MessageOf } from '../wire/message.ts';
 import { type Consistency, consistencies } from './operation.ts';
@@ -202,6 +204,31 @@ export function checkPlan({ consistency, asked }: Fields): string | undefined {
   const isRight = isListOf(nodes, limits.membersMax, isId) && isListOf(sites, limits.membersMax, isSite);
   return isRight ? undefined : 'loss: nodes and sites';
 }
+
+const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
+const isSha256 = (value: unknown): boolean => matches(/^[0-9a-f]{64}$/, value);
+
+export const checkInvite: Check = ({ invitation, validMs }) => {
+  if (!isObject(invitation)) return 'invitation';
+  const { id, secretHash, uses, site = 'any', labels = [], mayVote, invitedBy } = invitation;
+  const { usesMax, validMsMax, labelsMax } = invitationLimits;
+  if (!isCount(uses, usesMax)) return `number of uses: 1 to ${usesMax}`;
+  if (!isCount(validMs, validMsMax)) return 'duration: at most a year';
+  const problem = typeof site === 'string' && site !== '' ? whatIsWrongWithName(site) : 'is empty';
+  if (problem !== undefined) return `site: it ${problem}`;
+  if (!isListOf(labels, labelsMax, (label) => matches(labelPattern, label)))
+    return `label: at most ${labelsMax}, each a name and a value of up to 63 letters, digits and "._/-"`;
+  const isComplete = isId(id) && isSha256(secretHash) && typeof mayVote === 'boolean';
+  return isComplete && isText(invitedBy, tokenNameLengthMax) ? undefined : 'invitation';
+};
+
+export const checkWithdrawInvitation: Check = ({ id, withdrawnBy }) =>
+  isId(id) && isText(withdrawnBy, tokenNameLengthMax) ? undefined : 'invitation';
+
+export const checkRedeemInvitation: Check = (f) => {
+  if (!isId(f.id) || !isSha256(f.secretHash)) return 'invitation';
+  return matches(nodeNamePattern, f.name) ? checkNode(f) : 'name: up to 63 letters, digits and "._-"';
+};
 
 export function checkApplyPlan({ request, contentHash, version, drain, moves }: Fields): string | undefined {
   if (request !== undefined && !isText(request, 256)) return 'request';

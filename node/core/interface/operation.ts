@@ -2,6 +2,7 @@ import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
+import type { InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -99,6 +100,7 @@ export type Operation =
    */
   | { type: 'drain'; node: NodeId; deadlineMs?: number }
   | { type: 'undrain'; node: NodeId }
+  | InvitationOperation
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
@@ -402,6 +404,11 @@ export interface Results {
   recoverAgent: Omit<AgentLoss, 'index'> & { agent: string; waits?: FenceView | undefined; text: string };
   drain: { node: NodeView };
   undrain: { node: NodeView };
+  invite: InvitationView;
+  invitations: InvitationView[];
+  withdrawInvitation: InvitationView;
+  /** A node that was a member before keeps the rights that it had. */
+  redeemInvitation: Rights & { invitedBy: string };
   plan: Plan;
   applyPlan: PlanApplied;
   rebalance: RebalanceView;

@@ -138,6 +138,7 @@ export class VoterChanges {
       membership: 'dead',
       since: 0,
       suspect: true,
+      mayVote: this.#mayVote(node),
       draining: false,
       answers: deadMs < answeringMs,
       behind: undefined,
@@ -161,6 +162,7 @@ export class VoterChanges {
       membership,
       since,
       suspect: this.#isSuspect(node),
+      mayVote: this.#mayVote(node),
       draining: drain !== undefined,
       answers: node === self || nowMs - (progress?.lastAckMs ?? Number.NEGATIVE_INFINITY) < answersWithinMs,
       behind: matched > 0 ? raft.lastIndex - matched : undefined,
@@ -175,6 +177,10 @@ export class VoterChanges {
     const { nowMs } = this.#context;
     this.#ledSinceMs ??= nowMs;
     return nowMs - Math.max(lastAckMs, this.#ledSinceMs);
+  }
+
+  #mayVote(node: NodeId): boolean {
+    return this.#decisions.state.admissions.mayVote(node);
   }
 
   #isSuspect(node: NodeId): boolean {

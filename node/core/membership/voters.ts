@@ -13,6 +13,8 @@ export interface VoterCandidate {
    */
   since: number;
   suspect: boolean;
+  /** False for a member whose invitation gave it no vote, and for one that is being removed. */
+  mayVote: boolean;
   /** Whether the member is being drained, and so is to give its vote to another one. */
   draining: boolean;
   /** Whether the member answered the leader a moment ago. */
@@ -87,6 +89,7 @@ export function whyNoVoter(picture: VoterPicture, rules: VoterRules, node: NodeI
   const member = picture.members.get(node);
   if (member === undefined) return 'it is no member';
   if (member.membership !== 'alive') return member.membership === 'left' ? 'it left' : 'it is dead';
+  if (!member.mayVote) return 'its invitation does not let it vote';
   if (picture.voters.length >= rules.votersMax && lostVoters(picture, rules).length === 0) {
     return `${picture.voters.length} voters are enough`;
   }
@@ -174,7 +177,7 @@ function bestLearner(picture: VoterPicture, rules: VoterRules): VoterCandidate |
   const held = votersBySite(picture);
   const of = ({ site }: VoterCandidate): number => held.get(site) ?? 0;
   return [...picture.members.values()]
-    .filter((member) => !picture.voters.includes(member.node) && member.membership === 'alive')
+    .filter((member) => !picture.voters.includes(member.node) && member.membership === 'alive' && member.mayVote)
     .filter((member) => whyUnfit(member, rules) === undefined)
     .sort((a, b) => of(a) - of(b) || a.since - b.since || (a.node < b.node ? -1 : 1))[0];
 }
@@ -202,8 +205,8 @@ function handOver(picture: VoterPicture, rules: VoterRules): VoterChange | undef
 /** Whether another member could become a voter, even if not at this moment. */
 const hasSpare = ({ voters, members }: VoterPicture, { voterGraceMs }: VoterRules): boolean =>
   [...members.values()].some(
-    ({ node, membership, draining, suspect, silentMs }) =>
-      !voters.includes(node) && membership === 'alive' && !draining && !suspect && silentMs < voterGraceMs,
+    ({ node, membership, mayVote, draining, suspect, silentMs }) =>
+      !voters.includes(node) && membership === 'alive' && mayVote && !draining && !suspect && silentMs < voterGraceMs,
   );
 
 /**

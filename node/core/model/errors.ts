@@ -206,6 +206,44 @@ const definitions = {
         ? `Node "${d.node}" has left the cluster. Nothing was changed. It joins again when it is started.`
         : `There is no node "${d.node}". Nothing was changed. "conclave status" lists the nodes.`,
   ),
+  nodeRemoved: define<{ node: string }>(
+    410,
+    'the node was removed from the cluster for good',
+    (d) =>
+      `Node "${d.node}" was removed from the cluster for good. Nothing was changed. Its host can join as a new node, with an ` +
+      'empty data directory and a new invitation.',
+  ),
+  nodeNameTaken: define<{ name: string }>(
+    409,
+    'a living member has the name under which a node wants to join',
+    (d) => `A member has the name "${d.name}" already. The invitation was not used. Join under another name.`,
+  ),
+  invitationUnknown: define<{ id: string }>(
+    404,
+    'the cluster has no such invitation, or its secret is another one',
+    (d) =>
+      `The cluster knows no invitation ${d.id}: it is mistyped, or it ended long ago. Nothing was changed. "conclave invite" ` +
+      'makes a new one.',
+  ),
+  invitationExpired: define<{ id: string; agoS: number }>(
+    410,
+    'the time of the invitation is over',
+    (d) =>
+      `The invitation ${d.id} expired ${d.agoS} s ago, by the clock of the cluster's leader. Nothing was changed. ` +
+      '"conclave invite" makes a new one.',
+  ),
+  invitationUsedUp: define<{ id: string; uses: number }>(
+    410,
+    'the invitation has admitted as many nodes as it may',
+    (d) =>
+      `The invitation ${d.id} is used up: it has admitted ${d.uses} ${d.uses === 1 ? 'node' : 'nodes'}. Nothing was changed. ` +
+      '"conclave invite" makes a new one.',
+  ),
+  invitationWithdrawn: define<{ id: string }>(
+    410,
+    'an operator withdrew the invitation',
+    (d) => `The invitation ${d.id} was withdrawn. Nothing was changed. "conclave invite" makes a new one.`,
+  ),
   siteUnknown: define<{ site: string }>(
     404,
     'no living node is on a site of that name',

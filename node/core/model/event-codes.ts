@@ -52,6 +52,9 @@ export const eventCodes = {
     'a node was asked to stop, and ended before its drain was complete; its agents are recovered elsewhere',
   ),
   membersForgotten: cluster('info', 'the log removed nodes that were gone for long'),
+  invitationCreated: cluster('info', 'an operator made an invitation'),
+  invitationRedeemed: cluster('info', 'a node used an invitation; the text says who invited it'),
+  invitationWithdrawn: cluster('info', 'an operator withdrew an invitation'),
   joinRefused: reported(
     'error',
     'a node is not admitted: its disk is an older copy, or the cluster is full. The text says what to do',

@@ -1,6 +1,10 @@
 /** Longest name of a site, a machine or a capability, in characters. Requirements of agents can name no longer ones. */
 const nameLengthMax = 128;
 
+export const nodeNamePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+/** A label or a taint of a node: `key` or `key=value`. */
+export const labelPattern = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}(=[A-Za-z0-9._/:-]{0,62})?$/;
+
 /** Normalizes a name so that names can be compared: the same word can be written with different code points. */
 export const nameText = (text: string): string => text.normalize('NFC').trim();
 

@@ -23,6 +23,7 @@ import type { Fields } from '../primitives/plain-json.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
+import { invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { changeAccounts } from './accounts.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
@@ -255,6 +256,10 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   recoverAgent: command(check.checkRecoverAgent, ({ operator }, ...info) => operator.recoverAgent(...info)),
   drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
   undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
+  invite: command(check.checkInvite, invite),
+  invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
+  withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
+  redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
   accounts: query(checkAccounts, 'leader', ({ name }, { decisions }) => ({
     ok: true,

@@ -19,6 +19,7 @@ import {
 } from '../model/type-capability.ts';
 import type { TypeCode } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
+import { admitProfile, invitationAppliers } from './access/invitation-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
 import { accountAppliers } from './appliers/account-apply.ts';
@@ -73,6 +74,7 @@ const appliers: Appliers = {
   ...accountAppliers,
   ...tokenAppliers,
   ...goneMembersAppliers,
+  ...invitationAppliers,
   ...exitReasonAppliers,
   ...webhookAppliers,
   agentRecover: applyAcceptLoss,
@@ -86,7 +88,8 @@ const appliers: Appliers = {
       return refuse(`node ${profile.name} is a member already`);
     if (known !== undefined) state.changeMembership(known, 'alive', index);
     const drain = drainOfNextStart(known, index);
-    state.members.set(node, { node, boot, start, profile, membership: 'alive', since: index, drain });
+    const admitted = admitProfile(state, node, profile);
+    state.members.set(node, { node, boot, start, profile: admitted, membership: 'alive', since: index, drain });
     state.sessions.open(String(index), index);
     const text = `${profile.name} joined${drain === undefined ? '' : ', and is drained as before'}`;
     return accepted('memberJoined', text, { node, boot, name: profile.name, draining: drain !== undefined });

@@ -11,6 +11,7 @@ import type { Rollout, RolloutEnd } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
+import { Admissions } from './access/admissions.ts';
 import type { AgentRecord, Placement } from './agent-record.ts';
 import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
@@ -94,6 +95,7 @@ export class ClusterState {
   /** Moves of accepted plans that have not begun yet, by agent. */
   readonly plannedMoves = new Map<string, PlannedMove>();
   readonly members = new Map<NodeId, Member>();
+  readonly admissions = new Admissions();
   readonly agents = new AgentTable();
   /** The resources of each node that are taken by agents; derived from the agents' records. */
   readonly reservations = new Reservations();

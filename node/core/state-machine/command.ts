@@ -2,6 +2,7 @@ import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AccountCommand } from '../model/access/account.ts';
+import type { InvitationCommand } from '../model/access/invitation.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -40,6 +41,7 @@ export type Command = { atMs: number; by?: Serial } & (
   | { kind: 'memberDead'; node: NodeId; boot: number; accusers: NodeId[] }
   | { kind: 'memberLeft'; node: NodeId; boot: number }
   | MembersForgetCommand
+  | InvitationCommand
   /** Notes why the next Raft configuration adds or removes a voter. */
   | { kind: 'voterNote'; node: NodeId; votes: boolean; reason: string }
   | ({

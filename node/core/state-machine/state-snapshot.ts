@@ -7,6 +7,7 @@ import type { PlannedMove } from '../model/plan.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId } from '../wire/message.ts';
+import type { StoredAdmissions } from './access/admissions.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
 
@@ -24,6 +25,7 @@ interface Head {
   groups?: [string, GroupRecord][] | undefined;
   /** Name, agents and content hash of each request, if it has one. */
   requests: [string, string[], number?][];
+  admissions?: StoredAdmissions | undefined;
   voters: [NodeId, Voter][];
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
@@ -119,6 +121,7 @@ function headOf(state: ClusterState): Head {
     requests: [...requests].map(([request, { agents: made, contentHash }]) =>
       contentHash === undefined ? [request, made] : [request, made, contentHash],
     ),
+    admissions: state.admissions.encode(),
     voters: [...voters],
     voterNote,
     rebalance,
@@ -187,6 +190,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   fill(state.plannedMoves, head.planned);
   state.sessions.load(head.sessions);
   fill(state.members, head.members);
+  state.admissions.load(head.admissions);
   fill(state.deletedAgents, head.ending);
   fill(state.types, head.types);
   fill(state.groups, head.groups ?? []);

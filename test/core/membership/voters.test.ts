@@ -25,6 +25,7 @@ function member(number: number, changes: Partial<VoterCandidate> = {}): VoterCan
     answers: true,
     behind: 0,
     stableMs: 60_000,
+    mayVote: true,
     deadMs: 0,
     silentMs: 0,
     ...changes,

@@ -1,0 +1,97 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { type Static, Type } from 'typebox';
+import { type InvitationView, invitationLimits } from '../../../core/model/access/invitation.ts';
+import { nameText } from '../../../core/primitives/name-text.ts';
+import { labelOf } from '../../../core/state-machine/offer.ts';
+import { flag, list, mapOf, number, orNull, text } from '../../json/fields.ts';
+import { idPattern } from '../../json/schemas.ts';
+import { base, nameOfCaller, perform, type Route, read } from '../route.ts';
+
+const InvitationAnswer = Type.Object({
+  id: text(),
+  status: Type.Enum(['open', 'used_up', 'expired', 'withdrawn']),
+  expires_ms: number("by the leader's clock"),
+  uses: number('number of nodes that it admits in all'),
+  admitted: list(text(), 'ids of the nodes that have used it'),
+  site: orNull(text(), 'null: the node chooses'),
+  labels: orNull(mapOf(text()), 'null: the node chooses'),
+  may_vote: flag(),
+  invited_by: text('name of the token with which it was made'),
+});
+export type InvitationAnswer = Static<typeof InvitationAnswer>;
+
+const InvitationBody = Type.Object(
+  {
+    expires_in_ms: Type.Integer({ minimum: 1, maximum: invitationLimits.validMsMax }),
+    uses: Type.Optional(Type.Integer({ minimum: 1, maximum: invitationLimits.usesMax, description: 'default: 1' })),
+    site: Type.Optional(Type.String({ minLength: 1 })),
+    labels: Type.Optional(mapOf(text(), 'the node has these labels and no others')),
+    may_vote: Type.Optional(flag('default: true')),
+  },
+  { additionalProperties: false },
+);
+
+const invitationJson = (view: InvitationView): InvitationAnswer => ({
+  id: view.id,
+  status: view.status === 'usedUp' ? 'used_up' : view.status,
+  expires_ms: view.expiresMs,
+  uses: view.uses,
+  admitted: view.admitted,
+  site: view.site ?? null,
+  labels: view.labels === undefined ? null : Object.fromEntries(view.labels.map(labelOf)),
+  may_vote: view.mayVote,
+  invited_by: view.invitedBy,
+});
+
+/** The routes by which an operator lets nodes in. */
+export const invitationRoutes: readonly Route[] = [
+  {
+    method: 'POST',
+    url: `${base}/invitations`,
+    role: 'admin',
+    summary: 'Makes an invitation, with which hosts can join',
+    description: 'Only this answer has the secret; the cluster keeps its hash.',
+    body: InvitationBody,
+    answer: Type.Object({ invitation: InvitationAnswer, secret: text() }),
+    async handle(api, request) {
+      const body = request.body as Static<typeof InvitationBody>;
+      const secret = randomBytes(16).toString('base64url');
+      const invitation = {
+        id: randomBytes(8).toString('hex'),
+        secretHash: createHash('sha256').update(secret).digest('hex'),
+        uses: body.uses ?? 1,
+        site: body.site && nameText(body.site),
+        labels: body.labels && Object.entries(body.labels).map(([key, value]) => `${key}=${value}`),
+        mayVote: body.may_vote ?? true,
+        invitedBy: nameOfCaller(request),
+      };
+      const made = await perform(api, { type: 'invite', invitation, validMs: body.expires_in_ms });
+      return { invitation: invitationJson(made), secret };
+    },
+  },
+  {
+    method: 'GET',
+    url: `${base}/invitations`,
+    role: 'admin',
+    summary: 'Lists the open invitations, and those that ended lately',
+    answer: Type.Object({ invitations: list(InvitationAnswer) }),
+    handle: async (api, _request, reply) => ({
+      invitations: (await read(api, { type: 'invitations', consistency: 'leader' }, reply)).map(invitationJson),
+    }),
+  },
+  {
+    method: 'DELETE',
+    url: `${base}/invitations/:invitation`,
+    role: 'admin',
+    summary: 'Withdraws an invitation',
+    description: 'The nodes that have used it stay.',
+    params: Type.Object({ invitation: Type.String({ pattern: idPattern }) }),
+    answer: Type.Object({ invitation: InvitationAnswer }),
+    errors: ['invitationUnknown'],
+    async handle(api, request) {
+      const { invitation: id } = request.params as { invitation: string };
+      const withdrawn = await perform(api, { type: 'withdrawInvitation', id, withdrawnBy: nameOfCaller(request) });
+      return { invitation: invitationJson(withdrawn) };
+    },
+  },
+];

@@ -1,0 +1,20 @@
+import type { NodeId } from '../../wire/message.ts';
+
+/** The decision that a node is out for good. */
+export interface Removal {
+  name: string;
+  /** Name of the token with which the node was removed. */
+  removedBy: string;
+  /** The leader's clock, ms since 1970. */
+  removedMs: number;
+}
+
+/** `force`: the node is removed even if agents cannot be recovered without it. */
+export interface RemovalOrder {
+  node: NodeId;
+  removedBy: string;
+  force?: boolean | undefined;
+}
+
+export type RemovalOperation = { type: 'removeNode' } & RemovalOrder;
+export type RemovalCommand = { kind: 'memberRemove' } & RemovalOrder;
