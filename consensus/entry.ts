@@ -15,7 +15,10 @@ export interface Entry {
    * of earlier versions and in commands, whose data belongs to the state machine.
    */
   atMs?: number;
-  /** Why the leader that made a no-op was elected; for display only. Missing in entries of earlier versions. */
+  /**
+   * Why the entry exists, for people: why the leader that made a no-op was elected, or what the proposer of a command
+   * gave. Missing in entries of earlier versions.
+   */
   reason?: string;
 }
 

@@ -125,14 +125,14 @@ export class Leadership {
     this.replication.heartbeat();
   }
 
-  propose(data: Uint8Array): Proposed<ProposalRefusal> {
+  propose(data: Uint8Array, reason?: string): Proposed<ProposalRefusal> {
     const { log, commitIndex, options } = this.#state;
     if (data.byteLength > options.entryBytesMax) return { ok: false, reason: 'tooLarge' };
     if (this.#transfer) return { ok: false, reason: 'transferring' };
     const bytes = this.#backlogBytes + data.byteLength;
     const isFull = log.lastIndex - commitIndex >= options.backlogEntriesMax || bytes > options.backlogBytesMax;
     if (isFull && log.lastIndex > commitIndex) return { ok: false, reason: 'backlogFull' };
-    return this.#append(entryKinds.command, copyOf(data));
+    return this.#append(entryKinds.command, copyOf(data), reason);
   }
 
   /**

@@ -124,12 +124,12 @@ export class Raft {
 
   /**
    * Appends a command if this node is the leader. The command is committed when `takeOutput` returns an entry with this
-   * index and this term. Throws when the data is not a `Uint8Array`.
+   * index and this term. Throws when the data is not a `Uint8Array`. `reason`: a short text, see `Entry`.
    */
-  propose(data: Uint8Array, nowMs: number): Proposed<ProposalRefusal> {
+  propose(data: Uint8Array, nowMs: number, reason?: string): Proposed<ProposalRefusal> {
     checkBytes(data);
     this.#observe(nowMs);
-    return this.#leadership?.propose(data) ?? { ok: false, reason: 'notLeader' };
+    return this.#leadership?.propose(data, reason) ?? { ok: false, reason: 'notLeader' };
   }
 
   /**

@@ -366,14 +366,15 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
 
 /** Creates the HTTP server of the node. */
 function openServer(
-  { corsOrigins }: Environment,
+  { name, corsOrigins }: Environment,
   { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
 ): ReturnType<typeof createServer> {
   return createServer({
-    ask: (operation, progress, trace) => host.ask(operation, progress, trace),
+    ask: (...request) => host.ask(...request),
+    nodeName: name,
     startSpan: tracing?.startRequest,
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,

@@ -8,9 +8,10 @@ const exposed = [
   'Traceparent',
   'X-Conclave-Leader',
   'X-Conclave-Node',
+  'X-Request-Id',
 ].join(', ');
 /** Request headers that a page may set, beyond those that browsers always allow. */
-const taken = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate';
+const taken = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate, X-Request-Id';
 const preflightAgeS = 600;
 
 /** CORS headers (WHATWG Fetch, section 3.3). By default no origin is allowed, and there are none. */

@@ -2,6 +2,7 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { LeaderView } from '../core/interface/operation.ts';
 import { errors } from '../core/model/errors.ts';
 import type { NodeId } from '../core/wire/message.ts';
+import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
@@ -20,7 +21,7 @@ import { EventStream, type EventStreamLimits, eventStreamLimits } from './stream
 import { EventTickets } from './streams/event-tickets.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 
-export interface ServerInit extends Pick<Api, 'ask' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
+export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
   /** Id of this node, which every response names. */
   self: NodeId;
   /** The leader that this node knows of, which every response names. */
@@ -53,20 +54,8 @@ const json = 'application/json; charset=utf-8';
  */
 export async function createServer(init: ServerInit): Promise<FastifyInstance> {
   const bearer = await BearerCheck.create(init.tokenPublicKeyPem);
-  const events = new EventStream(init.reports, { ...eventStreamLimits, ...init.eventStream });
-  const headers = (): Record<string, string> => {
-    const leader = init.leader();
-    return {
-      'x-conclave-node': init.self,
-      ...(leader === undefined ? {} : { 'x-conclave-leader': leader.id }),
-      'x-content-type-options': 'nosniff',
-      'cache-control': 'no-store',
-    };
-  };
-  const { ask, isRevoked, reports, ready, metrics, builtinTypes } = init;
-  const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
-  const tickets = new EventTickets(init.ticketKey);
-  const api: Api = { ask, isRevoked, reports, ready, metrics, builtinTypes, events, taskStreams, tickets, headers };
+  const api = servicesOf(init);
+  const { events, taskStreams, headers } = api;
   const server = Fastify({
     logger: false,
     bodyLimit: bodyBytesMax,
@@ -116,6 +105,23 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     for (const route of kvRoutes) register(raw, route, api, bearer);
   });
   return server;
+}
+
+function servicesOf(init: ServerInit): Api {
+  const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes } = init;
+  const headers = (): Record<string, string> => {
+    const leader = init.leader();
+    return {
+      'x-conclave-node': init.self,
+      ...(leader === undefined ? {} : { 'x-conclave-leader': leader.id }),
+      'x-content-type-options': 'nosniff',
+      'cache-control': 'no-store',
+    };
+  };
+  const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
+  const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
+  const tickets = new EventTickets(init.ticketKey);
+  return { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, events, taskStreams, tickets, headers };
 }
 
 /** Knows the methods of each path, for the header `Allow` (RFC 9110, section 10.2.1). */
@@ -186,17 +192,12 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
     }),
     handler: async (request, reply) => {
       reply.code(route.status ?? 200);
-      const answer = await route.handle(withTrace(api, request), request, reply);
+      const answer = await route.handle(apiFor(api, request, reply), request, reply);
       if (reply.sent) return reply;
       if (!reply.hasHeader('content-type')) reply.type(json);
       return reply.send(answer);
     },
   });
-}
-
-/** The services for one request: the operations of a traced request carry its context. */
-function withTrace(api: Api, { trace }: FastifyRequest): Api {
-  return trace === undefined ? api : { ...api, ask: (operation, progress) => api.ask(operation, progress, trace) };
 }
 
 function send(reply: FastifyReply, problem: Problem): void {

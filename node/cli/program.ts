@@ -3,6 +3,7 @@ import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAccounts } from './commands/access/accounts.ts';
+import { registerAudit } from './commands/access/audit.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
@@ -64,6 +65,7 @@ export const commandGroups: Record<string, readonly string[]> = {
     'nodes',
     'agents',
     'events',
+    'audit',
     'drain',
     'lead',
     'rebalance',
@@ -114,6 +116,7 @@ export function createProgram(console: Console): { program: Command; session: Se
     .addHelpText('after', examples);
   registerFleetCommands(program, session);
   registerViewCommands(program, session);
+  registerAudit(program, session);
   registerTop(program, session);
   registerVerify(program, session);
   registerAgentCommands(program, session);
@@ -283,14 +286,15 @@ function registerViewCommands(program: Command, session: Session): void {
         const events = await client.get<ReportJson[]>(`/events?follow=false&since=${since}&level=${level}`);
         const none = since === 0 && level === 'info' ? 'Nothing has happened yet.' : 'There are no such events.';
         print(console, json, { events }, () => events.map(eventLine).join('\n') || none);
-        const { mode, self } = await client.get<StatusJson>('/status');
-        if (mode !== 'quorum') console.err.write(`${missingText(self)}\n`);
+        const { mode, self, nodes } = await client.get<StatusJson>('/status');
+        if (mode !== 'quorum')
+          console.err.write(`${missingText(nodes.find(({ id }) => id === self)?.name ?? self.slice(-8))}\n`);
       }),
     );
 }
 
 const missingText = (node: string): string =>
-  `The node that answered, ${node.slice(-8)}, has no connection to a majority: recent events of other nodes are missing here.`;
+  `The node that answered, ${node}, has no connection to a majority: recent events of other nodes are missing here.`;
 
 async function untilInterrupted(session: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const abort = new AbortController();

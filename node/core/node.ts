@@ -391,7 +391,7 @@ export class Node {
       if (batch !== undefined) this.#disks.onDurable(batch);
       this.#context.out.persisted(id);
     },
-    request: ({ request, operation, trace }) => {
+    request: ({ request, operation, trace, requester }) => {
       const reason = validate(operation);
       if (reason !== undefined) {
         this.#context.out.reply(request, refusal(errors.bodyMalformed({ reason })));
@@ -401,6 +401,7 @@ export class Node {
           (outcome) => this.#context.out.reply(request, outcome, isUrgent(operation)),
           (number, value) => this.#context.out.push({ type: 'progress', request, number, value }),
           trace,
+          requester,
         );
       }
     },

@@ -4,6 +4,7 @@ import { type Effect, type EffectOf, passesWrites, type Report, type Write } fro
 import type { Event } from '../core/interface/event.ts';
 import type { Metric } from '../core/interface/metric.ts';
 import type { Operation, Outcome } from '../core/interface/operation.ts';
+import type { RequesterLine } from '../core/model/access/requester.ts';
 import { errors, refusal } from '../core/model/errors.ts';
 import type { Instant, Node } from '../core/node.ts';
 import type { NodeId, Topic, TraceContext } from '../core/wire/message.ts';
@@ -176,14 +177,24 @@ export class LiveHost {
   }
 
   /** Passes an operation to the node. Resolves with its outcome and never rejects. `progress`: see `Asked`. */
-  async ask(operation: Operation, progress?: Asked['progress'], trace?: TraceContext): Promise<Outcome> {
+  async ask(
+    operation: Operation,
+    progress?: Asked['progress'],
+    trace?: TraceContext,
+    requester?: RequesterLine,
+  ): Promise<Outcome> {
     const askedMs = performance.now();
-    const outcome = await this.#answerTo(operation, progress, trace);
+    const outcome = await this.#answerTo(operation, progress, trace, requester);
     this.#metrics.onAnswered(operation.type, outcome, performance.now() - askedMs);
     return outcome;
   }
 
-  #answerTo(operation: Operation, progress: Asked['progress'], trace: TraceContext | undefined): Promise<Outcome> {
+  #answerTo(
+    operation: Operation,
+    progress: Asked['progress'],
+    trace: TraceContext | undefined,
+    requester: RequesterLine | undefined,
+  ): Promise<Outcome> {
     if (this.#isStopped || this.#openRequests.size >= askedMax) {
       const error = this.#isStopped
         ? errors.nodeEnding({})
@@ -194,7 +205,7 @@ export class LiveHost {
     const request = `r${this.#requests}`;
     return new Promise((resolve) => {
       this.#openRequests.set(request, { resolve, progress });
-      this.#gather({ type: 'request', request, operation, trace });
+      this.#gather({ type: 'request', request, operation, trace, requester });
     });
   }
 

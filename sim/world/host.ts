@@ -225,8 +225,9 @@ export class Host {
     for (const { run, ms } of this.#inbox.resume()) this.#later(0, run, ms);
   }
 
-  request(request: string, operation: Operation, trace?: TraceContext): void {
-    this.#later(0, () => this.#gather({ type: 'request', request, operation, ...(trace && { trace }) }));
+  request(request: string, operation: Operation, trace?: TraceContext, requester?: string): void {
+    const beside = { ...(trace && { trace }), ...(requester !== undefined && { requester }) };
+    this.#later(0, () => this.#gather({ type: 'request', request, operation, ...beside }));
   }
 
   /** Asks the process to stop, as a signal would. */

@@ -403,7 +403,13 @@ export class World {
   // ---- users ----
 
   /** Sends an operation to a node, as its HTTP API would. The outcome is set as time goes on. */
-  request(node: NodeId, operation: Operation, done?: (asked: Asked) => void, trace?: TraceContext): Asked {
+  request(
+    node: NodeId,
+    operation: Operation,
+    done?: (asked: Asked) => void,
+    trace?: TraceContext,
+    requester?: string,
+  ): Asked {
     const id = `q${++this.#requestCount}`;
     const waiting = { state: 'waiting' as const, answeredMs: 0, outcome: undefined };
     const openRequest: Asked = { id, node, operation, askedMs: this.nowMs, ...waiting, done };
@@ -412,7 +418,7 @@ export class World {
     if (host.state === 'off') this.#end(openRequest, 'lost');
     else {
       this.#openRequests.set(id, openRequest);
-      host.request(id, operation, trace);
+      host.request(id, operation, trace, requester);
     }
     return openRequest;
   }

@@ -9,8 +9,9 @@ import { Served } from './served.ts';
 
 const served = new Served('');
 const cluster = '/api/v1/cluster';
-const guarded = [...allRoutes, ...kvRoutes].filter(({ open }) => !open);
+const guarded = [...allRoutes, ...kvRoutes].filter((route) => !route.open);
 const nameOf = ({ method, url }: Route): string => `${method} ${url.replace(cluster, '')}`;
+const pathOf = ({ url }: Route): string => url.replaceAll(/:\w+|\*/g, 'a');
 
 const limited = (claims: Record<string, unknown>): Promise<string> => makeToken({ audience: 'conclave', claims });
 
@@ -22,7 +23,7 @@ async function ask(token: string, method: Route['method'], url: string) {
 async function allowedFor(token: string): Promise<string[]> {
   const allowed: string[] = [];
   for (const route of guarded) {
-    const url = route.url.replaceAll(/:\w+|\*/g, 'a') + (route.url.endsWith('/events') ? '?follow=false' : '');
+    const url = pathOf(route) + (route.url.endsWith('/events') ? '?follow=false' : '');
     const asked = served.node.asked.length;
     const { statusCode } = await ask(token, route.method, url);
     expect(statusCode, nameOf(route)).not.toBe(401);
@@ -32,13 +33,34 @@ async function allowedFor(token: string): Promise<string[]> {
   return allowed.sort();
 }
 
-/** Written out, so that a new route that changes something fails here until somebody has chosen its role. */
+/** Written out, so that a new route fails here until somebody has chosen its role. */
+const open = ['GET /health/live', 'GET /health/ready', 'GET /openapi.json'];
 const read = [
-  ...guarded
-    .filter(({ method }) => method === 'GET')
-    .map(nameOf)
-    .filter((name) => name !== 'GET /accounts')
-    .filter((name) => !['GET /tokens', 'GET /invitations'].includes(name)),
+  'GET /metrics',
+  'GET /status',
+  'GET /nodes',
+  'GET /nodes/:node',
+  'GET /nodes/:node/drain',
+  'GET /rebalance',
+  'GET /agents',
+  'GET /agents/:agent',
+  'GET /agents/:agent/state',
+  'GET /agent-summaries',
+  'GET /agents/:agent/explain',
+  'GET /agents/:agent/history',
+  'GET /agents/:agent/output',
+  'GET /agents/:agent/mailbox',
+  'GET /agents/:agent/forks',
+  'GET /agents/:agent/forks/:fork',
+  'GET /agents/:agent/tasks',
+  'GET /types',
+  'GET /types/:type',
+  'GET /groups',
+  'GET /groups/:group',
+  'GET /events',
+  'GET /token',
+  'GET /api/v1/kv',
+  'GET /api/v1/kv/*',
   'POST /events/ticket',
   'POST /plan',
   'POST /types/:type/compare',
@@ -81,12 +103,22 @@ const admin = [
   'GET /invitations',
   'POST /invitations',
   'DELETE /invitations/:invitation',
+  'GET /audit',
   'GET /tokens',
   'POST /tokens',
   'DELETE /tokens/:token',
 ];
 
 describe('roles', () => {
+  it('a request without a token has the open routes and no others', async () => {
+    const answered: string[] = [];
+    for (const route of [...allRoutes, ...kvRoutes]) {
+      const { statusCode } = await served.server.inject({ method: route.method, url: pathOf(route) });
+      if (statusCode !== 401) answered.push(nameOf(route));
+    }
+    expect(answered.sort()).toEqual(open.toSorted());
+  });
+
   it.each(Object.entries({ read, task, operate, admin }))(
     'the role %s has its routes and no others',
     async (role, routes) => {

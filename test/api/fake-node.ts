@@ -334,6 +334,7 @@ const defaults: Required<Answers> = {
   invitations: () => [invitationView],
   withdrawInvitation: ({ id }) => ({ ...invitationView, id, status: 'withdrawn' }),
   redeemInvitation: () => ({ invitedBy: 'operator', mayVote: true }),
+  audit: () => ({ entries: [], gapThrough: 0 }),
   rebalance: () => rebalanceView(),
   accounts: () => [],
   addAccount: ({ account }) => [{ ...account, changedMs: 1_000 }],
@@ -395,6 +396,8 @@ const metrics = [
 /** A node behind the API that records its requests and gives the test's answers; everything else is real. */
 export class FakeNode {
   readonly asked: Operation[] = [];
+  /** The requester of each operation in `asked`. */
+  readonly requesters: (string | undefined)[] = [];
   readonly reports = new ReportLog();
   readonly logged: string[] = [];
   leader: LeaderView | undefined = leader;
@@ -405,7 +408,9 @@ export class FakeNode {
 
   serve(changes: Partial<ServerInit> = {}) {
     return createServer({
-      ask: (operation, progress) => {
+      nodeName: 'node-1',
+      ask: (operation, progress, _trace, requester) => {
+        this.requesters.push(requester);
         for (const [i, said] of this.says.entries())
           if (said !== undefined) progress?.(i + 1, new TextEncoder().encode(said));
         return this.#answer(operation);

@@ -13,7 +13,7 @@ import { StrategyBody } from './strategy-text.ts';
 export const idPattern = '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$';
 const idsPattern = `^${idPattern.slice(1, -1)}(,${idPattern.slice(1, -1)}){0,99}$`;
 const numberPattern = '^[0-9]{1,15}$';
-const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
+export const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 
 const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
 /** What each pattern of the schemas asks for, in the words of an error message. */
@@ -265,7 +265,7 @@ export const EventsQuery = Type.Object({
 });
 export type EventsQuery = Static<typeof EventsQuery>;
 
-const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
+export const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
 const Consistency = Type.Enum([...consistencies], { description: 'how fresh the answer must be' });
 
 export const KvWriteQuery = Type.Object({

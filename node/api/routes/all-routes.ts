@@ -1,5 +1,6 @@
 import { Type } from 'typebox';
 import { accountRoutes } from './access/account-routes.ts';
+import { auditRoutes } from './access/audit-routes.ts';
 import { invitationRoutes } from './access/invitation-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { eventRoutes } from './event-routes.ts';
@@ -38,6 +39,7 @@ export const allRoutes: readonly Route[] = [
   ...groupRoutes,
   ...eventRoutes,
   ...accountRoutes,
+  ...auditRoutes,
   ...tokenRoutes,
   {
     method: 'GET',

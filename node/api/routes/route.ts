@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
+import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
 import { tokenNameLengthMax } from '../../core/model/listed-token.ts';
 import { validate } from '../../core/requests/operation-table.ts';
@@ -19,7 +20,10 @@ export interface Api {
     operation: Operation,
     progress?: (number: number, value: Uint8Array) => void,
     trace?: TraceContext,
+    requester?: RequesterLine,
   ): Promise<Outcome>;
+  /** Name of this node. */
+  nodeName: string;
   reports: ReportSource;
   events: EventStream;
   taskStreams: TaskStreams;

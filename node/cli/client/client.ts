@@ -167,7 +167,7 @@ export class Client {
   /** Asks the leader, which knows more than other nodes, and asks any node when the leader does not answer soon. */
   async getFromLeader<T>(path: string): Promise<T> {
     const { giveUpAfterMs } = this.#times;
-    const whole = `${base}${path}?consistency=leader`;
+    const whole = `${base}${path}${path.includes('?') ? '&' : '?'}consistency=leader`;
     const withinMs = Math.min(leaderWithinMs, giveUpAfterMs);
     const fromLeader = this.#json<T>({ method: 'GET', path: whole, body: undefined, workMs: 0, withinMs });
     return fromLeader.catch(() => this.get(path));

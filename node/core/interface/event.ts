@@ -1,3 +1,4 @@
+import type { RequesterLine } from '../model/access/requester.ts';
 import type { StateUpdate } from '../model/state-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
@@ -37,7 +38,13 @@ export type Event =
    * batch.
    */
   | { type: 'persisted'; id: number; batch?: number }
-  | { type: 'request'; request: string; operation: Operation; trace?: TraceContext | undefined }
+  | {
+      type: 'request';
+      request: string;
+      operation: Operation;
+      trace?: TraceContext | undefined;
+      requester?: RequesterLine | undefined;
+    }
   | { type: 'load'; sample: LoadSample }
   /** The process was asked to end: the node hands over its agents, leaves the cluster, then emits `exit`. */
   | { type: 'stop' }

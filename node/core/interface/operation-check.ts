@@ -1,4 +1,5 @@
 import { isCapability } from '../../../strategies/capability.ts';
+import { auditLimits } from '../model/access/audit.ts';
 import { invitationLimits } from '../model/access/invitation.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
@@ -59,6 +60,14 @@ export function checkList(f: Fields): string | undefined {
   if (f.after !== undefined && typeof f.after !== 'string') return 'after';
   if (f.limit !== undefined && !(isIndex(f.limit) && Number(f.limit) > 0)) return 'limit';
   return checkConsistency(f);
+}
+
+export function checkAudit(f: Fields): string | undefined {
+  if (!isObject(f.filter)) return 'filter';
+  const { sinceMs = 0, before = 0, ...words } = f.filter;
+  const areWords = Object.values(words).every((word) => word === undefined || isText(word, 256));
+  if (!areWords || !isIndex(sinceMs) || !isIndex(before)) return 'filter';
+  return isCount(f.limit, auditLimits.pageMax) ? checkConsistency(f) : `limit: 1 to ${auditLimits.pageMax}`;
 }
 
 export function checkRead(f: Fields): string | undefined {

@@ -2,6 +2,7 @@ import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
+import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
@@ -75,6 +76,7 @@ export type Operation =
       CodeSpec)
   /** Rolls a rollout back, as if an agent had failed. */
   | { type: 'cancelUpgrade'; agentType: string }
+  | { type: 'audit'; filter: AuditFilter; limit: number; consistency?: Consistency }
   | { type: 'agentTypes'; consistency?: Consistency }
   | { type: 'agentType'; agentType: string; consistency?: Consistency }
   | { type: 'delete'; agent: string }
@@ -388,6 +390,7 @@ export interface Results {
   deploy: { agents: AgentView[] };
   upgrade: { type: TypeView };
   cancelUpgrade: { type: TypeView };
+  audit: AuditPage;
   agentTypes: TypeView[];
   agentType: TypeView;
   delete: { agent: string };

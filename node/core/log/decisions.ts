@@ -5,13 +5,15 @@ import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../.
 import { type Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
+import type { Change } from '../model/access/audit.ts';
+import type { RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import { fromBytes } from '../primitives/text.ts';
 import type { Applied, Result } from '../state-machine/applied.ts';
 import { applyOnce } from '../state-machine/apply-once.ts';
 import { ClusterState } from '../state-machine/cluster-state.ts';
-import { type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
+import { type Command, type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { loadState } from '../state-machine/state-snapshot.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -37,6 +39,13 @@ type News = Extract<Applied, { ok: true }>;
 const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress']);
+
+/** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
+function changeForAudit(command: Command, news: News | undefined): Change | undefined {
+  if (command.kind === 'outcome') return command.audited;
+  if (command.kind === 'eventReported') return undefined;
+  return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
+}
 
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
 export class Decisions {
@@ -149,9 +158,16 @@ export class Decisions {
     });
   }
 
-  #propose(draft: Draft, done: OnResult | undefined): void {
+  /** Writes a change that is no command of the log into the audit trail. */
+  audit(change: Change, requester: RequesterLine): void {
+    this.#propose({ kind: 'outcome', error: undefined, audited: change }, undefined, requester);
+  }
+
+  #propose(draft: Draft, done: OnResult | undefined, requester = draft.by?.requester): void {
     const command = { ...draft, atMs: this.#context.wallMs };
-    const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs);
+    // The requester is stored beside the command, where older nodes keep it without reading it (ADR 58).
+    if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
+    const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
     if (outcome.ok) {
       this.#proposals.set(outcome.index, { term: outcome.term, atMs: this.#context.nowMs, done });
       return;
@@ -313,6 +329,7 @@ export class Decisions {
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, entry.index);
+    this.#addToTrail(entry, command.atMs, changeForAudit(command, news));
     if (news !== undefined) {
       if (command.kind === 'eventReported') this.#reportSeen(entry.index, command, news);
       else this.#report(entry, command.atMs, news.kind, news.text, news.details);
@@ -326,6 +343,12 @@ export class Decisions {
     this.#proposals.delete(entry.index);
     this.counter.onCommitted(this.#context.nowMs - proposed.atMs);
     proposed.done?.(result);
+  }
+
+  #addToTrail({ index, reason: requester }: Entry, atMs: number, change: Change | undefined): void {
+    if (change === undefined) return;
+    const { kind, text } = change;
+    this.state.trail.add({ index, atMs, kind, text, requester }, this.#context.settings.auditEntriesMax);
   }
 
   #report(entry: Entry, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {

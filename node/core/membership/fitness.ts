@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { RequesterLine } from '../model/access/requester.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -114,7 +115,7 @@ export class Fitness {
    * Transfers the leadership to the node that an operator chose. That node starts an election when it has the whole
    * log.
    */
-  handOver(node: NodeId): Outcome<'lead'> {
+  handOver(node: NodeId, requester?: RequesterLine): Outcome<'lead'> {
     const { self, nowMs } = this.#context;
     const member = this.#decisions.state.members.get(node);
     if (member === undefined) return refusal(errors.nodeUnknown({ node }));
@@ -122,8 +123,11 @@ export class Fitness {
     const begun = (reason: string | undefined): boolean =>
       reason === undefined && this.#decisions.raft.transferLeadership(node, nowMs, 'chosen by an operator');
     const reason = this.#whyNotLead(node);
-    if (begun(reason)) return { ok: true, result: { node, from: self } };
     const { name } = member.profile;
+    // The entry comes first, since a leader that hands over takes no proposals.
+    if (reason === undefined && requester !== undefined)
+      this.#decisions.audit({ kind: 'leaderRequested', text: `${name} is asked to lead` }, requester);
+    if (begun(reason)) return { ok: true, result: { node, from: self } };
     const why = reason ?? 'cannot take over while the leader hands over to another node';
     return refusal(errors.cannotLead({ node: name, reason: why }));
   }

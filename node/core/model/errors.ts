@@ -118,6 +118,13 @@ const definitions = {
       `${d.node} runs an older version of Conclave, which cannot report the ${d.what} of agent "${d.agent}". Nothing was changed. ` +
       'Upgrade that node, or move the agent to a newer one with "conclave migrate".',
   ),
+  nodeTooOld: define<{ node: string }>(
+    501,
+    'the node that has to carry out the request, mostly the leader, runs an older version',
+    (d) =>
+      `${d.node} has to carry out this request, but runs an older version of Conclave, which does not know it. ` +
+      'Nothing was changed. Upgrade all nodes, then ask again.',
+  ),
   agentUnknown: define<{ agent: string }>(
     404,
     'there is no agent of that name',

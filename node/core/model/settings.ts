@@ -1,3 +1,4 @@
+import { auditLimits } from './access/audit.ts';
 import type { EventLevel } from './event-codes.ts';
 
 /**
@@ -115,6 +116,8 @@ export interface Settings {
    */
   compactEntries: number;
   compactBytes: number;
+  /** Number of entries that the audit trail keeps of each kind of change; the same on all nodes. */
+  auditEntriesMax: number;
   /** Number of entries that the snapshot covers and that are kept for followers that lag a little. */
   keptEntries: number;
   /** A state with more agents is encoded in steps of this many, and written in parts of `snapshotPartBytes`. */
@@ -255,6 +258,7 @@ export const defaultSettings: Settings = {
   leaseReads: false,
   compactEntries: 8_192,
   compactBytes: 32 * 1024 * 1024,
+  auditEntriesMax: auditLimits.entriesOfKindMax,
   keptEntries: 1_024,
   snapshotStepAgents: 1_000,
   snapshotPartBytes: 1024 * 1024,

@@ -18,6 +18,7 @@ import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
 import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount } from '../model/access/account.ts';
+import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
@@ -64,6 +65,7 @@ export interface RequestInfo {
   request: string;
   /** Serial number of a command, by which it takes effect once. */
   by: Serial | undefined;
+  requester?: RequesterLine | undefined;
   /** For a traced request: the context that it came with, and the span of the operation on this node. */
   trace?: TraceContext | undefined;
   span?: SpanNumber;
@@ -139,8 +141,8 @@ function command<T extends OperationType>(
     check: fields,
     target: 'leader',
     does: 'changesLog',
-    handle(operation, at, { by }, done) {
-      if (by !== undefined) perform(at, operation, by, done);
+    handle(operation, at, { by, requester }, done) {
+      if (by !== undefined) perform(at, operation, attributed(by, requester), done);
       else done(refusal(errors.bodyMalformed({ reason: `a ${operation.type} without a serial number` })));
     },
   };
@@ -229,6 +231,10 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     ok: true,
     result: compareCode(decisions.state, operation),
   })),
+  audit: query(check.checkAudit, 'self', ({ filter, limit }, { decisions }) => ({
+    ok: true,
+    result: decisions.state.trail.page(filter, limit),
+  })),
   rebalance: query(check.checkLeaderQuery, 'leader', (_, { views }) => ({ ok: true, result: views.rebalance() })),
   plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
   kvGet: {
@@ -296,7 +302,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     check: check.checkNode,
     target: 'leader',
     does: 'other',
-    handle: (operation, { operator }, _info, done) => done(operator.handOver(operation)),
+    handle: (operation, { operator }, { requester }, done) => done(operator.handOver(operation, requester)),
   },
   task: {
     check: check.checkTask,
@@ -382,6 +388,10 @@ export const whatDoes = (operation: Pick<Operation, 'type'>): Does => kindOf(ope
  * may safely run twice; tasks have ids of their own.
  */
 export const changesLog = (operation: Pick<Operation, 'type'>): boolean => whatDoes(operation) === 'changesLog';
+
+/** Whether an operation changes the cluster, so that the audit trail wants to know who asked. */
+export const isAudited = (operation: Pick<Operation, 'type'>): boolean =>
+  changesLog(operation) || operation.type === 'lead';
 
 /** Whether the answer to an operation need not wait for this node's disk. */
 export const isUrgent = (operation: Pick<Operation, 'type'>): boolean => kindOf(operation).isUrgent === true;

@@ -6,6 +6,7 @@ import type { Context } from '../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Fitness } from '../membership/fitness.ts';
+import type { RequesterLine } from '../model/access/requester.ts';
 import { lostText } from '../model/agent-loss.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
@@ -72,8 +73,8 @@ export class Operator {
   }
 
   /** Transfers the leadership. This is no command of the log, and repeating it does no harm. */
-  handOver({ node }: OperationOf<'lead'>): Outcome<'lead'> {
-    return this.#fitness.handOver(node);
+  handOver({ node }: OperationOf<'lead'>, requester?: RequesterLine): Outcome<'lead'> {
+    return this.#fitness.handOver(node, requester);
   }
 
   /** Logs the result of a command that leads to no other decision, unless the same command was decided before. */

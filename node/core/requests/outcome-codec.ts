@@ -38,12 +38,13 @@ export function tooLargeToTell(operation: Operation): Outcome {
 }
 
 /**
- * Explains the refusal of an older node that does not know a read of an agent. That node calls the request malformed,
+ * Explains the refusal of an older node that does not know an operation. That node calls the request malformed,
  * but the user has made no mistake.
  */
-export function explainOlderHost(outcome: Outcome, operation: Operation, node: string): Outcome {
-  if (outcome.ok || outcome.error.code !== 'bodyMalformed' || whatDoes(operation) !== 'readsAgent') return outcome;
-  if (!outcome.error.message.includes('unknown operation') || !('agent' in operation)) return outcome;
+export function explainOlderNode(outcome: Outcome, operation: Operation, node: string): Outcome {
+  if (outcome.ok || outcome.error.code !== 'bodyMalformed') return outcome;
+  if (!outcome.error.message.includes('unknown operation')) return outcome;
+  if (whatDoes(operation) !== 'readsAgent' || !('agent' in operation)) return refusal(errors.nodeTooOld({ node }));
   return refusal(errors.hostTooOld({ agent: operation.agent, node, what: operation.type }));
 }
 

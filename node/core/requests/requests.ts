@@ -6,6 +6,7 @@ import { encodeOperation } from '../interface/operation-codec.ts';
 import { errorCodeOf } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
+import type { RequesterLine } from '../model/access/requester.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
@@ -32,7 +33,7 @@ import {
 import {
   decodeOutcome,
   encodeOutcome,
-  explainOlderHost,
+  explainOlderNode,
   outcomeOf,
   tooLargeToTell,
   unknownTask,
@@ -64,6 +65,7 @@ interface Asker {
   /** Another node passed the task on to this one, because it does not know the agent or cannot reach its host. */
   isRelayed: boolean;
   trace: TraceContext | undefined;
+  requester?: RequesterLine | undefined;
 }
 
 /** An operation without an outcome, and the requests that wait for it. */
@@ -72,6 +74,8 @@ interface PendingOperation {
   operation: Operation;
   /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
   trace: TraceContext | undefined;
+  /** Who asked for a change; it travels beside the operation as well. */
+  requester: RequesterLine | undefined;
   /** The requests by id; each is answered once. Only a task can have more than one. */
   askers: Map<string, Asker>;
   /** The latest deadline of all requests. */
@@ -153,9 +157,10 @@ export class Requests {
   }
 
   /** `progress` gets what a task reports before it is done, unless another node sends the task to its host. */
-  ask(operation: Operation, done: Done, progress?: OnProgress, trace?: TraceContext): void {
+  ask(operation: Operation, done: Done, progress?: OnProgress, trace?: TraceContext, requester?: RequesterLine): void {
     const ttlMs = this.#ttlOf(operation);
-    const asker = { done, progress, ttlMs, deadlineMs: this.#context.nowMs + ttlMs, isRelayed: false, trace };
+    const deadlineMs = this.#context.nowMs + ttlMs;
+    const asker = { done, progress, ttlMs, deadlineMs, isRelayed: false, trace, requester };
     const request = this.#newId();
     if (operation.type === 'task') this.#enterTask(request, operation, asker);
     else this.#enter(request, operation, asker);
@@ -245,6 +250,7 @@ export class Requests {
       id: asker.isRelayed ? this.#newId() : request,
       operation,
       trace: asker.trace,
+      requester: asker.requester,
       askers: new Map([[request, asker]]),
       deadlineMs: asker.deadlineMs,
       others: new Map(),
@@ -267,7 +273,7 @@ export class Requests {
 
   #dispatch(pending: PendingOperation): void {
     const { nowMs, self } = this.#context;
-    const { operation } = pending;
+    const { operation, trace, requester } = pending;
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;
@@ -281,9 +287,7 @@ export class Requests {
     const now = this.#forThisTry(pending);
     this.#noteSent(pending, target);
     if (target === self) {
-      this.#perform(now, { request: pending.id, by, trace: pending.trace }, (outcome) =>
-        this.#onOutcome(pending, outcome),
-      );
+      this.#perform(now, { request: pending.id, by, trace, requester }, (outcome) => this.#onOutcome(pending, outcome));
       return;
     }
     const { session, serial, lowest } = by ?? { session: '', serial: 0, lowest: 0 };
@@ -293,7 +297,8 @@ export class Requests {
       session,
       serial,
       lowest,
-      ...traceField(pending.trace),
+      ...traceField(trace),
+      ...(requester !== undefined && { requester }),
     };
     this.#context.out.sendUrgent(target, { type: 'forward', body });
   }
@@ -496,7 +501,10 @@ export class Requests {
 
   // ---- between nodes ----
 
-  onForward(from: NodeId, { request, operation, session, serial, lowest, trace }: MessageOf<'forward'>): void {
+  onForward(
+    from: NodeId,
+    { request, operation, session, serial, lowest, trace, requester }: MessageOf<'forward'>,
+  ): void {
     const checked = checkOperation(operation);
     const reply = (outcome: Outcome): void => {
       const body = encodeOutcome(outcome);
@@ -508,7 +516,7 @@ export class Requests {
     };
     const by = serial > 0 ? { session, serial, lowest } : undefined;
     if (!checked.ok) reply(refusal(errors.bodyMalformed({ reason: checked.reason })));
-    else this.#perform(checked.operation, { request: `${from}/${request}`, by, trace }, reply);
+    else this.#perform(checked.operation, { request: `${from}/${request}`, by, trace, requester }, reply);
   }
 
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {
@@ -517,7 +525,7 @@ export class Requests {
     if (this.#entryNodes.onAnswer(from, request, outcome) || pending?.sentTo !== from) return;
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
-    this.#onOutcome(pending, explainOlderHost(outcome, pending.operation, nameOf(this.#decisions.state, from)));
+    this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
   }
 
   /** An agent's host answers a task. */

@@ -12,6 +12,7 @@ import { limits } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import { Admissions } from './access/admissions.ts';
+import { AuditTrail } from './access/audit-trail.ts';
 import type { AgentRecord, Placement } from './agent-record.ts';
 import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
@@ -127,6 +128,7 @@ export class ClusterState {
   /** The tokens that can be revoked, by id. */
   readonly tokens = new Map<string, ListedToken>();
   readonly audit = new Audit();
+  readonly trail = new AuditTrail();
   readonly webhook = new WebhookBacklog();
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;

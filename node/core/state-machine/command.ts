@@ -1,8 +1,9 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
-import type { Serial } from '../../../consensus/sessions.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AccountCommand } from '../model/access/account.ts';
+import type { Change } from '../model/access/audit.ts';
 import type { InvitationCommand } from '../model/access/invitation.ts';
+import type { Attributed } from '../model/access/requester.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -36,7 +37,7 @@ export interface PreemptedAgent {
  * A decision, as an entry of the replicated log carries it. `atMs`: wall clock of the leader, ms since 1970. `by`:
  * session and serial number of the command that led to the decision, so that it takes effect once.
  */
-export type Command = { atMs: number; by?: Serial } & (
+export type Command = { atMs: number; by?: Attributed } & (
   | { kind: 'memberJoin'; node: NodeId; boot: number; start: string; profile: Profile }
   | { kind: 'memberDead'; node: NodeId; boot: number; accusers: NodeId[] }
   | { kind: 'memberLeft'; node: NodeId; boot: number }
@@ -133,9 +134,9 @@ export type Command = { atMs: number; by?: Serial } & (
     }
   /**
    * Decides nothing: records the result of a command that leads to no other decision. Without `error`, nothing had to
-   * be changed.
+   * be changed. `audited`: a change outside the log, for the audit trail.
    */
-  | { kind: 'outcome'; error: ErrorBody | undefined }
+  | { kind: 'outcome'; error: ErrorBody | undefined; audited?: Change }
   /** Decides nothing: written by a recovery at a log index that must not become an epoch. */
   | { kind: 'skip' }
 );

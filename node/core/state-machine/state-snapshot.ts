@@ -8,6 +8,7 @@ import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './access/admissions.ts';
+import type { StoredTrail } from './access/audit-trail.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
 
@@ -30,6 +31,8 @@ interface Head {
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
   audit: readonly Report[];
+  /** Missing in the snapshots of older nodes. */
+  trail?: StoredTrail;
   /** Left out when there are none. */
   accounts?: [string, Account][] | undefined;
   /** Left out when there are none. */
@@ -127,6 +130,7 @@ function headOf(state: ClusterState): Head {
     rebalance,
     audit: audit.reports,
     accounts: state.accounts.size > 0 ? [...state.accounts] : undefined,
+    trail: state.trail.encode(),
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
@@ -202,6 +206,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.voterNote = head.voterNote;
   state.rebalance = head.rebalance;
   state.audit.load(head.audit);
+  state.trail.load(head.trail, head.index);
   state.logVersion = head.logVersion ?? 1;
   state.webhook.load(head.webhook);
   state.names.forget();

@@ -7,7 +7,7 @@ import { validate } from '../../../node/core/requests/operation-table.ts';
 import {
   decodeOutcome,
   encodeOutcome,
-  explainOlderHost,
+  explainOlderNode,
   tooLargeToTell,
 } from '../../../node/core/requests/outcome-codec.ts';
 
@@ -34,11 +34,13 @@ test('a host that does not know a read of an agent is reported as too old', () =
   const read: Operation = { type: 'history', agent: 'a', ttlMs: 1 };
   const refusalOf = (operation: object) =>
     refusal(errors.bodyMalformed({ reason: validate(operation as Operation) ?? '' }));
-  expect(explainOlderHost(refusalOf({ type: 'of a later version' }), read, 'node-2')).toMatchObject({
+  expect(explainOlderNode(refusalOf({ type: 'of a later version' }), read, 'node-2')).toMatchObject({
     error: {
       code: 'hostTooOld',
       message: expect.stringMatching(/^node-2 runs an older version.*history of agent "a"/),
     },
   });
-  expect(codeOf(explainOlderHost(refusalOf({ ...read, ttlMs: -1 }), read, 'node-2'))).toBe('bodyMalformed');
+  expect(codeOf(explainOlderNode(refusalOf({ ...read, ttlMs: -1 }), read, 'node-2'))).toBe('bodyMalformed');
+  const change: Operation = { type: 'revokeToken', token: 'a', revokedBy: 'b' };
+  expect(codeOf(explainOlderNode(refusalOf({ type: 'of a later version' }), change, 'node-2'))).toBe('nodeTooOld');
 });

@@ -6,8 +6,8 @@ import { counterUntil } from '../../../sim/agents/counter.ts';
 import { World } from '../../../sim/world/world.ts';
 import { type Kept, keptByEach } from './heap.ts';
 
-/** Keeps the log short, so that no entry about a deleted agent stays in it. */
-const settings = { compactEntries: 20, keptEntries: 10 };
+/** Keeps the log and the audit trail short, so that no entry about a deleted agent stays in them. */
+const settings = { compactEntries: 20, keptEntries: 10, auditEntriesMax: 0 };
 const agentsAtOnce = 100;
 
 /** The generator of a world would keep the whole world alive. */

@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { decodeRequester, encodeRequester } from '../../../node/core/model/access/requester.ts';
+import { AuditTrail } from '../../../node/core/state-machine/access/audit-trail.ts';
+
+test("an older node's snapshot leaves the entries and marks a gap, which later snapshots keep", () => {
+  const trail = new AuditTrail();
+  trail.add({ index: 5, atMs: 1, kind: 'agentDeleted', text: 'a deleted' }, 10);
+  trail.load(undefined, 90);
+  const copy = new AuditTrail();
+  copy.load(JSON.parse(JSON.stringify(trail.encode())), 120);
+  expect(copy.page({}, 10)).toMatchObject({ entries: [{ index: 5, requester: undefined }], gapThrough: 90 });
+});
+
+test('a name cannot pose as another field of the requester, and survives the way to other nodes', () => {
+  const given = { requestId: 'r', address: '::1', node: 'n', tokenId: 'a\tadmin', name: `${'x'.repeat(127)}😀` };
+  const line = encodeRequester(given);
+  expect(decodeRequester(line)).toEqual({ ...given, tokenId: 'a admin', name: `${'x'.repeat(127)} ` });
+  expect(line.isWellFormed()).toBe(true);
+});
