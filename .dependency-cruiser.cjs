@@ -24,6 +24,7 @@ const orders = {
   'node/runtime': [
     'metrics',
     'runner',
+    'registrants',
     'agent-api',
     'json-rpc',
     'containers',

@@ -9,6 +9,7 @@ import type { Profile } from './core/wire/message.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toJoinAddress, toListenAddress } from './peer-address.ts';
+import { readRegistrantNetworks } from './registrant-settings.ts';
 import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
@@ -63,6 +64,8 @@ export interface Environment {
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
   webhook: WebhookSettings | undefined;
+  /** The networks in which this node may call registered containers. */
+  registrantNetworks: string[];
   onDamage: OnDamage;
   logLevel: LogLevel;
   /** The variables for traces, unchecked; undefined without the address of a collector. */
@@ -251,6 +254,7 @@ export function readEnvironment(given: Variables): Environment {
     typesDirectory: variables['CONCLAVE_TYPES'],
     agentVariablesFile: variables['CONCLAVE_AGENT_ENV_FILE'] || undefined,
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
+    registrantNetworks: readRegistrantNetworks(text('CONCLAVE_REGISTRANT_NETWORKS', '')),
     webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),

@@ -28,6 +28,7 @@ import { checkNetworkKey } from './runtime/network/network-key.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
+import { RegistrantCalls } from './runtime/registrants/registrant-calls.ts';
 import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts';
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
@@ -63,6 +64,7 @@ let lastMoment: NodeJS.Timeout | undefined;
 /** Time of the stop request on the monotonic clock. */
 let askedAtMs: number | undefined;
 let runner: Runner | undefined;
+let registrantCalls: RegistrantCalls;
 let tracing: Tracing | undefined;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
@@ -298,10 +300,23 @@ function createHost(
       }
       logReport(report, log);
     },
+    probeRegistrant: (registrant) => registrantCalls.probe(registrant),
     spans: tracing?.spans,
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
+  });
+}
+
+/** `host` is asked for only once the node runs: the runner, which is a part of the host, needs the client. */
+function createRegistrantCalls(environment: Environment, { transport }: Parts, host: () => LiveHost): RegistrantCalls {
+  return new RegistrantCalls({
+    networks: environment.registrantNetworks,
+    adminPort: environment.adminPort,
+    listening: () => [...environment.listen, ...transport.addresses()],
+    profiles: () => host().node?.profiles() ?? [],
+    ask: (operation) => host().ask(operation),
+    dispatch: (event) => host().dispatch(event),
   });
 }
 
@@ -373,13 +388,20 @@ function openServer(
   log: Logger,
 ): ReturnType<typeof createServer> {
   return createServer({
-    ask: (...request) => host.ask(...request),
+    ask: (operation, ...more) =>
+      operation.type === 'register'
+        ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
+        : host.ask(operation, ...more),
     nodeName: name,
     startSpan: tracing?.startRequest,
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
-    metrics: () => [...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }), ...(webhookSender?.metrics() ?? [])],
+    metrics: () => [
+      ...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
+      ...(webhookSender?.metrics() ?? []),
+      ...registrantCalls.metrics(),
+    ],
     leader: () => host.node?.leader(),
     self: transport.self,
     tokenPublicKeyPem,
@@ -424,7 +446,8 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     const over = [host.stop(), server.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     void Promise.allSettled(over).then(() => process.exit(code));
   };
-  const host = createHost(environment, parts, reports, log, { exit, reportEvent });
+  registrantCalls = createRegistrantCalls(environment, parts, () => host);
+  const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
@@ -444,6 +467,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   await server.listen({ host: environment.adminHost, port: environment.adminPort });
   await host.start();
+  registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);
   log.info({ id: transport.self, name: environment.name, addresses: transport.addresses() }, 'started');
   watchLoad(host);

@@ -20,9 +20,11 @@ import { KnownDisks } from './membership/known-disks.ts';
 import { LoadBoard } from './membership/load-board.ts';
 import { Membership } from './membership/membership.ts';
 import { type PeerFacts, Peers } from './membership/peers.ts';
+import { RegistrantProbes } from './membership/registrant-probes.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
 import { pastStates } from './model/inspection.ts';
+import type { Registrant } from './model/registrants/registrant.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
 import { withValidTrace } from './model/trace-context.ts';
 import { Holder } from './replication/holder.ts';
@@ -153,6 +155,7 @@ export class Node {
   readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
   readonly #webhook: WebhookController;
+  readonly #probes: RegistrantProbes;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #tickMs = Number.NEGATIVE_INFINITY;
@@ -209,6 +212,7 @@ export class Node {
     const manager = new Manager({ context, decisions, detector, loads, holder, branches: autonomy.board });
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
+    this.#probes = new RegistrantProbes(context, state, (operation, done) => this.#requests.ask(operation, done));
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits });
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
@@ -247,6 +251,16 @@ export class Node {
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean {
     return this.#decisions.state.tokens.get(id)?.revokedMs !== undefined;
+  }
+
+  /** The registrant with this id, as far as this node has applied the log. */
+  registrant(id: string): Registrant | undefined {
+    return this.#decisions.state.registrants.get(id);
+  }
+
+  /** The profiles of the members that are alive. */
+  profiles(): Profile[] {
+    return this.#decisions.state.alive().map(({ profile }) => profile);
   }
 
   leader(): LeaderView | undefined {
@@ -317,6 +331,7 @@ export class Node {
     this.#requests.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
+    this.#probes.tick();
     this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();
   }
@@ -406,6 +421,8 @@ export class Node {
       }
     },
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
+    networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
+    registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#reportedEvents.add(report),
     ...runnerEvents(() => this.#hosting),

@@ -6,6 +6,7 @@ import type { Metric } from '../core/interface/metric.ts';
 import type { Operation, Outcome } from '../core/interface/operation.ts';
 import type { RequesterLine } from '../core/model/access/requester.ts';
 import { errors, refusal } from '../core/model/errors.ts';
+import type { ReachFailure, Registrant } from '../core/model/registrants/registrant.ts';
 import type { Instant, Node } from '../core/node.ts';
 import type { NodeId, Topic, TraceContext } from '../core/wire/message.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
@@ -21,6 +22,8 @@ export interface LiveHostInit {
   /** Creates the node. `at`: time of its start. */
   createNode(at: Instant): Node;
   onReport(report: Report): void;
+  /** Asks a registrant whether it is there; never rejects. A host that allows no networks needs none. */
+  probeRegistrant?(registrant: Registrant): Promise<ReachFailure | undefined>;
   /** Records the spans of traced work; undefined while tracing is off. */
   spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
   /** The node has ended or cannot go on. No other callback follows. */
@@ -347,6 +350,8 @@ export class LiveHost {
       case 'report':
         if (effect.report.kind === 'agentFailed' && effect.report.index === 0) this.#metrics.onAgentFailed();
         return this.#init.onReport(effect.report);
+      case 'probeRegistrant':
+        return void this.#probe(effect.registrant);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
       case 'persist':
@@ -355,6 +360,11 @@ export class LiveHost {
       case 'endSpan':
         return;
     }
+  }
+
+  async #probe(registrant: Registrant): Promise<void> {
+    const failure = await this.#init.probeRegistrant?.(registrant);
+    this.#gather({ type: 'registrantProbed', registrant: registrant.id, failure });
   }
 
   #encoded({ message, cluster }: EffectOf<'send' | 'sendBeside' | 'publish'>, use: (bytes: Uint8Array) => void): void {

@@ -121,6 +121,8 @@ export class ConsensusNode implements SimNode {
     taskProgress: () => {},
     agentFailed: () => {},
     seen: () => {},
+    networksAllowed: () => {},
+    registrantProbed: () => {},
     agentPrepared: () => {},
     agentPrinted: () => {},
   };

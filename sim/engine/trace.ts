@@ -122,6 +122,8 @@ export class Trace {
       this.#mixText(event.reason);
     },
     seen: ({ report }) => this.#mixText(report.text),
+    networksAllowed: ({ networks }) => this.#mixText(networks.join()),
+    registrantProbed: ({ registrant, failure }) => this.#mixText(`${registrant} ${failure?.reason ?? ''}`),
   };
 
   readonly #ofEffect: Mixers<EffectType, Effect> = {
@@ -141,6 +143,7 @@ export class Trace {
     prepareAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     releaseAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     keepThreads: ({ threads }) => this.#mixWord(threads),
+    probeRegistrant: ({ registrant }) => this.#mixWord(registrant.since),
     runTask: (effect: EffectOf<'runTask'>) => {
       this.#mixText(effect.task);
       this.#mixInstance(effect, effect.payload);

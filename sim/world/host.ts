@@ -2,6 +2,7 @@ import { decode, encode } from '../../node/core/interface/codec.ts';
 import { type Effect, type EffectOf, passesWrites, type Write } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
+import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
 import type { Instant, NodeInit } from '../../node/core/node.ts';
 import type { Message, NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
 import { Clock } from '../engine/clock.ts';
@@ -66,6 +67,12 @@ export interface HostParts {
   clockRate: number;
 }
 
+/** The networks in which a machine may call registrants, and what it finds there. */
+export interface RegistrantAccess {
+  networks: readonly string[];
+  probe(registrant: Registrant): { afterMs: number; failure?: ReachFailure };
+}
+
 type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
 
 const loadIntervalMs = 1_000;
@@ -93,6 +100,7 @@ export class Host {
   #runner: SimRunner | undefined;
   /** Whether the container engine beside the node does not answer. */
   engineDown = false;
+  #registrantAccess: RegistrantAccess | undefined;
   /** Number of starts: callbacks that an earlier process scheduled do not run in a later one. */
   #life = 0;
   readonly #inbox: Inbox;
@@ -188,6 +196,7 @@ export class Host {
     this.#foundBatch = batch;
     this.#node = createNode({ id, start, profile, records, batch, join, expect, random: () => drawn.next(), at });
     this.feed({ type: 'wake' });
+    if (this.#registrantAccess !== undefined) this.allowRegistrants(this.#registrantAccess);
     this.#sampleLoad(lifeRandom.fork('load'));
   }
 
@@ -228,6 +237,17 @@ export class Host {
   request(request: string, operation: Operation, trace?: TraceContext, requester?: string): void {
     const beside = { ...(trace && { trace }), ...(requester !== undefined && { requester }) };
     this.#later(0, () => this.#gather({ type: 'request', request, operation, ...beside }));
+  }
+
+  /** Lets this process and the later ones call registrants. */
+  allowRegistrants(access: RegistrantAccess): void {
+    this.#registrantAccess = access;
+    this.#later(0, () => this.feed({ type: 'networksAllowed', networks: access.networks }));
+  }
+
+  #probe(registrant: Registrant): void {
+    const { afterMs = 0, failure } = this.#registrantAccess?.probe(registrant) ?? {};
+    this.#later(afterMs, () => this.feed({ type: 'registrantProbed', registrant: registrant.id, failure }));
   }
 
   /** Asks the process to stop, as a signal would. */
@@ -373,6 +393,7 @@ export class Host {
       dial: ({ node }) => network.dial(id, node),
       dialAddress: ({ address }) => network.dialAddress(id, address),
       hangUp: ({ node }) => network.hangUp(id, node),
+      probeRegistrant: ({ registrant }) => this.#probe(registrant),
       progress: nothing,
       startSpan: nothing,
       endSpan: nothing,

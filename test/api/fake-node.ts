@@ -25,6 +25,7 @@ import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
+import { registrantView } from './registrants/registrant-view.ts';
 
 const invitationView: InvitationView = {
   id: 'i1',
@@ -340,6 +341,13 @@ const defaults: Required<Answers> = {
   addAccount: ({ account }) => [{ ...account, changedMs: 1_000 }],
   setAccountPassword: () => [],
   removeAccount: () => [],
+  register: ({ registration, owner }) => registrantView({ ...registration, owner, state: 'registering' }),
+  heartbeat: ({ registrant, score, load }) => registrantView({ id: registrant, score, load }),
+  deregister: ({ registrant }) => ({ registrant }),
+  registrants: () => [registrantView()],
+  registrantNetworks: () => [],
+  announceNetworks: ({ node }) => ({ node }),
+  reportReach: ({ registrant }) => ({ registrant }),
   tokens: () => [],
   listToken: ({ token }) => [token],
   revokeToken: () => [],

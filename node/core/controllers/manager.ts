@@ -44,6 +44,7 @@ import { DrainController } from './drain-controller.ts';
 import { GroupController } from './group-controller.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
+import { LeaseController } from './lease-controller.ts';
 import { LossDelay } from './loss-delay.ts';
 import { MigrationController } from './migration-controller.ts';
 import { type LeaderKnowledge, type NextStep, nextStep } from './next-step.ts';
@@ -146,6 +147,7 @@ export class Manager {
   readonly rollouts: RolloutController;
   readonly lossDelay: LossDelay;
   readonly plans: PlanController;
+  readonly leases: LeaseController;
   readonly #groups: GroupController;
   readonly #together: Together;
   /** What the holders of agents have, by the reports of hosts. */
@@ -176,6 +178,7 @@ export class Manager {
     this.holders = holders;
     this.#links = new BrokenLinks(context, state);
     this.#queue = new WorkQueue(state, deadMembers, loads);
+    this.leases = new LeaseController(context, decisions);
 
     // Which nodes vote, and which keep the states of agents.
     this.logUpgrade = new LogUpgrade(context, decisions, loads);
@@ -238,6 +241,7 @@ export class Manager {
     this.#deadMembers.reset();
     this.deletions.reset();
     this.lossDelay.reset();
+    this.leases.reset();
     this.holders.reset();
     this.#holderNeeds.steps.reset();
     this.voters.reset();
@@ -274,6 +278,7 @@ export class Manager {
     this.#deadMembers.tick();
     this.voters.tick();
     this.logUpgrade.tick();
+    this.leases.tick();
     this.migrations.tick();
     this.crashLoops.tick();
     this.rollouts.tick();

@@ -1,3 +1,4 @@
+import type { Registrant } from '../model/registrants/registrant.ts';
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { Outcome } from './operation.ts';
@@ -101,6 +102,8 @@ export type Effect =
    */
   | { type: 'reply'; request: string; outcome: Outcome; urgent?: boolean }
   | { type: 'report'; report: Report }
+  /** Asks a registrant whether it is there. The host answers with `registrantProbed`, in any case. */
+  | { type: 'probeRegistrant'; registrant: Registrant }
   /** Traced work begins. A host that records no traces ignores this effect and the next one. */
   | { type: 'startSpan'; span: SpanNumber; parent: SpanParent; work: SpanWork }
   /** `error`: an error code, or `interrupted`; undefined if the work succeeded. */
@@ -124,6 +127,7 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'recallTasks',
   'cancelTask',
   'progress',
+  'probeRegistrant',
   'startSpan',
   'endSpan',
 ]);

@@ -1,4 +1,5 @@
 import type { RequesterLine } from '../model/access/requester.ts';
+import type { ReachFailure } from '../model/registrants/registrant.ts';
 import type { StateUpdate } from '../model/state-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
@@ -46,6 +47,10 @@ export type Event =
       requester?: RequesterLine | undefined;
     }
   | { type: 'load'; sample: LoadSample }
+  /** All networks in which the host may call registrants from now on; none before the first such event. */
+  | { type: 'networksAllowed'; networks: readonly string[] }
+  /** The end of a `probeRegistrant`. Without `failure`, the registrant answered and confirmed its registration. */
+  | { type: 'registrantProbed'; registrant: string; failure?: ReachFailure | undefined }
   /** The process was asked to end: the node hands over its agents, leaves the cluster, then emits `exit`. */
   | { type: 'stop' }
   /**

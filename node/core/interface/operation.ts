@@ -26,6 +26,7 @@ import type { TypeView } from '../model/rollout.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
+import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
@@ -118,6 +119,7 @@ export type Operation =
   /** Transfers leadership to the given voter. Answered once the voter was told to stand for election. */
   | { type: 'lead'; node: NodeId }
   | PlanOperation
+  | RegistrantOperation
   | TaskOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
   | { type: 'tasks'; agent: string; ttlMs: number }
@@ -381,7 +383,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results {
+export interface Results extends RegistrantResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];

@@ -14,6 +14,7 @@ import type {
 } from '../interface/operation.ts';
 import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
+import { registrantChecks } from '../interface/registrant-operations.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
@@ -290,6 +291,24 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   kvDelete: {
     ...command<'kvDelete'>(check.checkKvWrite, ({ decisions }, ...info) => deleteKv(decisions, ...info)),
     isUrgent: true,
+  },
+
+  register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
+  deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
+  reportReach: command(registrantChecks.reportReach, ({ operator }, ...info) => operator.registry.reportReach(...info)),
+  announceNetworks: command(registrantChecks.announceNetworks, ({ operator }, ...info) =>
+    operator.registry.announceNetworks(...info),
+  ),
+  registrants: query(registrantChecks.registrants, 'leader', (asked, { operator }) => operator.registry.list(asked)),
+  registrantNetworks: query(registrantChecks.registrantNetworks, 'leader', (_, { operator }) =>
+    operator.registry.networks(),
+  ),
+  heartbeat: {
+    check: registrantChecks.heartbeat,
+    target: 'leader',
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { operator }, _info, done) => operator.registry.heartbeat(operation, done),
   },
 
   webhookNext: {

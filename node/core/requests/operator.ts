@@ -18,6 +18,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { groupView } from './group-views.ts';
+import { Registry } from './registry.ts';
 import { typeView } from './type-views.ts';
 import type { Views } from './views.ts';
 
@@ -56,6 +57,7 @@ export class Operator {
   readonly #manager: Manager;
   readonly #views: Views;
   readonly #fitness: Fitness;
+  readonly registry: Registry;
   #waitingRequests: Awaited[] = [];
   /** Callbacks of the requests that wait for the end of a deleted agent. */
   readonly #deletionCallbacks = new Map<string, (() => void)[]>();
@@ -66,6 +68,7 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
+    this.registry = new Registry(decisions, manager);
   }
 
   get #state(): ClusterState {

@@ -33,6 +33,7 @@ import { kvAppliers } from './appliers/kv-apply.ts';
 import { migrationAfterPlacement, migrationAppliers, needsAfterPlacement } from './appliers/migration-apply.ts';
 import { notePlans, planAppliers, whyOutdated } from './appliers/plan-apply.ts';
 import { rebalanceAppliers } from './appliers/rebalance-apply.ts';
+import { registrantAppliers } from './appliers/registrant-apply.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './appliers/rollout-apply.ts';
 import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
@@ -71,6 +72,7 @@ const appliers: Appliers = {
   ...planAppliers,
   ...groupAppliers,
   ...rebalanceAppliers,
+  ...registrantAppliers,
   ...accountAppliers,
   ...tokenAppliers,
   ...goneMembersAppliers,

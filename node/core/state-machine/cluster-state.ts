@@ -18,6 +18,7 @@ import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
 import { NumberedNames } from './numbered-names.ts';
+import { RegistrantTable } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
 import { WebhookBacklog } from './webhook-backlog.ts';
 
@@ -130,6 +131,7 @@ export class ClusterState {
   readonly audit = new Audit();
   readonly trail = new AuditTrail();
   readonly webhook = new WebhookBacklog();
+  readonly registrants = new RegistrantTable();
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
   /** Keys and values that users store in the cluster. */

@@ -19,6 +19,7 @@ import type { TokenCommand } from '../model/listed-token.ts';
 import type { MigrationCommand } from '../model/migration.ts';
 import type { PlanCommand } from '../model/plan.ts';
 import type { RebalanceCommand } from '../model/rebalance.ts';
+import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
@@ -105,6 +106,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | CrashLoopCommand
   | AccountCommand
   | RebalanceCommand
+  | RegistrantCommand
   | TokenCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }

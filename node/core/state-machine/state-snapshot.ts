@@ -10,6 +10,7 @@ import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './access/admissions.ts';
 import type { StoredTrail } from './access/audit-trail.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
+import type { StoredRegistrants } from './registrant-table.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
 
 /** The first part of a snapshot. The agents and the values of the key-value space follow, in the order given here. */
@@ -41,6 +42,7 @@ interface Head {
   logVersion?: number | undefined;
   /** Left out without a webhook. */
   webhook?: StoredBacklog | undefined;
+  registrants?: StoredRegistrants | undefined;
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -134,6 +136,7 @@ function headOf(state: ClusterState): Head {
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
+    registrants: state.registrants.encode(),
   };
 }
 
@@ -209,6 +212,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.trail.load(head.trail, head.index);
   state.logVersion = head.logVersion ?? 1;
   state.webhook.load(head.webhook);
+  state.registrants.load(head.registrants);
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);
   fill(state.tokens, head.tokens ?? []);

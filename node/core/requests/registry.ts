@@ -1,0 +1,108 @@
+import type { Serial } from '../../../consensus/sessions.ts';
+import type { LeaseController } from '../controllers/lease-controller.ts';
+import type { Manager } from '../controllers/manager.ts';
+import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
+import type { Decisions } from '../log/decisions.ts';
+import { errors, refusal } from '../model/errors.ts';
+import { mayActFor, type Registrant, type RegistrantView } from '../model/registrants/registrant.ts';
+import { logVersionFor } from '../model/settings.ts';
+import { nameOf } from '../state-machine/member-name.ts';
+
+/** Carries out the operations about registrants. All but a stale read run on the leader. */
+export class Registry {
+  readonly #decisions: Decisions;
+  readonly #leases: LeaseController;
+  readonly #logUpgrade: Manager['logUpgrade'];
+
+  constructor(decisions: Decisions, { leases, logUpgrade }: Pick<Manager, 'leases' | 'logUpgrade'>) {
+    this.#decisions = decisions;
+    this.#leases = leases;
+    this.#logUpgrade = logUpgrade;
+  }
+
+  #view(registrant: Registrant): RegistrantView {
+    const { state } = this.#decisions;
+    const viaNames = registrant.via.map((node) => nameOf(state, node));
+    return { ...registrant, ...this.#leases.heartbeatOf(registrant.id), viaNames, agents: [] };
+  }
+
+  list({ registrant }: OperationOf<'registrants'>): Outcome<'registrants'> {
+    const { registrants } = this.#decisions.state;
+    const found = registrant === undefined ? [...registrants.values()] : registrants.named(registrant);
+    if (registrant !== undefined && found.length === 0) return refusal(errors.registrantUnknown({ registrant }));
+    if (registrant !== undefined && found.length > 1)
+      return refusal(errors.registrantAmbiguous({ registrant, ids: found.map(({ id }) => id) }));
+    return { ok: true, result: found.map((one) => this.#view(one)) };
+  }
+
+  networks(): Outcome<'registrantNetworks'> {
+    const announced = [...this.#decisions.state.registrants.networks.values()];
+    return { ok: true, result: [...new Set(announced.flatMap(({ networks }) => networks))] };
+  }
+
+  register({ registration, owner, asAdmin }: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
+    const reason = this.#logUpgrade.raise('registrants');
+    if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+    const { registrants } = this.#decisions.state;
+    // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
+    const known = registrants.sameAs(registration);
+    if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#leases.renew(known.id);
+    this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, by }, (result) => {
+      const standing = registrants.standingFor({ ...registration, owner });
+      const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && registration.source !== 'registered';
+      if (!result.ok && !isFoundTwice) return done(result);
+      // The command is a repetition, and the registrant has been removed since.
+      if (standing === undefined) return done(refusal(errors.outcomeUnknown({ what: 'registration' })));
+      if (result.ok) this.#leases.renew(standing.id);
+      done({ ok: true, result: this.#view(standing) });
+    });
+  }
+
+  /** A heartbeat may be carried out twice, so it needs no serial number. */
+  heartbeat(operation: OperationOf<'heartbeat'>, done: Done<'heartbeat'>): void {
+    const { registrant: id, score, load, owner } = operation;
+    const decisions = this.#decisions;
+    const { registrants } = decisions.state;
+    const answer = (): void => {
+      const known = registrants.get(id);
+      done(known ? { ok: true, result: this.#view(known) } : refusal(errors.registrantUnknown({ registrant: id })));
+    };
+    // A leader that was deposed without knowing it must not promise a lease: its successor would not honour it.
+    decisions.read((leads) => {
+      if (!leads) return done(refusal(errors.notLeader({ leader: '' })));
+      const known = registrants.get(id);
+      if (known === undefined) return answer();
+      if (!mayActFor(known, operation)) return done(refusal(errors.ownerForbids({ registrant: id, name: owner })));
+      this.#leases.renew(id, { score, load });
+      if (known.state !== 'inactive' && !this.#leases.isExpiring(id)) return answer();
+      decisions.propose({ kind: 'registrantReturn', registrant: id }, (result) =>
+        // The log refuses the command if another heartbeat has brought the registrant back.
+        result.ok || result.error.code === 'commandInvalid' ? answer() : done(result),
+      );
+    });
+  }
+
+  deregister({ registrant, owner, asAdmin }: OperationOf<'deregister'>, by: Serial, done: Done<'deregister'>): void {
+    // Older nodes must not meet the command, and a cluster that may have some has no registrants.
+    if (this.#decisions.state.logVersion < logVersionFor.registrants)
+      return done(refusal(errors.registrantUnknown({ registrant })));
+    this.#decisions.propose({ kind: 'registrantRemove', registrant, owner, asAdmin, by }, (result) =>
+      done(result.ok ? { ok: true, result: { registrant } } : result),
+    );
+  }
+
+  announceNetworks(operation: OperationOf<'announceNetworks'>, by: Serial, done: Done<'announceNetworks'>): void {
+    const { node, boot, networks } = operation;
+    const reason = this.#logUpgrade.raise('registrants');
+    if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+    this.#decisions.propose({ kind: 'registrantNetworks', node, boot, networks, by }, (result) =>
+      done(result.ok ? { ok: true, result: { node } } : result),
+    );
+  }
+
+  reportReach({ registrant, node, failure }: OperationOf<'reportReach'>, by: Serial, done: Done<'reportReach'>): void {
+    this.#decisions.propose({ kind: 'registrantReach', registrant, node, failure, by }, (result) =>
+      done(result.ok ? { ok: true, result: { registrant } } : result),
+    );
+  }
+}

@@ -1,0 +1,44 @@
+import type { ReachFailure, Registrant } from '../../core/model/registrants/registrant.ts';
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { CallFailed } from './address-guard.ts';
+import type { GuardedClient } from './guarded-client.ts';
+
+const probeLimits = { timeoutMs: 2_000, bytesMax: 65_536 };
+
+function objectIn(body: Buffer): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(body.toString('utf8'));
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Whether the program that answers is the one that registered. A program that a node found has claimed nothing. The
+ * earlier agent container does not repeat its id, but names the same `agent_id` when it registers and when it is asked.
+ */
+function confirms({ id, source, protocol, metadata }: Registrant, health: Fields): boolean {
+  if (source !== 'registered') return true;
+  if (protocol === 'conclave') return health.id === id;
+  return metadata.agent_id === undefined || metadata.agent_id === health.agent_id;
+}
+
+/**
+ * Asks a registrant's `/health`. Resolves with the failure, if any, and never rejects. A reason repeats nothing of the
+ * answer, which may be a neighbour's.
+ */
+export async function probe(client: GuardedClient, registrant: Registrant): Promise<ReachFailure | undefined> {
+  const url = `${registrant.url}/health`;
+  try {
+    const { status, body } = await client.request(url, probeLimits);
+    if (status !== 200) return { reason: `${url} answers with status ${status}` };
+    const health = objectIn(body);
+    if (health === undefined) return { reason: `${url} does not answer with a JSON object` };
+    if (confirms(registrant, health)) return undefined;
+    const field = registrant.protocol === 'conclave' ? `the "id" ${registrant.id}` : 'the "agent_id" of the metadata';
+    return { reason: `the program at ${url} does not confirm this registration: its answer lacks ${field}` };
+  } catch (error) {
+    return { reason: (error as Error).message, isOutside: error instanceof CallFailed && error.kind === 'outside' };
+  }
+}
