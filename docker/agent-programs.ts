@@ -10,6 +10,8 @@ export interface AgentPrograms {
   interpreters?: readonly string[] | undefined;
   /** References of the images of `container` agents. Listing one gives the nodes access to the engine. */
   containers?: readonly string[] | undefined;
+  /** Networks in which the nodes may call containers that register, and so run `remote` agents there. */
+  registrantNetworks?: readonly string[] | undefined;
 }
 
 /** Path of the engine's socket in a node's container. /var/run may be a link, and the root file system is read-only. */
@@ -39,12 +41,13 @@ export async function localEngineSocket(): Promise<string> {
 
 /** Returns the environment variables that tell a node which interpreters and images it may use. */
 export function programVariables(
-  { interpreters = [], containers = [] }: AgentPrograms,
+  { interpreters = [], containers = [], registrantNetworks = [] }: AgentPrograms,
   socketPath = socketInNode,
 ): Record<string, string> {
   return {
     ...(interpreters.length > 0 && { CONCLAVE_INTERPRETERS: interpreters.join(',') }),
     ...(containers.length > 0 && { CONCLAVE_CONTAINERS: socketPath, CONCLAVE_CONTAINER_IMAGES: containers.join(',') }),
+    ...(registrantNetworks.length > 0 && { CONCLAVE_REGISTRANT_NETWORKS: registrantNetworks.join(',') }),
   };
 }
 

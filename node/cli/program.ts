@@ -20,6 +20,7 @@ import { registerOpen } from './commands/open.ts';
 import { registerPlan } from './commands/plan.ts';
 import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
+import { registerContainers } from './commands/registrants/containers.ts';
 import { registerSimCommand } from './commands/sim.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
 import { registerToken } from './commands/token.ts';
@@ -27,6 +28,7 @@ import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
+import { withNetworks } from './options/networks.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
@@ -64,6 +66,7 @@ export const commandGroups: Record<string, readonly string[]> = {
     'open',
     'nodes',
     'agents',
+    'containers',
     'events',
     'audit',
     'drain',
@@ -122,6 +125,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerAgentCommands(program, session);
   registerApply(program, session);
   registerGroupCommands(program, session);
+  registerContainers(program, session);
   registerOpen(program, session);
   registerDrain(program, session);
   registerPlan(program, session);
@@ -173,6 +177,11 @@ function registerFleetCommands(program: Command, session: Session): void {
     .option(
       '--containers <image...>',
       'images that may run as agents; gives the nodes access to the Docker engine, which equals root access',
+    )
+    .option(
+      '--registrant-networks <cidr...>',
+      'networks in which the nodes may call containers that register',
+      withNetworks,
     )
     .addHelpText('after', upExamples)
     .action(async (count: number, options: UpOptions) => {

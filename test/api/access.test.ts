@@ -57,6 +57,8 @@ const read = [
   'GET /types/:type',
   'GET /groups',
   'GET /groups/:group',
+  'GET /registrants',
+  'GET /registrants/:registrant',
   'GET /events',
   'GET /token',
   'GET /api/v1/kv',
@@ -71,6 +73,9 @@ const task = [
   'POST /agents/:agent/tasks/:task/retry',
   'DELETE /agents/:agent/tasks/:task',
   'POST /topics/:topic',
+  'POST /registrants',
+  'POST /registrants/:registrant/heartbeat',
+  'DELETE /registrants/:registrant',
 ];
 const operate = [
   ...task,

@@ -232,6 +232,7 @@ export const counts: CountsView = {
   nodes: [nodeView(1), nodeView(2), nodeView(3, { membership: 'dead', status: 'inactive' })],
   index: 42,
   agents: { pending: 1, recovering: 0, active: 2, crash_looping: 0 },
+  registrants: { registering: 0, active: 1, inactive: 0 },
   replicasMissing: 3,
   webhook: { waiting: 5, ageMs: 1_500 },
   log: {

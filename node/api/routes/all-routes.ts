@@ -15,6 +15,7 @@ import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
 import { planRoutes } from './plan-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
+import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
@@ -37,6 +38,7 @@ export const allRoutes: readonly Route[] = [
   ...taskRoutes,
   ...typeRoutes,
   ...groupRoutes,
+  ...registrantRoutes,
   ...eventRoutes,
   ...accountRoutes,
   ...auditRoutes,

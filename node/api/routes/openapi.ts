@@ -22,6 +22,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],
   ['Groups', /\/cluster\/groups/],
+  ['Containers', /\/cluster\/registrants/],
   ['Events', /\/cluster\/(events|audit)/],
   ['Keys and values', /\/kv/],
 ];

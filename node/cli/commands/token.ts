@@ -12,7 +12,7 @@ import { print, tableOf } from '../output/output.ts';
 
 const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',
-  task: 'also send, retry and cancel tasks',
+  task: 'also send, retry and cancel tasks, and register a container',
   operate: 'also deploy code, move, delete, drain, and write keys',
   admin: 'also accept the loss of data, and list and revoke tokens',
 };

@@ -34,6 +34,8 @@ export interface UpOptions extends ClusterOptions {
   interpreters?: string[] | undefined;
   /** Images that may run as `container` agents. */
   containers?: string[] | undefined;
+  /** Networks in which the nodes may call containers that register. */
+  registrantNetworks?: string[] | undefined;
   /** Time limit for the cluster to form, ms. */
   timeoutMs?: number | undefined;
 }
@@ -58,7 +60,11 @@ export async function up(count: number, options: UpOptions = {}, console = stand
       portFirst: options.port,
       base: options.base,
       pull: options.pull,
-      programs: { interpreters: options.interpreters, containers: options.containers },
+      programs: {
+        interpreters: options.interpreters,
+        containers: options.containers,
+        registrantNetworks: options.registrantNetworks,
+      },
     });
     if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);
     const result = await showing(chosen, count, options, console);

@@ -22,6 +22,7 @@ import type { BranchOutputs } from '../model/mailbox.ts';
 import type { MigrationEnd, MigrationView } from '../model/migration.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../model/plan.ts';
 import type { RebalanceView, RebalanceWish } from '../model/rebalance.ts';
+import type { RegistrantState } from '../model/registrants/registrant.ts';
 import type { TypeView } from '../model/rollout.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -371,6 +372,7 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   agents: Record<AgentView['status'], number>;
   /** Replicas of agent states that are wanted and have no node, or a node that is not alive. */
   replicasMissing: number;
+  registrants: Record<RegistrantState, number>;
   log: LogCounts;
   /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
   webhook: { waiting: number; ageMs: number };

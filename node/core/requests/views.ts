@@ -132,6 +132,7 @@ export class Views {
         return status === 'active' ? (this.#withoutEngine(agent)?.status ?? status) : status;
       }),
       replicasMissing: this.#census.missingReplicas(),
+      registrants: state.registrants.countByState(),
       log: counter.counts(raft),
       webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
     };

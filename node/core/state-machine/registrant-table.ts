@@ -1,4 +1,4 @@
-import type { AllowedNetworks, Registrant, Registration } from '../model/registrants/registrant.ts';
+import type { AllowedNetworks, Registrant, RegistrantState, Registration } from '../model/registrants/registrant.ts';
 import type { NodeId } from '../wire/message.ts';
 
 export interface StoredRegistrants {
@@ -17,6 +17,12 @@ export class RegistrantTable extends Map<string, Registrant> {
     const all = [...this.values()].filter(({ name }) => name === wanted);
     const leased = all.filter(({ state }) => state !== 'inactive');
     return leased.length > 0 ? leased : all;
+  }
+
+  countByState(): Record<RegistrantState, number> {
+    const counts = { registering: 0, active: 0, inactive: 0 };
+    for (const { state } of this.values()) counts[state] += 1;
+    return counts;
   }
 
   at(url: string): Registrant[] {

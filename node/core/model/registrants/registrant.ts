@@ -8,8 +8,7 @@ export const registrantSources = ['registered', 'discovered', 'scanned'] as cons
  * `registering`: its lease runs, but no node reaches it. `active`: its lease runs, and a node reaches it. `inactive`: its
  * lease has expired.
  */
-export const registrantStates = ['registering', 'active', 'inactive'] as const;
-export type RegistrantState = (typeof registrantStates)[number];
+export type RegistrantState = 'registering' | 'active' | 'inactive';
 
 /** What a program says of itself when it registers. */
 export interface Registration {

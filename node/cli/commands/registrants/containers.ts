@@ -1,0 +1,46 @@
+import type { Command } from 'commander';
+import type { RegistrantAnswer } from '../../../api/routes/registrants/registrant-routes.ts';
+import { partOf } from '../../client/agent-path.ts';
+import type { Session } from '../../client/session.ts';
+import { print } from '../../output/output.ts';
+import { containersTable, containerText } from './containers-text.ts';
+
+const examples = `
+Examples:
+  conclave containers
+  conclave containers worker-1 --json
+  conclave containers remove worker-1`;
+
+const pathOf = (container: string): string => `/registrants/${partOf(container)}`;
+
+/** Registers `conclave containers`. */
+export function registerContainers(program: Command, session: Session): void {
+  const { console } = session;
+  const containers = program
+    .command('containers')
+    .argument('[container]', 'name or id')
+    .description('list the containers that work for the cluster, or show one')
+    .addHelpText('after', examples)
+    .action((container: string | undefined) =>
+      session.withClient(async (client, { json }) => {
+        if (container !== undefined) {
+          const one = await client.get<RegistrantAnswer>(pathOf(container));
+          return print(console, json, one, () => containerText(one));
+        }
+        const answer = await client.get<{ registrants: RegistrantAnswer[] }>('/registrants');
+        print(console, json, answer, () => containersTable(answer.registrants));
+      }),
+    );
+  containers
+    .command('remove')
+    .argument('<container>', 'name or id')
+    .description('deregister a container; its agents are recovered elsewhere')
+    .action((container: string) =>
+      session.withClient(async (client, { json }) => {
+        const { id } = await client.get<RegistrantAnswer>(pathOf(container));
+        const answer = await client.delete<{ registrant: string }>(pathOf(id));
+        const text = `${id} is removed. It can register again until its token is revoked ("conclave tokens").`;
+        print(console, json, answer, () => text);
+      }),
+    );
+}
