@@ -27,6 +27,7 @@ const orders = {
     'registrants',
     'agent-api',
     'json-rpc',
+    'remote',
     'containers',
     'network',
     'processes',

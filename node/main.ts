@@ -29,6 +29,7 @@ import { removeRunningNote, writeRunningNote } from './runtime/network/running-n
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
 import { RegistrantCalls } from './runtime/registrants/registrant-calls.ts';
+import { createRemoteRunner } from './runtime/remote/remote-runner.ts';
 import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts';
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
@@ -225,6 +226,7 @@ function createRunner(
       log,
       trouble: left,
     }),
+    remote: createRemoteRunner({ client: registrantCalls.client, events }),
     containers:
       containers &&
       createContainerRunner({

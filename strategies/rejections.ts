@@ -42,7 +42,8 @@ export const rejectedText = ({ reason, hint }: Pick<Rejected, 'reason' | 'hint'>
  * Why no node can take an agent, for at most `listedMax` nodes: the first with the change that would help, the others
  * with the reason only.
  */
-export function whyNone({ rejected, omitted, rejections }: Omit<Decision, 'ranked'>, listedMax: number): string {
+export function whyNone(decision: Omit<Decision, 'ranked'>, listedMax: number): string {
+  const { rejected, omitted, rejections } = decision.containers ?? decision;
   const listed = rejected
     .slice(0, listedMax)
     .map((each, at) => `${each.name} ${at === 0 ? rejectedText(each) : each.reason}`);

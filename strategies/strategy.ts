@@ -39,6 +39,8 @@ export interface Decision {
   rejections?: Rejections;
   /** An operator chose the node, whatever the ranking says. */
   ordered?: boolean;
+  /** For an agent that runs in a container beside its node: the choice among those containers, which comes first. */
+  containers?: Decision;
 }
 
 /**

@@ -1,4 +1,5 @@
-import type { Runner, RunnerEvents, StartedInstance } from './runner/ports.ts';
+import type { TypeRuntime } from '../core/model/type-capability.ts';
+import type { Runner, RunnerEvents } from './runner/ports.ts';
 import { instanceKey } from './runner/runner-instances.ts';
 
 export interface Runners {
@@ -6,25 +7,27 @@ export interface Runners {
   processes: Runner;
   /** Undefined if the operator allows no containers. */
   containers: Runner | undefined;
+  remote?: Runner;
 }
 
 /**
- * Combines three runners into one: for agents with a container, for agents with an interpreter, and for all others.
- * `create` makes them with the events that they have to report to.
+ * Combines the runners into one: for remote agents, for agents with a container, for agents with an interpreter, and
+ * for all others. `create` makes them with the events that they have to report to.
  */
 export function createRunnerByKind(events: RunnerEvents, create: (events: RunnerEvents) => Runners): Runner {
   /** The runner of each instance that was started and has neither been stopped nor failed. */
   const runnerOf = new Map<string, Runner>();
-  const { workers, processes, containers } = create({
+  const { workers, processes, containers, remote } = create({
     ...events,
     failed(agent, epoch, ...rest) {
       runnerOf.delete(instanceKey(agent, epoch));
       events.failed(agent, epoch, ...rest);
     },
   });
-  const all = [workers, processes, ...(containers === undefined ? [] : [containers])];
+  const all = [workers, processes, containers, remote].filter((runner) => runner !== undefined);
 
-  const runnerFor = ({ interpreter, container }: Pick<StartedInstance, 'interpreter' | 'container'>) => {
+  const runnerFor = ({ interpreter, container, remote: isRemote }: TypeRuntime) => {
+    if (isRemote) return remote;
     if (container !== undefined) return containers;
     return interpreter === undefined ? workers : processes;
   };

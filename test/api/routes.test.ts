@@ -51,6 +51,9 @@ describe('the routes', () => {
     expect(body.agents[0]).toEqual({
       id: 'counter',
       type: 'counter',
+      remote: false,
+      container: null,
+      container_name: null,
       strategy: 'least_loaded',
       status: 'active',
       host: nodeView(2).id,

@@ -21,6 +21,7 @@ function AgentFacts({ agent }: { agent: Agent }) {
         [agent.status === 'pending' ? 'Last node' : 'Node']: host !== null && (
           <a href={linkTo('cluster', host)}>{nodeName(host)}</a>
         ),
+        Container: agent.remote && (agent.container_name ?? 'none'),
         Holders: holders.map(nodeName).join(', '),
         Replicas: failures?.text,
         'State size': bytes !== null && bytesText(bytes),

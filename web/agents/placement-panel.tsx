@@ -6,17 +6,27 @@ import { countText, sentence, timeText } from '../parts/format.ts';
 import { Status } from '../parts/marks.tsx';
 import { versionOf } from './agent-version.ts';
 
-/** What the strategy made of each node. */
+/** What the strategy made of each node and, before that, of each container for a remote agent. */
 function DecisionTable({ decision }: { decision: Decision }) {
+  const { containers } = decision;
+  return (
+    <>
+      {containers && <Ratings decision={containers} noun="container" />}
+      {containers?.node !== null && <Ratings decision={decision} noun="node" />}
+    </>
+  );
+}
+
+function Ratings({ decision, noun }: { decision: Decision; noun: 'node' | 'container' }) {
   const { node: chosen, ranked, rejected, omitted, rejections_text: rejections } = decision;
   const more = omitted.ranked + omitted.rejected;
-  if (ranked.length + rejected.length === 0 && rejections === '') return <p class="empty">No node was compared.</p>;
+  if (ranked.length + rejected.length === 0 && rejections === '') return <p class="empty">No {noun} was compared.</p>;
   return (
     <>
       <table class="fitted">
         <thead>
           <tr>
-            <th>Node</th>
+            <th>{noun === 'node' ? 'Node' : 'Container'}</th>
             <th>Result</th>
             <th>Why</th>
           </tr>
@@ -43,7 +53,7 @@ function DecisionTable({ decision }: { decision: Decision }) {
           ))}
         </tbody>
       </table>
-      {more > 0 && <p class="muted">{countText(more, 'more node')} not listed.</p>}
+      {more > 0 && <p class="muted">{countText(more, `more ${noun}`)} not listed.</p>}
       {rejections !== '' && <p class="muted">Rejected and not listed: {rejections}.</p>}
     </>
   );

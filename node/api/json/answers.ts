@@ -90,24 +90,33 @@ export const NodeDrainAnswer = Type.Object({
   drain: orNull(DrainAnswer),
 });
 
+const decision = {
+  strategy: text(),
+  node: orNull(text(), 'the chosen node'),
+  ranked: list(Type.Object({ node: text(), name: text(), score: number(), why: text() }), 'best first'),
+  rejected: list(
+    Type.Object({
+      node: text(),
+      name: text(),
+      reason: text(),
+      hint: orNull(text(), 'what would have to change'),
+    }),
+    'if no node can take the agent, those that need the least change come first',
+  ),
+  omitted: Type.Object({ ranked: number(), rejected: number() }, { description: 'nodes beyond 16 of each list' }),
+  rejections: mapOf(number(), 'with more than 64 nodes: rejected nodes that are not listed, by reason'),
+  rejections_text: text('the same in words'),
+  ordered: flag('an operator named the node'),
+};
+
 export const DecisionAnswer = Type.Object(
   {
-    strategy: text(),
-    node: orNull(text(), 'the chosen node'),
-    ranked: list(Type.Object({ node: text(), name: text(), score: number(), why: text() }), 'best first'),
-    rejected: list(
-      Type.Object({
-        node: text(),
-        name: text(),
-        reason: text(),
-        hint: orNull(text(), 'what would have to change'),
+    ...decision,
+    containers: Type.Optional(
+      Type.Object(decision, {
+        description: 'only for a remote agent: the same for its container, which is chosen first',
       }),
-      'if no node can take the agent, those that need the least change come first',
     ),
-    omitted: Type.Object({ ranked: number(), rejected: number() }, { description: 'nodes beyond 16 of each list' }),
-    rejections: mapOf(number(), 'with more than 64 nodes: rejected nodes that are not listed, by reason'),
-    rejections_text: text('the same in words'),
-    ordered: flag('an operator named the node'),
   },
   { title: 'Decision' },
 );
@@ -119,6 +128,7 @@ export const MigrationAnswer = Type.Object(
     }),
     target: text(),
     target_name: orNull(text()),
+    container_name: Type.Optional(text('only for a remote agent: its container after the move')),
     reason: text(),
     since: number('log index'),
     since_ms: number(),
@@ -203,6 +213,9 @@ export const AgentAnswer = Type.Object(
     }),
     host: orNull(text()),
     host_name: orNull(text()),
+    remote: flag('it runs in a registered container, and its host keeps its state'),
+    container: orNull(text(), 'id of that container'),
+    container_name: orNull(text()),
     epoch: number(),
     holders: list(text(), 'nodes that keep its state'),
     holders_wanted: number(),

@@ -56,7 +56,9 @@ const code = {
     }),
   ),
   runtime: Type.Optional(
-    Type.Enum(['worker', 'process', 'container'], { description: 'what runs the agents; `worker` when omitted' }),
+    Type.Enum(['worker', 'process', 'container', 'remote'], {
+      description: 'what runs the agents; `worker` when omitted; `remote`: a registered container, which has the code',
+    }),
   ),
   interpreter: Type.Optional(
     Type.String({
@@ -121,6 +123,19 @@ export const DeployBody = Type.Object(
       Type.Enum([...isolations], {
         description: 'of a `worker`: a thread for each `agent`, or threads that the agents of the `type` share',
       }),
+    ),
+    preferred_container: Type.Optional(
+      Type.Union([Type.String({ maxLength: 256 }), Type.Null()], {
+        description: 'of `remote` agents: id or name of the container that gets them as long as it can take them',
+      }),
+    ),
+    protocol: Type.Optional(
+      Type.Enum(['conclave', 'earlier'], {
+        description: 'of `remote` agents: only containers of this protocol get them',
+      }),
+    ),
+    config: Type.Optional(
+      Type.Unknown({ description: 'of `remote` agents: JSON of at most 8 KiB, which they get as `context.config`' }),
     ),
     ...options,
   },
@@ -218,7 +233,14 @@ export const RetryBody = Type.Object({ ttl_ms: TtlMs });
 export type RetryBody = Static<typeof RetryBody>;
 
 export const MigrateBody = Type.Object({
-  target: Type.String({ minLength: 1, maxLength: 128, description: 'id, name or end of the id of the node' }),
+  target: Type.Optional(
+    Type.String({ minLength: 1, maxLength: 128, description: 'id, name or end of the id of the node' }),
+  ),
+  container: Type.Optional(
+    Type.Union([Type.String({ minLength: 1, maxLength: 128 }), Type.Literal(true)], {
+      description: 'for a remote agent, in place of `target`: id or name of the container, or `true` for any other one',
+    }),
+  ),
   wait: Type.Optional(Type.Boolean({ description: '`false`: answers at once, and not when the agent has moved' })),
 });
 export type MigrateBody = Static<typeof MigrateBody>;

@@ -123,6 +123,7 @@ export function decisionJson({
   omitted,
   rejections,
   ordered,
+  containers,
 }: Decision): Static<typeof DecisionAnswer> {
   return {
     strategy,
@@ -133,6 +134,7 @@ export function decisionJson({
     rejections: rejections ?? {},
     rejections_text: countsText(rejections),
     ordered: ordered === true,
+    ...(containers && { containers: decisionJson(containers) }),
   };
 }
 
@@ -149,6 +151,7 @@ export function migrationJson({
     phase,
     target,
     target_name: targetName ?? null,
+    ...(migration.containerName !== undefined && { container_name: migration.containerName }),
     reason,
     since,
     since_ms: sinceMs,
@@ -265,6 +268,9 @@ export function agentJson(agent: AgentView): Static<typeof AgentAnswer> {
     status,
     host: host ?? null,
     host_name: hostName ?? null,
+    remote: agent.remote !== undefined,
+    container: agent.remote?.container ?? null,
+    container_name: agent.remote?.containerName ?? null,
     epoch,
     holders,
     holders_wanted: holdersWanted,

@@ -1,5 +1,6 @@
 import { Type } from 'typebox';
 import type { OperationOf } from '../../core/interface/operation.ts';
+import { errors } from '../../core/model/errors.ts';
 import { AgentAnswer, RecoveryAnswer, StateAnswer } from '../json/answers.ts';
 import { list, orNull, text } from '../json/fields.ts';
 import {
@@ -25,6 +26,16 @@ const OneAgent = Type.Object({ agent: AgentAnswer });
 async function changed(api: Api, operation: OperationOf<'migrate' | 'cancelMigration' | 'setTopics'>) {
   const { agent } = await perform(api, operation);
   return { agent: agentJson(agent) };
+}
+
+/** Reads where an agent is to move. */
+async function destinationIn(api: Api, { target, container }: MigrateBody) {
+  if ((target === undefined) === (container === undefined)) {
+    const problem = target === undefined ? '"target" is missing' : '"target" and "container" exclude each other';
+    throw errors.bodyMalformed({ reason: `${problem}: name a node or, for a remote agent, a container` });
+  }
+  if (target !== undefined) return { target: findNode(await perform(api, { type: 'nodes' }), target).id };
+  return typeof container === 'string' ? { container } : {};
 }
 
 /** The routes for agents. */
@@ -58,6 +69,7 @@ export const agentRoutes: readonly Route[] = [
       'bodyTooLarge',
       'strategyUnknown',
       'agentUnplaceable',
+      'registrantUnknown',
       'idReused',
     ],
     takesKey: true,
@@ -111,18 +123,26 @@ export const agentRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/agents/:agent/migrate`,
-    summary: 'Moves an agent to another node',
+    summary: 'Moves an agent to another node, or a remote one to another container',
     description:
       'The agent keeps running while the target is prepared. Answers when the agent is at its new place, or after 10 s ' +
       'with the move still under way.',
     answer: OneAgent,
-    errors: ['agentUnknown', 'nodeUnknown', 'nodeNotEligible', 'agentBusyMoving', 'migrationFailed'],
+    errors: [
+      'agentUnknown',
+      'nodeUnknown',
+      'nodeNotEligible',
+      'registrantUnknown',
+      'registrantAmbiguous',
+      'containerNotEligible',
+      'agentBusyMoving',
+      'migrationFailed',
+    ],
     params: AgentParams,
     body: MigrateBody,
     async handle(api, request) {
-      const { target: name, wait } = request.body as MigrateBody;
-      const target = findNode(await perform(api, { type: 'nodes' }), name).id;
-      const operation = { type: 'migrate' as const, agent: agentOf(request), target };
+      const { wait, ...to } = request.body as MigrateBody;
+      const operation = { type: 'migrate' as const, agent: agentOf(request), ...(await destinationIn(api, to)) };
       return changed(api, wait === undefined ? operation : { ...operation, wait });
     },
   },

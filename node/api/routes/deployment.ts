@@ -1,8 +1,9 @@
 import type { Operation } from '../../core/interface/operation.ts';
 import { numberedLengthMax } from '../../core/interface/operation-check.ts';
 import { errors } from '../../core/model/errors.ts';
+import type { RemoteOptions } from '../../core/model/registrants/remote-spec.ts';
 import { limits } from '../../core/model/settings.ts';
-import { runtimeOf } from '../../core/model/type-capability.ts';
+import { hasCode, runtimeOf } from '../../core/model/type-capability.ts';
 import { constraintsIn, nameIn } from '../json/constraints-json.ts';
 import type { DeployBody } from '../json/schemas.ts';
 import { strategyDefault, strategyText } from '../json/strategy-text.ts';
@@ -17,6 +18,12 @@ export function refuseLongNames({ name, agent_type: type, count }: DeployBody): 
   throw errors.bodyMalformed({ reason });
 }
 
+const remoteOptionsIn = ({ preferred_container: preferred, protocol, config }: DeployBody): RemoteOptions => ({
+  ...(preferred && { preferredContainer: preferred }),
+  ...(protocol !== undefined && { protocol }),
+  ...(config !== undefined && { config: JSON.stringify(config) }),
+});
+
 /** Converts a request body to a deployment. Two requests with the same `named` take effect once. */
 export function toDeploy(
   api: Api,
@@ -24,7 +31,7 @@ export function toDeploy(
   named: ReturnType<typeof namedBy>,
 ): Extract<Operation, { type: 'deploy' }> {
   const runtime = runtimeIn(body);
-  const builtin = runtime.container === undefined ? api.builtinTypes.get(body.agent_type) : undefined;
+  const builtin = hasCode(runtime) ? undefined : api.builtinTypes.get(body.agent_type);
   const source = body.source ?? builtin;
   if (source !== undefined) refuseAbove(limits.sourceBytesMax, Buffer.byteLength(source), '"source"');
   const capabilities = [...(body.capabilities ?? []), ...(body.required_capabilities ?? [])];
@@ -36,6 +43,7 @@ export function toDeploy(
     ...(source !== undefined && source !== body.source && { builtin: true }),
     ...runtimeOf(runtime),
     ...(body.isolation === undefined ? {} : { isolation: body.isolation }),
+    ...(runtime.remote && remoteOptionsIn(body)),
     ...(body.name === undefined ? {} : { name: body.name }),
     count: body.count,
     strategy: strategyText(body.deployment_strategy ?? strategyDefault),

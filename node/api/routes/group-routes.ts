@@ -4,7 +4,7 @@ import type { GroupOperation } from '../../core/interface/operation.ts';
 import { errors } from '../../core/model/errors.ts';
 import type { GroupCondition, GroupView } from '../../core/model/group.ts';
 import { agentPriorityDefault, limits } from '../../core/model/settings.ts';
-import { runtimeOf } from '../../core/model/type-capability.ts';
+import { hasCode, runtimeOf } from '../../core/model/type-capability.ts';
 import { AgentAnswer } from '../json/answers.ts';
 import { ConstraintsBody, constraintsIn, constraintsJson, nameIn } from '../json/constraints-json.ts';
 import { flag, list, number, orNull, text } from '../json/fields.ts';
@@ -98,7 +98,7 @@ function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
     throw errors.bodyMalformed({ reason: 'a group has a "type"; only "replicas" may stand alone' });
   }
   const code = codeIn(body);
-  const builtin = code.source === undefined && !('container' in code) ? api.builtinTypes.get(type) : undefined;
+  const builtin = hasCode(code) ? undefined : api.builtinTypes.get(type);
   return {
     type: 'setGroup',
     group,

@@ -4,13 +4,15 @@ import { number, orNull, text } from '../json/fields.ts';
 import { RebalanceBody } from '../json/schemas.ts';
 import { base, perform, type Route, read } from './route.ts';
 
+const evenness = { least: number(), mean: number(), most: number() };
+
 export const RebalanceAnswer = Type.Object(
   {
     phase: Type.Enum(['idle', 'due', 'waiting', 'moving', 'suspended']),
     text: text('why'),
-    fullness: Type.Object(
-      { least: number(), mean: number(), most: number() },
-      { description: 'how full the nodes are, in percent' },
+    fullness: Type.Object(evenness, { description: 'how full the nodes are, in percent' }),
+    containers: Type.Optional(
+      Type.Object(evenness, { description: 'the same for registered containers, if there are any' }),
     ),
     moves: orNull(Type.Object({ done: number(), failed: number(), all: number() }), 'of the current plan'),
   },
@@ -18,10 +20,11 @@ export const RebalanceAnswer = Type.Object(
 );
 export type RebalanceJson = Static<typeof RebalanceAnswer>;
 
-const rebalanceJson = ({ phase, text: why, fullness, moves }: RebalanceView): RebalanceJson => ({
+const rebalanceJson = ({ phase, text: why, fullness, containers, moves }: RebalanceView): RebalanceJson => ({
   phase,
   text: why,
   fullness,
+  ...(containers && { containers: containers.fullness }),
   moves: moves ?? null,
 });
 

@@ -22,6 +22,10 @@ export function runtimeIn({
     if (typeof spec !== 'string') return { container: spec };
     throw errors.bodyMalformed({ reason: `in "container": ${spec}` });
   }
+  if (runtime === 'remote') {
+    if ((source ?? interpreter ?? container) === undefined) return { remote: true };
+    throw errors.bodyMalformed({ reason: 'the runtime "remote" takes no code: the containers have it' });
+  }
   const isNamed = runtime === 'process' || runtime === 'container';
   if (!isNamed && interpreter === undefined && container === undefined) return {};
   const rule = isNamed ? `the runtime "${runtime}" needs ${needs[runtime]}` : 'no runtime is named for it';

@@ -73,18 +73,21 @@ const reasonLengthMax = 64;
 
 function whyThere({ reason, migration, crash_loop: loop, stuck }: AgentJson): string {
   if (stuck !== null) return `holders are missing: ${stuck.missing.map(({ name }) => name).join(', ')}`;
-  const text = migration === null ? reason : `${reason}; ${migration.phase} ${migration.target_name}`;
+  const text =
+    migration === null ? reason : `${reason}; ${migration.phase} ${migration.container_name ?? migration.target_name}`;
   const why = loop === null ? text : `failed ${loop.failures} times: ${loop.reason}`;
   return why.length <= reasonLengthMax ? why : `${why.slice(0, reasonLengthMax - 1)}…`;
 }
 
 export function agentsTable(agents: readonly AgentJson[]): string {
   if (agents.length === 0) return 'No agents yet: conclave deploy trading --count 5';
+  const hasRemote = agents.some(({ remote }) => remote);
   const rows = agents.map((agent) => [
     agent.id,
     agent.type,
     colored(agent.stuck === null ? agent.status : 'stuck'),
     agent.host_name ?? '-',
+    ...(hasRemote ? [agent.container_name ?? '-'] : []),
     String(agent.epoch),
     `${agent.holders.length}/${agent.holders_wanted}`,
     canTake(agent),
@@ -92,7 +95,8 @@ export function agentsTable(agents: readonly AgentJson[]): string {
     agent.strategy,
     whyThere(agent),
   ]);
-  const head = ['agent', 'type', 'status', 'host', 'epoch', 'holders', 'can take', 'state', 'strategy', 'why there'];
+  const place = hasRemote ? ['host', 'container'] : ['host'];
+  const head = ['agent', 'type', 'status', ...place, 'epoch', 'holders', 'can take', 'state', 'strategy', 'why there'];
   return tableOf(head, rows);
 }
 
@@ -124,7 +128,7 @@ function canTake({ failures }: AgentJson): string {
 /** Describes the progress of an agent's migration. */
 export function migrationText(agent: string, migration: NonNullable<AgentJson['migration']>): string {
   const { phase, target, target_name: name, bytes_copied: copied, bytes } = migration;
-  const to = name ?? target;
+  const to = migration.container_name ?? name ?? target;
   const task = migration.waits_for_task;
   if (task !== null)
     return `${agent} keeps running until task "${task}" ends, then it moves to ${to}, which is prepared`;

@@ -1,6 +1,6 @@
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Isolation, Partition } from '../../core/model/agent-spec.ts';
-import { readModule } from '../packaging/bundle.ts';
+import { type Module, readModule } from '../packaging/bundle.ts';
 import { type ConstraintOptions, constraintsOf, withConstraintOptions } from './constraint-options.ts';
 import { whole } from './whole-number.ts';
 
@@ -20,6 +20,9 @@ export interface DeployOptions extends ConstraintOptions {
   together?: boolean;
   priority?: number;
   preempt?: true;
+  remote?: true;
+  prefer?: string;
+  config?: unknown;
 }
 
 /** Adds the argument and the options of a deployment, for commands that deploy agents or plan to. */
@@ -50,9 +53,34 @@ export const withDeployOptions = (command: Command): Command =>
     .option('--preempt', 'preempt agents of lower priority if no node has room')
     .option('--together', 'place all agents or none: they wait until there is room for all');
 
+function json(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new InvalidArgumentError(`It is not JSON: ${(error as Error).message}.`);
+  }
+}
+
+/** Adds the options for agents of the runtime `remote`. */
+export const withRemoteOptions = (command: Command): Command =>
+  command
+    .option('--remote', 'run the agents in registered containers, which have the code of the type')
+    .addOption(
+      new Option('--prefer <container>', 'with --remote: the container that gets them if it can').implies({
+        remote: true,
+      }),
+    )
+    .addOption(
+      new Option('--config <json>', 'with --remote: what the agents get at each start')
+        .argParser(json)
+        .implies({ remote: true }),
+    );
+
 /** Converts the argument and the options to a deployment of the API. Throws `UsageError`. */
 export async function deploymentOf(argument: string, options: DeployOptions): Promise<object> {
-  const { type, source, interpreter, container } = await readModule(argument);
+  const { type, source, interpreter, container }: Module = options.remote
+    ? { type: argument, source: undefined }
+    : await readModule(argument);
   const { count, strategy, capability, holders, topic, as, isolation, partition } = options;
   const constraints = constraintsOf(options);
   return {
@@ -64,6 +92,7 @@ export async function deploymentOf(argument: string, options: DeployOptions): Pr
     ...(source !== undefined && { source }),
     ...(interpreter !== undefined && { runtime: 'process', interpreter }),
     ...(container !== undefined && { runtime: 'container', container }),
+    ...(options.remote && { runtime: 'remote', preferred_container: options.prefer, config: options.config }),
     ...(isolation !== undefined && { isolation }),
     ...(partition !== undefined && { partition }),
     ...(options.priority !== undefined && { priority: options.priority }),

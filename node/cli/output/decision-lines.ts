@@ -3,10 +3,13 @@ import type { agentJson } from '../../api/json/views.ts';
 export type DecisionJson = NonNullable<ReturnType<typeof agentJson>['decision']>;
 
 /** Describes how a decision rated each node, one per line: at most `toldMax` suitable nodes, and as many others. */
-export function decisionLines(
-  { ranked, rejected, omitted, rejections_text: counts }: DecisionJson,
-  toldMax = Number.POSITIVE_INFINITY,
-): string[] {
+export function decisionLines({ containers, ...nodes }: DecisionJson, toldMax = Number.POSITIVE_INFINITY): string[] {
+  const hosts = ratingLines(nodes, toldMax);
+  if (containers === undefined) return hosts;
+  return [...ratingLines(containers, toldMax), ...(hosts.length === 0 ? [] : ['and as its host:', ...hosts])];
+}
+
+function ratingLines({ ranked, rejected, omitted, rejections_text: counts }: DecisionJson, toldMax: number): string[] {
   const lines: string[] = [];
   for (const { name, score, why } of ranked.slice(0, toldMax)) {
     lines.push(`  ${name}: ${why}${why === '' ? '' : ' '}(score ${score.toFixed(2)})`);

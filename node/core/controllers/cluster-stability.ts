@@ -29,11 +29,12 @@ export class ClusterStability {
   readonly #flapBackoff: Backoff;
   /** The log index since which each member has its present membership, and whether the member drains. */
   readonly #lastMemberships = new Map<NodeId, { since: number; drains: boolean }>();
+  #activeRegistrants: ReadonlySet<string> = new Set();
   /** Log index up to which the members were followed. */
   #index = 0;
   /** The latest change: a node died, joined, returned, or had its drain undone. */
   #latest = { index: 0, text: '' };
-  /** Log index at which a node last began to accept agents: it joined, returned, or had its drain undone. */
+  /** Log index at which a node or a registrant last began to accept agents: it joined, returned, or had its drain undone. */
   openedAt = 0;
 
   constructor(context: Context, state: ClusterState, observations: LeaderObservations) {
@@ -55,6 +56,14 @@ export class ClusterStability {
     this.#index = index;
     for (const member of members.values()) this.#follow(member);
     for (const node of this.#lastMemberships.keys()) if (!members.has(node)) this.#lastMemberships.delete(node);
+    if (this.#state.registrants.size + this.#activeRegistrants.size > 0) this.#followRegistrants();
+  }
+
+  #followRegistrants(): void {
+    const { registrants, index } = this.#state;
+    const active = [...registrants.values()].filter(({ state }) => state === 'active').map(({ id }) => id);
+    if (active.some((id) => !this.#activeRegistrants.has(id))) this.openedAt = index;
+    this.#activeRegistrants = new Set(active);
   }
 
   #follow({ node, profile, membership, since, drain }: Member): void {

@@ -111,7 +111,8 @@ export class GroupController {
     this.#placer.look();
     const decision = this.#placer.decide(agent, { wanted });
     const refused = (): void => this.#pauses.fail(agent.id, this.#context.nowMs);
-    if (decision.node === undefined || decision.node === agent.placement?.host) {
+    const { host, registrant } = agent.placement ?? {};
+    if (decision.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {
       refused();
       return false;
     }

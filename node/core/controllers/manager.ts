@@ -24,6 +24,7 @@ import {
   undecided,
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
+import { RegistrantPlacer } from '../placement/registrant-placer.ts';
 import { StartTurns } from '../placement/start-turns.ts';
 import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
@@ -46,7 +47,7 @@ import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
 import { LeaseController } from './lease-controller.ts';
 import { LossDelay } from './loss-delay.ts';
-import { MigrationController } from './migration-controller.ts';
+import { MigrationController, type MoveOrder } from './migration-controller.ts';
 import { type LeaderKnowledge, type NextStep, nextStep } from './next-step.ts';
 import { PlacementTimeouts } from './placement-timeouts.ts';
 import { PlanController } from './plan-controller.ts';
@@ -195,7 +196,8 @@ export class Manager {
     this.deletions = new AgentDeletion(context, decisions, init.holder, (node) => deadMembers.hasStopped(node));
 
     // Where agents can start.
-    const placer = new Placer(state, loads, isSilent, isAvoided);
+    const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
+    const placer = new Placer(state, loads, isSilent, isAvoided, new RegistrantPlacer(state, heard));
     this.#placer = placer;
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
@@ -316,12 +318,18 @@ export class Manager {
     if (record?.placement?.host !== from || record.placement.epoch !== epoch) return;
     this.rollouts.onGivenUp(record, reason);
     if (this.#relinquishedEpochs.get(agent)?.epoch === epoch) return;
-    this.health.failed(from, agent, record.type);
+    this.#blame(record);
     this.#relinquishedEpochs.set(agent, { epoch, reason });
     // An earlier leader may have seen the other failures.
     const { placements = 0, epoch: last = epoch } = record.crashLoop ?? {};
     this.#backoff.fail(agent, this.#context.nowMs, last === epoch ? placements : placements + 1);
     this.touch();
+  }
+
+  /** Counts a failed start against the registrant of a remote agent, and against the host of any other. */
+  #blame(agent: AgentRecord): void {
+    if (agent.remote !== undefined) this.#placer.registrants.failed(agent);
+    else this.health.failed(agent.placement?.host ?? '', agent.id, agent.type);
   }
 
   /** A host's crash report: the agent failed there, or a start has held. */
@@ -418,7 +426,7 @@ export class Manager {
     if (step.type === 'renew') {
       // An agent that waited for a node goes on when its old host returns, and then no longer waits.
       const decision = agent.decision?.node === undefined ? undecided(agent) : agent.decision;
-      this.#propose(agent, step.host, step.reason, decision, pass);
+      this.#propose(agent, { host: step.host, registrant: agent.placement?.registrant }, step.reason, decision, pass);
     } else if (step.type === 'move') {
       if (pass.moves < this.#context.settings.drainMovesMax) this.#move(agent, step.reason, pass);
     } else if (step.type === 'place') {
@@ -434,7 +442,7 @@ export class Manager {
    * cause, so that its rollout goes back.
    */
   #isVersionLate(agent: AgentRecord): boolean {
-    if (this.holders.stuck(agent) === undefined) this.health.failed(agent.placement?.host ?? '', agent.id, agent.type);
+    if (this.holders.stuck(agent) === undefined) this.#blame(agent);
     // Once the holders are sealed, the placement waits for the agent's code.
     return this.holders.of(agent)?.holders.sealing === false && this.rollouts.onLate(agent);
   }
@@ -499,7 +507,7 @@ export class Manager {
     if (taken?.node === undefined) return;
     pass.turn += 1;
     this.#starts.begin(agent.id, taken.node);
-    this.#propose(agent, taken.node, reason, taken, pass, preempted);
+    this.#propose(agent, { host: taken.node, registrant: taken.containers?.node }, reason, taken, pass, preempted);
   }
 
   #whyGivenUp({ id, placement }: AgentRecord): string | undefined {
@@ -518,7 +526,7 @@ export class Manager {
 
   #propose(
     agent: AgentRecord,
-    host: NodeId,
+    { host, registrant }: { host: NodeId; registrant: string | undefined },
     reason: string,
     decision: Decision,
     pass: Pass,
@@ -529,7 +537,7 @@ export class Manager {
     const holders = this.#holderNeeds.steps.next(agent, host, pass.stateCounts);
     for (const node of holders) pass.stateCounts.set(node, (pass.stateCounts.get(node) ?? 0) + 1);
     pass.inFlight += 1;
-    this.#placer.expect(agent, host);
+    this.#placer.expect(agent, host, registrant);
     const draft: Draft = {
       kind: 'agentPlace',
       agent: agent.id,
@@ -537,6 +545,7 @@ export class Manager {
       host,
       boot,
       holders,
+      ...(registrant !== undefined && { registrant }),
       reason,
       decision: brief(decision),
       loss: agent.loss?.index,
@@ -586,10 +595,10 @@ export class Manager {
     });
   }
 
-  /** Moves an agent to the node that the operator named, or returns why not. */
-  migrate(agent: AgentRecord, target: NodeId, by: Serial, done: (result: Result) => void): ConclaveError | undefined {
+  /** Moves an agent to where the operator wants it, or returns why not. */
+  migrate(agent: AgentRecord, order: MoveOrder, by: Serial, done: (result: Result) => void): ConclaveError | undefined {
     if (this.#isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
-    return this.migrations.order(agent, target, { by, done });
+    return this.migrations.order(agent, order, { by, done });
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import { rejectedText } from '../../../strategies/rejections.ts';
+import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
@@ -8,11 +8,13 @@ import type { Migration } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
 import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
+import type { RegistrantWish } from '../placement/registrant-placer.ts';
 import { Backoff, delayAfter } from '../primitives/backoff.ts';
 import type { Result } from '../state-machine/applied.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
+import { registrantName } from '../state-machine/remote-placement.ts';
 import { versionPlaced } from '../state-machine/version-rollback.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { TaskBefore } from './drain-progress.ts';
@@ -32,6 +34,12 @@ interface Beginning {
   group?: number;
   /** Called when the log refuses the move, so that the caller does not try it again at once. */
   refused?: () => void;
+}
+
+/** A move that an operator asks for: to a node, or to another registrant. */
+export interface MoveOrder {
+  to: NodeId | RegistrantWish;
+  reason: string;
 }
 
 /** What the leader knows of the nodes and tasks that a move waits for. */
@@ -106,10 +114,12 @@ export class MigrationController {
     const { asked, version, decision, rebalances, drains, group, refused } = beginning;
     const boot = this.#decisions.state.members.get(target)?.boot ?? 0;
     const after = agent.placement?.epoch ?? 0;
+    const registrant = decision?.containers?.node ?? agent.placement?.registrant;
     const what = {
       after,
       target,
       boot,
+      ...(registrant !== undefined && { registrant }),
       reason,
       version,
       ...(decision && { decision: brief(decision) }),
@@ -120,25 +130,47 @@ export class MigrationController {
       ...(group !== undefined && { group }),
     };
     const draft: Draft = { kind: 'migrationBegin', agent: agent.id, ...what, ...why };
-    this.#placer.expect(agent, target);
+    this.#placer.expect(agent, target, registrant);
     this.#propose(agent.id, { ...draft, ...(asked && { by: asked.by }) }, (result) => {
       if (!result.ok) refused?.();
       asked?.done(result);
     });
   }
 
-  /** Moves an agent to the node that an operator named, or returns why not. */
-  order(agent: AgentRecord, target: NodeId, asked: Required<Beginning>['asked']): ConclaveError | undefined {
+  /** Begins to move a remote agent to another registrant, or returns why not. */
+  toRegistrant(agent: AgentRecord, wish: RegistrantWish, reason: string, beginning: Beginning): string | undefined {
+    this.#placer.look();
+    const decision = this.#placer.decide(agent, { wish });
+    if (decision.node !== undefined) {
+      const ordered = beginning.asked !== undefined && 'only' in wish && { ordered: true };
+      return void this.begin(agent, decision.node, reason, { ...beginning, decision: { ...decision, ...ordered } });
+    }
+    const { rejected = [] } = decision.containers ?? {};
+    const named = 'only' in wish ? rejected.find(({ node }) => node === wish.only) : undefined;
+    if (named !== undefined) return `container ${named.name} ${named.reason}`;
+    return `no other container can take it: ${whyNone(decision, limits.refusersToldMax)}`;
+  }
+
+  /** Moves an agent to where an operator wants it, or returns why not. */
+  order(
+    agent: AgentRecord,
+    { to: target, reason }: MoveOrder,
+    asked: Required<Beginning>['asked'],
+  ): ConclaveError | undefined {
     const { state } = this.#decisions;
     const isMoving = agent.migration !== undefined || agent.active?.epoch !== agent.placement?.epoch;
     if (isMoving || this.isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
+    if (typeof target !== 'string') {
+      const why = this.toRegistrant(agent, target, reason, { asked });
+      return why === undefined ? undefined : errors.containerNotEligible({ agent: agent.id, reason: why });
+    }
     const decision = this.#placer.preview(agent);
     const refused = decision.rejected.find((rejected) => rejected.node === target);
     if (refused !== undefined || !state.isAlive(target)) {
       const node = nameOf(state, target);
       return errors.nodeNotEligible({ node, reason: refused ? rejectedText(refused) : 'is not alive' });
     }
-    this.begin(agent, target, 'moved by an operator', {
+    this.begin(agent, target, reason, {
       asked,
       decision: { ...decision, node: target, ordered: true },
     });
@@ -172,7 +204,9 @@ export class MigrationController {
     // decision.
     const known = begunWith ?? (version === undefined ? undefined : agent.decision);
     const summary = known ?? brief({ ...this.#placer.preview(agent), node: host });
-    const what = { after, host, boot, holders, reason, decision: summary, migration: since };
+    const { registrant } = migration;
+    const where = { host, boot, holders, ...(registrant !== undefined && { registrant }) };
+    const what = { after, ...where, reason, decision: summary, migration: since };
     const draft = { kind: 'agentPlace' as const, agent: agent.id, ...what, ...versionPlaced(agent, { version }) };
     this.#propose(agent.id, draft, (result) => {
       if (result.ok) this.#forget(agent.id);
@@ -241,8 +275,10 @@ export class MigrationController {
     return seen.spentMs;
   }
 
-  #whyLost({ target, boot, version }: Migration): string | undefined {
+  #whyLost({ target, boot, version, registrant }: Migration): string | undefined {
     const { state } = this.#decisions;
+    if (registrant !== undefined && state.registrants.get(registrant)?.state !== 'active')
+      return `container ${registrantName(state, registrant)} is no longer active`;
     const member = state.members.get(target);
     const name = member?.profile.name ?? target;
     if (member?.membership !== 'alive') return `${name} died`;

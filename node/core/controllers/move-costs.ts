@@ -59,6 +59,12 @@ export function moveCostsOf(
   };
 }
 
+/** The same costs for moves between nodes: the host of a remote agent has to stay within reach of its registrant. */
+export const betweenNodes =
+  ({ agents }: ClusterState, costOf: (agent: string) => MoveCost) =>
+  (agent: string): MoveCost =>
+    agents.get(agent)?.remote === undefined ? costOf(agent) : { costS: 0, stays: fixed('it runs in a container') };
+
 const fixed = (why: string): MoveCost['stays'] => ({
   why,
   counted: 'cannot move because of their requirements ("conclave explain" shows them)',

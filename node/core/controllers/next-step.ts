@@ -63,7 +63,7 @@ export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep 
     return leader.isLossDelayOver(agent) ? place(wentOn) : wait('an earlier host may still answer');
   if (agent.gaveWay !== undefined) return place(`was preempted by ${agent.gaveWay}`);
   const { host, boot, epoch } = placement;
-  if (!state.stands(placement)) return place(whyHostIsGone(state.members.get(host), boot));
+  if (!state.stands(placement)) return place(placement.lost ?? whyHostIsGone(state.members.get(host), boot));
   const isSilent = leader.isSilent(host);
   const version = leader.versionOverride(agent);
   if (version !== undefined && !isSilent) {

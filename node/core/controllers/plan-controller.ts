@@ -38,10 +38,20 @@ export class PlanController {
   make(asked: PlanAsked): Plan {
     const { state, raft } = this.#decisions;
     const { loads, holders, placer, isSilent, isAvoided, moveCosts } = this.#init;
-    const { planner } = placer;
+    const { planner, registrants } = placer;
     const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
     return makePlan(
-      { state, loads, planner, isSilent, isAvoided, moveCosts, bytesOf, voters: raft.configuration().voters },
+      {
+        state,
+        loads,
+        planner,
+        registrants,
+        isSilent,
+        isAvoided,
+        moveCosts,
+        bytesOf,
+        voters: raft.configuration().voters,
+      },
       asked,
     );
   }

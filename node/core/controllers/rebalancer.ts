@@ -6,12 +6,14 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { plannerInputOf } from '../placement/planner-input.ts';
+import { planRegistrantMoves, registrantScales } from '../placement/registrant-balance.ts';
+import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { candidateOf } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
 import { ClusterStability, type LeaderObservations } from './cluster-stability.ts';
 import type { MigrationController } from './migration-controller.ts';
-import { moveCostsOf } from './move-costs.ts';
+import { betweenNodes, moveCostsOf } from './move-costs.ts';
 
 const movesText = (count: number): string => `${count} ${count === 1 ? 'move' : 'moves'}`;
 
@@ -33,8 +35,8 @@ interface RunningPlan {
 }
 
 /**
- * Rebalancer moves agents from full nodes to empty ones, where that gains more than it costs. It runs periodically,
- * soon after a node joined, and when an operator asks for it, but only while the leader has nothing else to do. Its own
+ * Rebalancer moves agents from full nodes to empty ones, and remote agents likewise between registrants, where that
+ * gains more than it costs. It runs periodically, soon after a node joined, and when an operator asks for it, but only while the leader has nothing else to do. Its own
  * state may be lost: the next leader looks again, and the log says which agents have moved lately.
  */
 export class Rebalancer {
@@ -139,10 +141,23 @@ export class Rebalancer {
     const flapping = this.#stability.flapping();
     // A node that is left out for now gets its share as soon as it may have agents, not only after the full interval.
     this.#dueMs = this.#context.nowMs + Math.min(this.#everyMs, ...flapping.values());
-    const scales = this.#scales;
-    const fullness = scales.evenness();
+    const moves = [...this.#movesBetweenNodes(startAt, flapping), ...this.#movesBetweenRegistrants(startAt)];
+    if (moves.length === 0) return;
+    const fullness = this.#scales.evenness();
+    const text = `rebalancing begins with ${movesText(moves.length)}: ${this.#fullText(fullness)}`;
+    reportLocally(this.#context, 'rebalanceBegun', text, { moves: moves.length, fullness });
+    this.#run = { waiting: moves, underWay: [], all: moves.length, done: 0 };
+    this.#goOn(this.#run);
+  }
+
+  #movesBetweenRegistrants(startAt: number): Move[] {
+    return planRegistrantMoves(this.#decisions.state, () => this.#costs(), { ...rebalanceRules, startAt, movesMax });
+  }
+
+  #movesBetweenNodes(startAt: number, flapping: ReadonlyMap<NodeId, number>): Move[] {
+    const { state } = this.#decisions;
     // Looking at the nodes is cheap; looking at all agents is not.
-    if (scales.isWithin(startAt)) return;
+    if (this.#scales.isWithin(startAt)) return [];
     const isClosed = (node: NodeId): boolean => flapping.has(node) || this.#observations.isAvoided(node);
     const planner = plannerInputOf(state, this.#loads, isClosed);
     const { moves, stays } = planRebalance(planner, this.moveCosts(), { ...rebalanceRules, startAt, movesMax });
@@ -150,16 +165,23 @@ export class Rebalancer {
       const [node] = flapping.keys();
       const others = node && `${nameOf(state, node)} was down recently, and gets no agents yet; among the others `;
       this.#stays = `${others ?? ''}${stays}`;
-      return;
     }
-    const text = `rebalancing begins with ${movesText(moves.length)}: nodes are ${rangeOf(fullness)} full`;
-    reportLocally(this.#context, 'rebalanceBegun', text, { moves: moves.length, fullness });
-    this.#run = { waiting: moves, underWay: [], all: moves.length, done: 0 };
-    this.#goOn(this.#run);
+    return moves;
   }
 
-  /** Returns a function that says what it costs to move an agent now, or why the agent stays. */
+  #fullText(nodes: Evenness): string {
+    const { state } = this.#decisions;
+    const containers =
+      state.registrants.size === 0 ? '' : `, containers ${rangeOf(registrantScales(state).evenness())}`;
+    return `nodes are ${rangeOf(nodes)} full${containers}`;
+  }
+
+  /** Returns a function that says what it costs to move an agent to another node now, or why it stays. */
   moveCosts(): (agent: string) => MoveCost {
+    return betweenNodes(this.#decisions.state, this.#costs());
+  }
+
+  #costs(): (agent: string) => MoveCost {
     const { rebalanceCoolDownMs } = this.#context.settings;
     return moveCostsOf(this.#decisions.state, this.#stability, this.#migrations, rebalanceCoolDownMs);
   }
@@ -168,7 +190,7 @@ export class Rebalancer {
   #goOn(run: RunningPlan): void {
     const { agents } = this.#decisions.state;
     const ended = run.underWay.filter(({ agent }) => !this.#isMoving(agent));
-    run.done += ended.filter(({ agent, to }) => agents.get(agent)?.placement?.host === to).length;
+    run.done += ended.filter(({ agent, to }) => placeOf(agents.get(agent)) === to).length;
     run.underWay = run.underWay.filter((move) => !ended.includes(move));
     const most = Math.min(atOnceMax, this.#context.settings.drainMovesMax);
     run.waiting = run.waiting.filter((move) => {
@@ -186,7 +208,7 @@ export class Rebalancer {
     this.#isUnfinished = done > 0;
     if (done > 0) this.#dueMs = this.#context.nowMs;
     const fullness = this.#scales.evenness();
-    const text = `rebalancing ended with ${done} of ${movesText(all)}: nodes are ${rangeOf(fullness)} full`;
+    const text = `rebalancing ended with ${done} of ${movesText(all)}: ${this.#fullText(fullness)}`;
     reportLocally(this.#context, 'rebalanceEnded', text, { done, failed: all - done, all, fullness });
   }
 
@@ -198,13 +220,16 @@ export class Rebalancer {
   #begin({ agent: id, from, to }: Move): void {
     const { state } = this.#decisions;
     const agent = state.agents.get(id);
-    const scales = this.#scales;
+    const scales = agent?.remote === undefined ? this.#scales : registrantScales(state);
     const here = scales.full(from);
     const there = scales.full(to);
-    if (agent?.placement?.host !== from || !(here > there) || !this.#migrations.mayBegin(id)) return;
+    if (agent === undefined || placeOf(agent) !== from || !(here > there) || !this.#migrations.mayBegin(id)) return;
+    const name = (place: string): string => scales.candidate(place)?.name ?? place;
+    const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
+    if (agent.remote !== undefined)
+      return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
     const wanted = { ...agent, strategy: 'least_loaded' };
     const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
-    const reason = `${nameOf(state, from)} is ${percent(here)} full, ${nameOf(state, to)} ${percent(there)}`;
     this.#migrations.begin(agent, to, reason, { decision, rebalances: true });
   }
 
@@ -220,18 +245,36 @@ export class Rebalancer {
     const { all = 0, done = 0, waiting = [], underWay = [] } = this.#run ?? {};
     const failed = all - done - waiting.length - underWay.length;
     const moves = this.#run && { done, failed, all };
-    const viewOf = (phase: RebalanceView['phase'], text: string): RebalanceView => ({ phase, text, fullness, moves });
+    const viewOf = (phase: RebalanceView['phase'], text: string): RebalanceView => ({
+      phase,
+      text,
+      fullness,
+      moves,
+      ...this.#containersView(),
+    });
     if (this.#isSuspended) return viewOf('suspended', 'suspended by an operator');
     const reason = this.#whyWaits();
     if (reason !== undefined) return viewOf('waiting', `waits: ${reason}`);
     if (moves !== undefined)
       return viewOf('moving', `${done} of ${movesText(all)} done${failed > 0 ? `, ${failed} failed` : ''}`);
     if (this.#isAsked) return viewOf('due', 'begins at once');
-    return viewOf('idle', `nodes are ${rangeOf(fullness)} full: ${this.#whyIdle()}`);
+    return viewOf('idle', `${this.#fullText(fullness)}: ${this.#whyIdle()}`);
+  }
+
+  #containersView(): Pick<RebalanceView, 'containers'> {
+    const { state } = this.#decisions;
+    if (state.registrants.size === 0) return {};
+    const moves = this.#movesBetweenRegistrants(rebalanceRules.stopAt).map(({ agent, from, to }) => ({
+      agent,
+      from,
+      to,
+    }));
+    return { containers: { fullness: registrantScales(state).evenness(), moves } };
   }
 
   #whyIdle(): string {
-    if (this.#scales.isWithin(rebalanceRules.startAt)) return 'nothing to do';
+    const { startAt } = rebalanceRules;
+    if (this.#scales.isWithin(startAt) && this.#movesBetweenRegistrants(startAt).length === 0) return 'nothing to do';
     if (this.#stays !== undefined) return this.#stays;
     const leftMs = Math.max(0, this.#dueMs - this.#context.nowMs);
     return leftMs === Number.POSITIVE_INFINITY
@@ -239,6 +282,10 @@ export class Rebalancer {
       : `checks again in ${Math.ceil(leftMs / 1_000)} s`;
   }
 }
+
+/** The place whose fullness a rebalance of the agent changes: its registrant, or else its host. */
+const placeOf = (agent: AgentRecord | undefined): string | undefined =>
+  agent?.placement?.registrant ?? agent?.placement?.host;
 
 function percent(share: number): string {
   const hundredths = 100 * share;

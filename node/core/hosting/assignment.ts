@@ -3,6 +3,7 @@ import type { AgentLoss } from '../model/agent-loss.ts';
 import type { Partition } from '../model/agent-spec.ts';
 import { instanceName, type StepName } from '../model/branch.ts';
 import type { Quorum } from '../model/quorum.ts';
+import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
 import { isThread } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode } from '../model/version-change.ts';
@@ -44,6 +45,8 @@ export interface Assignment extends RunnableCode {
   isWatched?: boolean;
   /** The code of another version, if it is still kept. */
   codeOf?(version: number): TypeCode | undefined;
+  /** Where a remote agent runs. */
+  target?: RemoteTarget | undefined;
 }
 
 export interface BranchAssignment {
@@ -65,7 +68,15 @@ export function workOf(state: ClusterState, agent: AgentRecord) {
     created,
     version,
     codeOf: (other: number) => codeIn(state, agentType, other),
+    ...(agent.remote && { target: targetOf(state, agent) }),
   };
+}
+
+function targetOf(state: ClusterState, { placement, remote }: AgentRecord): RemoteTarget | undefined {
+  const registrant = state.registrants.get(placement?.registrant ?? '');
+  if (registrant === undefined) return undefined;
+  const { id, name, url, protocol, capabilities, secret } = registrant;
+  return { registrant: { id, name, url, protocol, capabilities, secret }, config: remote?.config };
 }
 
 /** The name of the instance that carries out an assignment. */
@@ -115,4 +126,5 @@ const whatRuns = [
 
 /** Whether the running code can continue under another assignment: only the epoch and the holders may differ. */
 export const isSameWork = (a: Assignment, b: Assignment): boolean =>
-  whatRuns.every((key) => a[key] === b[key]) && JSON.stringify(a.container) === JSON.stringify(b.container);
+  whatRuns.every((key) => a[key] === b[key]) &&
+  JSON.stringify([a.container, a.target]) === JSON.stringify([b.container, b.target]);

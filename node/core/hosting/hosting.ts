@@ -121,7 +121,7 @@ export class Hosting {
     const placement = agent?.placement;
     if (agent === undefined || isOvertaken(agent) || agent.gaveWay !== undefined) return undefined;
     if (placement?.host !== this.#context.self || placement.boot !== this.#context.boot) return undefined;
-    return placement.epoch;
+    return placement.lost === undefined ? placement.epoch : undefined;
   }
 
   /** Whether this node has applied the log up to that index, and runs no epoch of the agent that the entry ended. */

@@ -82,7 +82,8 @@ export class InstanceRunner implements TaskRunner {
     this.#startEpoch = epoch;
     this.#runnerEpoch = epoch;
     const ofBranch = branch && { identity: { agent, epoch: branch.base.epoch } };
-    const runtime = { source, interpreter, container, isolation, version, change };
+    const { remote, target } = this.#assignment;
+    const runtime = { source, interpreter, container, isolation, version, change, ...(remote && { remote, target }) };
     const { stateChunkBytes } = this.#context.settings;
     const state = startedFrom(from?.(), isThread(runtime) ? stateChunkBytes : Number.POSITIVE_INFINITY);
     this.#context.out.push({

@@ -1,4 +1,5 @@
 import type { Registrant } from '../model/registrants/registrant.ts';
+import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { Outcome } from './operation.ts';
@@ -59,6 +60,8 @@ export type Effect =
       /** Present when another version of the code wrote the state. */
       change?: VersionChange | undefined;
       more?: readonly Uint8Array[];
+      /** Where a remote agent runs. */
+      target?: RemoteTarget | undefined;
     } & RunnableCode)
   | { type: 'stopAgent'; agent: string; epoch: number }
   /** Lets a running instance continue under a later epoch. Its code sees the new epoch from its next task on. */

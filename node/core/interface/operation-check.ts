@@ -7,6 +7,7 @@ import { whatIsWrongWithContainer } from '../model/container-spec.ts';
 import { type Role, roles, tokenNameLengthMax } from '../model/listed-token.ts';
 import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
+import { configBytesMax } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
 import { interpreterPattern } from '../model/type-capability.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../primitives/name-text.ts';
@@ -80,7 +81,9 @@ export function checkFork(f: Fields): string | undefined {
   return isId(f.fork) && isIndex(f.number) ? undefined : 'fork';
 }
 
-function whatIsWrongWithRun({ container, source, interpreter }: Fields): string | undefined {
+function whatIsWrongWithRun({ container, source, interpreter, remote }: Fields): string | undefined {
+  const isAlone = remote === true && (container ?? source ?? interpreter) === undefined;
+  if (remote !== undefined && !isAlone) return 'remote: true, without any code';
   if (container === undefined) return undefined;
   if (source !== undefined || interpreter !== undefined) return 'container: give a container or a source, not both';
   const wrong = whatIsWrongWithContainer(container);
@@ -133,12 +136,30 @@ export const checkGroupQuery: Check = (f) => (isGroup(f.group) ? checkConsistenc
 /** Checks a query that only the leader can answer. */
 export const checkLeaderQuery: Check = (f) => (f.consistency === 'leader' ? undefined : 'consistency');
 
+function whatIsWrongWithRemoteOptions({ preferredContainer, protocol, config }: Fields): string | undefined {
+  if (preferredContainer !== undefined && !isText(preferredContainer, 256))
+    return 'preferred container: an id or a name';
+  if (protocol !== undefined && protocol !== 'conclave' && protocol !== 'earlier')
+    return 'protocol: conclave or earlier';
+  const isConfig = config === undefined || (isText(config, configBytesMax) && isJson(String(config)));
+  return isConfig ? undefined : `config: JSON of at most ${configBytesMax} bytes`;
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 export function checkDeploy(f: Fields): string | undefined {
   if (!isId(f.agentType)) return 'agent type';
   if (!isRequest(f)) return 'request';
-  const code = whatIsWrongWithCode(f);
+  const code = whatIsWrongWithCode(f) ?? whatIsWrongWithRemoteOptions(f);
   if (code !== undefined) return code;
-  const isThread = f.interpreter === undefined && f.container === undefined;
+  const isThread = f.interpreter === undefined && f.container === undefined && f.remote === undefined;
   if (f.isolation !== undefined && !(isIsolation(f.isolation) && isThread)) {
     return `isolation: ${isolations.join(' or ')}, of a module for worker threads`;
   }
@@ -161,7 +182,7 @@ export const checkDeleteGroup: Check = (f) => checkScaleGroup({ ...f, replicas: 
 
 export function checkCompareCode(f: Fields): string | undefined {
   if (!isId(f.agentType)) return 'agent type';
-  const isCode = f.source !== undefined || f.container !== undefined;
+  const isCode = f.source !== undefined || f.container !== undefined || f.remote !== undefined;
   return isCode ? (whatIsWrongWithCode(f) ?? checkConsistency(f)) : 'code: it is missing';
 }
 
@@ -180,7 +201,9 @@ export function checkUpgrade(f: Fields): string | undefined {
 
 export function checkMigrate(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
-  if (!isId(f.target)) return 'target';
+  if (f.target !== undefined && !isId(f.target)) return 'target';
+  if (f.container !== undefined && !(isText(f.container, 256) && f.target === undefined)) return 'container';
+  if (f.reason !== undefined && !isText(f.reason, 256)) return 'reason: at most 256 characters';
   return f.wait === undefined || typeof f.wait === 'boolean' ? undefined : 'wait';
 }
 

@@ -88,7 +88,15 @@ export type Operation =
    * Moves an agent to another node. Answered once the agent answers there, or within 10 s; with `wait` false, as soon
    * as the move is decided.
    */
-  | { type: 'migrate'; agent: string; target: NodeId; wait?: boolean }
+  | {
+      type: 'migrate';
+      agent: string;
+      target?: NodeId;
+      /** Id or name of a registrant. Without it and without `target`, a remote agent moves to any other registrant. */
+      container?: string;
+      reason?: string;
+      wait?: boolean;
+    }
   /** Cancels a migration, as long as the agent still answers on its old node. */
   | { type: 'cancelMigration'; agent: string }
   /** Replaces the topics that the agent subscribes to. */
@@ -291,6 +299,13 @@ export interface AgentView {
   priority?: number;
   /** Whether the agent may preempt less important ones. */
   preempts?: boolean;
+  /** Only for agents of the runtime `remote`. `container`: id of the registrant in which the agent runs, if any. */
+  remote?: {
+    container: string | undefined;
+    containerName: string | undefined;
+    preferred: string | undefined;
+    protocol: string | undefined;
+  };
 }
 
 /** Explains why an agent is on its node, or on none, and where it would be placed now. */

@@ -63,6 +63,8 @@ function whatIsWrongWithRegistration(f: Fields): string | undefined {
   if (!isObject(f.metadata)) return 'metadata';
   if (!isWhole(f.leaseMs, most.leaseMsMin, most.leaseMsMax))
     return `lease: ${most.leaseMsMin} to ${most.leaseMsMax} ms`;
+  if (f.secret !== undefined && !(isText(f.secret, most.secretLengthMax) && f.secret.length >= most.secretLengthMin))
+    return `secret: ${most.secretLengthMin} to ${most.secretLengthMax} characters`;
   const fits = JSON.stringify(f).length <= most.registrationLengthMax;
   return fits ? undefined : `size: at most ${most.registrationLengthMax} characters of JSON`;
 }

@@ -1,4 +1,5 @@
 import type { Constraints } from '../../../strategies/need.ts';
+import type { RemoteOptions } from './registrants/remote-spec.ts';
 import { agentPriorityDefault } from './settings.ts';
 import type { TypeRuntime } from './type-capability.ts';
 
@@ -17,7 +18,7 @@ export const partitions = ['fenced', 'autonomous'] as const;
  */
 export type Partition = (typeof partitions)[number];
 
-/** The code of an agent type, as a request carries it. Without source and container, the cluster has the type. */
+/** The code of an agent type, as a request carries it. Without any of its fields, the cluster has the type. */
 export interface CodeSpec extends TypeRuntime {
   /** One self-contained text. */
   source?: string | undefined;
@@ -45,7 +46,7 @@ export interface AgentSpec {
 }
 
 /** A number of agents to create, with their type's code if the cluster does not have it. */
-export interface Deployment extends AgentSpec, CodeSpec {
+export interface Deployment extends AgentSpec, CodeSpec, RemoteOptions {
   /**
    * Whether the type's agents may share threads. When omitted, a known type keeps its setting, and a new type gets
    * `agent`.

@@ -198,12 +198,14 @@ const definitions = {
     (d) =>
       `There is no strategy "${d.strategy}". Nothing was changed. Choose one of ${d.known.join(', ')}, or combine several with weights, such as least_loaded=0.7,affinity_based=0.3.`,
   ),
-  agentUnplaceable: define<{ agent: string; refusals: readonly Refusal[] }>(
+  agentUnplaceable: define<{ agent: string; refusals: readonly Refusal[]; remote?: true }>(
     422,
-    "no node can take the agent; the details have each node's reason",
-    (d) =>
-      `No node can take agent "${d.agent}": ${d.refusals.map((r) => `${r.name}: ${rejectedText(r)}`).join('; ') || 'there is no node'}. ` +
-      'Nothing was changed. Change the requirements or add a node.',
+    'no node, or no container for a remote agent, can take the agent; the details have the reason of each',
+    ({ agent, refusals, remote }) => {
+      const place = remote ? 'container' : 'node';
+      const why = refusals.map((r) => `${r.name}: ${rejectedText(r)}`).join('; ') || `there is no ${place}`;
+      return `No ${place} can take agent "${agent}": ${why}. Nothing was changed. Change the requirements or add a ${place}.`;
+    },
   ),
   nodeUnknown: define<{ node: string; left?: true }>(
     404,
@@ -260,6 +262,12 @@ const definitions = {
     409,
     'the chosen node cannot take the agent',
     (d) => `Node "${d.node}" cannot take the agent: ${d.reason}. Nothing was changed. Choose another node.`,
+  ),
+  containerNotEligible: define<{ agent: string; reason: string }>(
+    409,
+    'the chosen container, or every other one, cannot take the remote agent',
+    (d) =>
+      `Agent "${d.agent}" cannot move: ${d.reason}. Nothing was changed. "conclave containers" lists the containers.`,
   ),
   cannotLead: define<{ node: string; reason: string }>(
     409,

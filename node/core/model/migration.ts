@@ -1,6 +1,7 @@
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { NodeId } from '../wire/message.ts';
+import type { RemoteSpec } from './registrants/remote-spec.ts';
 
 /**
  * A planned move of an agent that continues to run: its target is prepared first, then the placement changes. This is
@@ -34,12 +35,15 @@ export interface Migration {
   readonly drains?: true | undefined;
   /** Requirements of the agent from the switch on, if they change. The target has to meet them already. */
   readonly needs?: HostNeeds | undefined;
+  /** The registrant in which a remote agent runs from the switch on. Its target may be its present host. */
+  readonly registrant?: string | undefined;
 }
 
 /** Fields of an agent's record by which its host is checked. */
 export interface HostNeeds {
   readonly capabilities: string[];
   readonly constraints?: Constraints | undefined;
+  readonly remote?: RemoteSpec | undefined;
 }
 
 /** End of an agent's last migration that did not bring it to its target. */
@@ -79,6 +83,7 @@ export type MigrationCommand =
        * Version of the group's requirements for which the agent moves: `since` of the group as the proposer saw it.
        */
       group?: number | undefined;
+      registrant?: string | undefined;
     }
   | { kind: 'migrationPrepared'; agent: string; since: number; bytes: number }
   /** `blame`: preparing the environment for the agent failed on the target. */
@@ -91,6 +96,8 @@ export interface MigrationView {
   phase: 'preparing' | 'switching';
   target: NodeId;
   targetName: string | undefined;
+  /** Name of the registrant to which a remote agent moves. */
+  containerName?: string | undefined;
   reason: string;
   /** Log index of the decision, and the leader's wall clock at that time, ms since 1970. */
   since: number;

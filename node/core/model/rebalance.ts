@@ -28,4 +28,6 @@ export interface RebalanceView {
   fullness: Evenness;
   /** Progress of the present rebalance. */
   moves: { done: number; failed: number; all: number } | undefined;
+  /** In a cluster with registrants: how evenly these are filled, and what a rebalance would move between them now. */
+  containers?: { fullness: Evenness; moves: { agent: string; from: string; to: string }[] } | undefined;
 }

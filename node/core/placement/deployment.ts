@@ -1,8 +1,9 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import type { CodeSpec, Deployment } from '../model/agent-spec.ts';
+import type { Deployment } from '../model/agent-spec.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
-import { neededCapabilities } from '../model/type-capability.ts';
+import { remoteNeeds } from '../model/registrants/remote-spec.ts';
+import { hasCode, neededCapabilities, type TypeRuntime } from '../model/type-capability.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { AgentToPlace } from './placement.ts';
 
@@ -12,12 +13,14 @@ export function agentToPlace(
   deploy: Deployment,
 ): AgentToPlace & Pick<AgentRecord, 'type' | 'priority'> {
   const { agentType: type, name = type, strategy, capabilities, constraints, holders, priority } = deploy;
-  const runtime = hasCode(deploy) ? deploy : (state.types.get(type) ?? {});
+  const runtime = runtimeFor(state, deploy);
   const needed = neededCapabilities(capabilities, runtime);
-  return { id: name, type, strategy, capabilities: needed, constraints, holdersWanted: holders, priority };
+  const needs = runtime.remote ? remoteNeeds(deploy) : { capabilities: needed, constraints };
+  return { id: name, type, strategy, ...needs, holdersWanted: holders, priority };
 }
 
-const hasCode = ({ source, container }: CodeSpec): boolean => source !== undefined || container !== undefined;
+const runtimeFor = ({ types }: ClusterState, deploy: Deployment): TypeRuntime =>
+  hasCode(deploy) ? deploy : (types.get(deploy.agentType) ?? {});
 
 /** Why the deployment is not possible on any node; undefined when it may be possible. */
 export function whyNoDeployment(state: ClusterState, deploy: Deployment): ConclaveError | undefined {
@@ -26,5 +29,8 @@ export function whyNoDeployment(state: ClusterState, deploy: Deployment): Concla
     return errors.strategyUnknown({ strategy, known: [...strategies.keys()] });
   if (!hasCode(deploy) && !state.types.has(type)) return errors.typeUnknown({ type });
   if (count === 1 && name !== undefined && state.isNameTaken(name)) return errors.agentExists({ agent: name });
+  const preferred = runtimeFor(state, deploy).remote && deploy.preferredContainer;
+  if (preferred !== undefined && state.registrants.named(preferred).length === 0)
+    return errors.registrantUnknown({ registrant: preferred });
   return undefined;
 }

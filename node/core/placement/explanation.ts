@@ -4,10 +4,12 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentView, ExplanationView } from '../interface/operation.ts';
 import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
+import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
+import { registrantName } from '../state-machine/remote-placement.ts';
 import type { NodeId } from '../wire/message.ts';
 import { brief } from './placement.ts';
 
@@ -33,10 +35,13 @@ export function whyPending(
   whole: () => Decision,
 ): string {
   const first = gaveWay === undefined ? '' : `was preempted by ${gaveWay}, and `;
-  const reason = `${first}no node can take it: ${whyNone(decision, limits.refusersToldMax)}`;
+  const reason = `${first}no ${placeNoun(decision)} can take it: ${whyNone(decision, limits.refusersToldMax)}`;
   const [next] = decision.rejections === undefined ? [] : whole().rejected;
   return next === undefined ? reason : `${reason}; the nearest: ${next.name} ${rejectedText(next)}`;
 }
+
+/** What an agent without a place lacks. */
+const placeNoun = ({ containers }: Pick<Decision, 'containers'>): string => (containers ? 'container' : 'node');
 
 /** What a user reads of an agent that waits for a node. */
 export type Pending = Pick<AgentView, 'reason' | 'decision'>;
@@ -54,7 +59,7 @@ export function pendingViews(
     const { decision, placement, gaveWay } = agent;
     const isPlaced = placement !== undefined && gaveWay === undefined && state.stands(placement);
     if (isPlaced || decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
-    const need = needOf(agent);
+    const need = agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
     const alike = known.get(need) ?? new Map<string | undefined, Pending>();
     const view = alike.get(gaveWay) ?? pendingView(state, agent, decide);
     known.set(need, alike.set(gaveWay, view));
@@ -118,7 +123,7 @@ function whyWaits(
   if (waitsForOthers(agent)) return 'it waits until there is room for all agents that are placed together with it';
   if (placement === undefined || !state.stands(placement)) {
     if (now.node === undefined)
-      return `it waits for a node: ${whyNone(now, nodesNamedMax)}${lostHostText(state, agent)}`;
+      return `it waits for a ${placeNoun(now)}: ${whyNone(now, nodesNamedMax)}${lostHostText(state, agent)}`;
     return isNextText(state, now.node);
   }
   if (migration !== undefined) return whyMoves(state, migration);
@@ -138,8 +143,8 @@ function lostHostText(state: ClusterState, { placement }: AgentRecord): string {
   return `; its last host, ${host.profile.name}, ${host.membership === 'dead' ? 'is dead' : 'has left'}`;
 }
 
-function whyMoves(state: ClusterState, { phase, target, reason, waitsForTask }: MigrationView): string {
-  const name = nameOf(state, target);
+function whyMoves(state: ClusterState, { phase, target, containerName, reason, waitsForTask }: MigrationView): string {
+  const name = containerName === undefined ? nameOf(state, target) : `container ${containerName}`;
   if (phase === 'switching') return `it is being moved to ${name} (${reason}): its tasks wait until it answers there`;
   const until = waitsForTask === undefined ? `${name} is being prepared for it` : waitsForTaskText(waitsForTask);
   return `it is being moved to ${name} (${reason}): ${until}`;
@@ -150,12 +155,16 @@ export const waitsForTaskText = (task: string): string => `it waits for task "${
 /** Why an agent that is to leave a node has to stay there. */
 export function whyNoOther({ rejected, ...decision }: Decision, host: NodeId | undefined): string {
   const others = rejected.filter(({ node }) => node !== host);
-  return `no other node can take it: ${whyNone({ ...decision, rejected: others }, nodesNamedMax)}`;
+  return `no other ${placeNoun(decision)} can take it: ${whyNone({ ...decision, rejected: others }, nodesNamedMax)}`;
 }
 
 const movedWhen =
   'a running agent moves only if its host dies, is drained or cannot be reached, if a rebalance gains more than ' +
   'the move costs, or if an operator moves it';
+
+const remoteMovedWhen =
+  'a remote agent leaves its container only if that becomes inactive or does not run it, if a rebalance gains more ' +
+  'than the move costs, or if an operator moves it';
 
 function whyStays(
   state: ClusterState,
@@ -165,6 +174,10 @@ function whyStays(
 ): string {
   const host = placement?.host ?? '';
   const name = nameOf(state, host);
+  if (placement?.registrant !== undefined) {
+    const container = registrantName(state, placement.registrant);
+    return `it stays in container ${container}, and ${name} keeps its state: ${remoteMovedWhen}: "conclave migrate ${id}"`;
+  }
   if (now.node === host) return `${name} would be chosen now, too`;
   const refused = now.rejected.find(({ node }) => node === host);
   const others =

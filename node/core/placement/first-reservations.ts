@@ -71,6 +71,7 @@ export class FirstReservations {
    * agents of the same or a lower priority: until then those agents are not placed.
    */
   requestRoom(agent: AgentRecord): boolean {
+    if (agent.remote !== undefined) return false;
     if (!isNew(agent)) this.#displacedAgents.add(agent.id);
     else if (agent.seat !== undefined) return false;
     const mayFind = this.#hasReservations && this.#isNews(agent);
@@ -155,8 +156,10 @@ const isTooMuch = (agents: readonly AgentRecord[]): boolean =>
 
 /**
  * Whether the agent has had no node yet. Agents that are placed together do not count: they keep their reservations.
+ * Nor do remote agents, whose node depends on their registrant.
  */
-const isNew = ({ placement, together }: AgentRecord): boolean => placement === undefined && together !== true;
+const isNew = ({ placement, together, remote }: AgentRecord): boolean =>
+  placement === undefined && together !== true && remote === undefined;
 
 const epochOf = ({ placement }: AgentRecord): number => placement?.epoch ?? 0;
 

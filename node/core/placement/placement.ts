@@ -18,7 +18,7 @@ import { couldBeFurtherApart, type Place, Places, placeOf, type Spread } from '.
 
 /** The fields of an agent that a placement decision needs. An agent that is only considered has no placement yet. */
 export type AgentToPlace = Pick<AgentRecord, 'id' | 'type' | 'strategy' | 'capabilities' | 'holdersWanted'> &
-  Partial<Pick<AgentRecord, 'constraints' | 'placement' | 'active' | 'migration'>>;
+  Partial<Pick<AgentRecord, 'constraints' | 'placement' | 'active' | 'migration' | 'remote'>>;
 
 /** The nodes that have an agent's state, or so much of it that a start there copies little. */
 export function statesOf({ active, migration }: AgentToPlace): NodeId[] {
@@ -61,10 +61,10 @@ export const askOf = (agent: AgentToPlace, turn: number): Ask => ({
 });
 
 /** Chooses a host among the candidates. */
-export function decide(agent: AgentToPlace, candidates: Candidate[], turn: number): Decision {
+export function decide(agent: AgentToPlace, candidates: Candidate[], turn: number, need = needOf(agent)): Decision {
   const mix = mixOf(strategyHere(agent.strategy), strategies);
   if (mix === undefined) throw new Error('there is no strategy at all');
-  return choose(mix, { ...needOf(agent), agent: agent.id, turn }, candidates);
+  return choose(mix, { ...need, agent: agent.id, turn }, candidates);
 }
 
 export const undecided = ({ strategy, placement }: AgentToPlace): Decision => ({
@@ -88,6 +88,11 @@ export const mayHaveRoom = (state: ClusterState, agent: AgentToPlace): boolean =
  * of a placement grow with the square of their number.
  */
 export function brief(decision: Decision): Decision {
+  const { containers } = decision;
+  return containers === undefined ? shortened(decision) : { ...shortened(decision), containers: shortened(containers) };
+}
+
+function shortened(decision: Decision): Decision {
   const { ranked, rejected } = decision;
   const most = limits.explainedMax;
   const omitted = { ranked: Math.max(0, ranked.length - most), rejected: Math.max(0, rejected.length - most) };

@@ -4,6 +4,7 @@ import type { Choice } from '../../../strategies/planner/ranking.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { needOf } from '../model/constraints.ts';
+import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
 import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
@@ -12,6 +13,7 @@ import { placesOf } from '../state-machine/reservations.ts';
 import type { Load, NodeId } from '../wire/message.ts';
 import { type AgentToPlace, askOf, decide, instead, statesOf, undecided } from './placement.ts';
 import { profileSeen, release, reserve } from './planner-input.ts';
+import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
 
 /** The age of a load report counts in steps of this length, ms. Each step makes the planner take in the node again. */
 const ageStepMs = 15_000;
@@ -35,6 +37,8 @@ interface Asked {
   isWhole?: boolean;
   /** The agent with other needs than those that it was placed with. */
   wanted?: AgentRecord;
+  /** Limits the registrants of a remote agent. */
+  wish?: RegistrantWish;
 }
 
 /**
@@ -47,6 +51,7 @@ export class Placer {
   readonly #isSilent: (node: NodeId) => boolean;
   readonly #isDegraded: (node: NodeId) => boolean;
   readonly #changes: AgentChanges;
+  readonly registrants: RegistrantPlacer;
   #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
@@ -65,7 +70,9 @@ export class Placer {
     loads: LoadBoard,
     isSilent: (node: NodeId) => boolean,
     isDegraded: (node: NodeId) => boolean = () => false,
+    registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
   ) {
+    this.registrants = registrants;
     this.#state = state;
     this.#loads = loads;
     this.#isSilent = isSilent;
@@ -79,6 +86,7 @@ export class Placer {
     this.#plannedAgents.clear();
     this.#changes.forget();
     this.#expectedAgents.clear();
+    this.registrants.reset();
   }
 
   /** Takes in what has changed in the log and in the loads since the last call. */
@@ -140,11 +148,18 @@ export class Placer {
   /** Decides where an agent is to go now. */
   decide(
     agent: AgentRecord,
-    { turn = this.#state.placementCount, isWhole = this.#planner.nodes <= limits.ratedMax, wanted = agent }: Asked = {},
+    {
+      turn = this.#state.placementCount,
+      isWhole = this.#planner.nodes <= limits.ratedMax,
+      wanted = agent,
+      wish,
+    }: Asked = {},
   ): Decision {
     const ask = askOf(wanted, turn);
     release(this.#planner, agent);
-    const decision = isWhole ? this.#planner.explain(ask) : this.#brief(ask);
+    const decision =
+      this.registrants.decide(wanted, { nodes: () => this.#planner.candidates(), turn, wish }) ??
+      (isWhole ? this.#planner.explain(ask) : this.#brief(ask));
     reserve(this.#planner, agent);
     return decision ?? undecided(agent);
   }
@@ -164,7 +179,9 @@ export class Placer {
       engineDown: false,
       holdsState: holders.includes(candidate.node),
     }));
-    const decision = decide(agent, candidates, this.#state.placementCount);
+    const turn = this.#state.placementCount;
+    const decision =
+      this.registrants.decide(agent, { nodes: () => candidates, turn }) ?? decide(agent, candidates, turn);
     reserve(this.#planner, agent);
     return decision;
   }
@@ -178,8 +195,9 @@ export class Placer {
   }
 
   #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
-    const need = needOf(agent);
-    const isNowhere = !placesOf(agent).some((node) => this.#plannedNodes.has(node));
+    const { type, remote, placement } = agent;
+    const need = remote === undefined ? needOf(agent) : registrantNeedOf(type, remote);
+    const isNowhere = placement?.lost !== undefined || !placesOf(agent).some((node) => this.#plannedNodes.has(node));
     const known = isNowhere ? stranded.get(need) : undefined;
     if (known !== undefined) return { ...known, strategy: agent.strategy };
     const decision = decide();
@@ -225,9 +243,10 @@ export class Placer {
     return choice && decisionOf(choice, ask.strategy, (node) => nameOf(this.#state, node));
   }
 
-  /** Reserves room on a node for an agent whose decision is not in the log yet. */
-  expect(agent: AgentRecord, node: NodeId): void {
+  /** Reserves room on a node, and in the registrant of a remote agent, for an agent whose decision is not in the log yet. */
+  expect(agent: AgentRecord, node: NodeId, registrant?: string): void {
     this.arrived(agent.id);
+    if (registrant !== undefined) this.registrants.expect(agent, node, registrant);
     this.#expectedAgents.add(agent.id);
     if (!placesOf(agent).includes(node)) this.#planner.reserve(`${agent.id}${expectedMark}`, node, needOf(agent));
   }
@@ -244,6 +263,7 @@ export class Placer {
 
   /** Ends that reservation: the log has the decision, or has refused it. */
   arrived(agent: string): void {
+    this.registrants.arrived(agent);
     if (this.#expectedAgents.delete(agent)) this.#planner.release(`${agent}${expectedMark}`);
   }
 }

@@ -4,7 +4,7 @@ import type { Need } from '../../../strategies/need.ts';
 import type { Ask, Planner } from '../../../strategies/planner/planner.ts';
 import { type MoveCost, rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
-import type { Rejections } from '../../../strategies/strategy.ts';
+import type { Decision, Rejections } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
@@ -20,6 +20,7 @@ import type { NodeId } from '../wire/message.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
 import { statesOf } from './placement.ts';
 import { nameAt, profileSeen } from './planner-input.ts';
+import type { RegistrantPlacer } from './registrant-placer.ts';
 import { Trial } from './trial.ts';
 
 /** The inputs of a plan, none of which is changed. */
@@ -28,6 +29,7 @@ export interface PlanGrounds {
   loads: LoadBoard;
   /** Has all reservations in the log. Trials on it are undone once the plan is made. */
   planner: Planner;
+  registrants: Pick<RegistrantPlacer, 'decide'>;
   voters: readonly NodeId[];
   /** Whether this leader does not hear a node just now. */
   isSilent(node: NodeId): boolean;
@@ -136,6 +138,8 @@ class PlanMaker {
     const why = whyNoDeployment(state, deploy);
     if (why !== undefined) throw why;
     const wanted = agentToPlace(state, deploy);
+    if (wanted.remote !== undefined)
+      throw errors.commandInvalid({ reason: 'plans are about nodes, and these agents are remote' });
     const need = needOf(wanted);
     for (let n = 1, left = deploy.count; left > 0; n++) {
       const agent = deploy.count === 1 && deploy.name !== undefined ? deploy.name : `${wanted.id}-${n}`;
@@ -290,7 +294,19 @@ class PlanMaker {
     this.#release(agent);
     const { id, strategy } = agent;
     const ask = { agent: id, need: needOf(agent), strategy, turn: this.#turn, holders: statesOf(agent) };
-    this.#place(ask, agent, leaving);
+    const { registrants, planner } = this.#grounds;
+    const remote = registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
+    if (remote === undefined) this.#place(ask, agent, leaving);
+    else this.#placeHost(ask, agent, remote, leaving);
+  }
+
+  /** Plans the host of a remote agent, which has to reach the agent's registrant. */
+  #placeHost(ask: Ask, agent: AgentRecord, decision: Decision, leaving: Leaving): void {
+    this.#decisionCount += 1;
+    const node = decision.node ?? (leaving.mayStay && agent.placement?.host);
+    if (node !== undefined) this.#trial.reserve(agent.id, node, ask.need);
+    if (decision.node !== undefined) this.#move(ask, agent, decision.node, leaving);
+    else this.#leaveUnplaced(agent, `no container can take it: ${whyNone(decision, refusalsMax)}`);
   }
 
   /**

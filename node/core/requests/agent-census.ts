@@ -19,6 +19,7 @@ function cohortOf(agent: AgentRecord): string {
   const flags = [
     active?.epoch === placement?.epoch,
     gaveWay !== undefined,
+    placement?.lost !== undefined,
     crashLoop !== undefined,
     decision !== undefined && !decision.node,
     needsEngine(capabilities),

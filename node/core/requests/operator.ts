@@ -11,6 +11,7 @@ import { lostText } from '../model/agent-loss.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
 import type { LogFeature } from '../model/settings.ts';
+import type { TypeRuntime } from '../model/type-capability.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -18,6 +19,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { groupView } from './group-views.ts';
+import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
 import { typeView } from './type-views.ts';
 import type { Views } from './views.ts';
@@ -121,9 +123,15 @@ export class Operator {
     const decision = this.#manager.preview(wanted);
     const mayPreempt = operation.preempts === true && roomFor(this.#state, wanted) !== undefined;
     const mayWait = operation.together === true && mayHaveRoom(this.#state, wanted);
-    if (decision.node === undefined && !mayPreempt && !mayWait)
-      return errors.agentUnplaceable({ agent: wanted.id, refusals: decision.rejected.slice(0, refusalsMax) });
-    return undefined;
+    if (decision.node !== undefined || mayPreempt || mayWait) return this.#whyNotYetRemote(operation);
+    const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);
+    return errors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });
+  }
+
+  /** An older node would take a remote type for one without code, and refuse the command that the others apply. */
+  #whyNotYetRemote({ remote }: TypeRuntime): ConclaveError | undefined {
+    const reason = remote && this.raiseLogVersion('registrants');
+    return reason === undefined ? undefined : errors.commandInvalid({ reason });
   }
 
   deleteFork({ agent, fork, number }: OperationOf<'forkDelete'>, by: Serial, done: Done<'forkDelete'>): void {
@@ -166,10 +174,10 @@ export class Operator {
     for (const done of waiting) done();
   }
 
-  migrate({ agent: id, target, wait }: OperationOf<'migrate'>, by: Serial, done: Done<'migrate'>): void {
-    const agent = this.#state.agents.get(id);
-    const isThere = agent?.placement?.host === target && agent.gaveWay === undefined;
-    const underWay = agent?.migration?.target === target ? agent.migration.since : undefined;
+  migrate(operation: OperationOf<'migrate'>, by: Serial, done: Done<'migrate'>): void {
+    const { agent: id, wait, reason = 'moved by an operator' } = operation;
+    const move = moveAsked(this.#state, operation);
+    const { isThere = false, underWay = undefined } = 'to' in move ? move : {};
     const onResult = (result: Result): void => {
       if (!result.ok) return done(result);
       const since = underWay ?? result.index;
@@ -178,10 +186,9 @@ export class Operator {
       else this.#await([id], since - 1, movedWithinMs, answer);
     };
     const conclude = (error?: ConclaveError): void => this.#conclude(error, by, onResult);
-    if (agent === undefined) return conclude(errors.agentUnknown({ agent: id }));
-    if (!this.#state.members.has(target)) return conclude(errors.nodeUnknown({ node: target }));
+    if (!('to' in move)) return conclude(move);
     if (isThere || underWay !== undefined) return conclude();
-    const refused = this.#manager.migrate(agent, target, by, onResult);
+    const refused = this.#manager.migrate(move.agent, { to: move.to, reason }, by, onResult);
     if (refused !== undefined) conclude(refused);
   }
 
@@ -249,6 +256,8 @@ export class Operator {
     if (mixOf(strategy, strategies) === undefined) {
       return this.#conclude(errors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, onResult);
     }
+    const early = this.#whyNotYetRemote(operation);
+    if (early !== undefined) return this.#conclude(early, by, onResult);
     const isKnown = builtin === true && this.#state.types.has(agentType);
     const code = { source: isKnown ? undefined : source, versioned: true, replacesType: true } as const;
     this.#decisions.propose({ kind: 'groupSet', ...spec, ...code, by }, onResult);

@@ -20,10 +20,13 @@ export class Registry {
     this.#logUpgrade = logUpgrade;
   }
 
-  #view(registrant: Registrant): RegistrantView {
+  #view({ secret: _, ...registrant }: Registrant): RegistrantView {
     const { state } = this.#decisions;
     const viaNames = registrant.via.map((node) => nameOf(state, node));
-    return { ...registrant, ...this.#leases.heartbeatOf(registrant.id), viaNames, agents: [] };
+    const there = state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds);
+    // An agent that is only on its way to the registrant has a reservation there, too.
+    const agents = there.filter(({ placement }) => placement?.registrant === registrant.id).map(({ id }) => id);
+    return { ...registrant, ...this.#leases.heartbeatOf(registrant.id), viaNames, agents };
   }
 
   list({ registrant }: OperationOf<'registrants'>): Outcome<'registrants'> {

@@ -36,6 +36,7 @@ import { lacksEngine } from '../placement/placement.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
 import { priorityOf } from '../state-machine/priority.ts';
+import { registrantName } from '../state-machine/remote-placement.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
@@ -308,6 +309,7 @@ function migrationView(state: ClusterState, migration: Migration, progress: Hand
     phase: epoch === undefined ? 'preparing' : 'switching',
     target,
     targetName: state.members.get(target)?.profile.name,
+    ...(migration.registrant !== undefined && { containerName: registrantName(state, migration.registrant) }),
     reason,
     since,
     sinceMs,
@@ -346,8 +348,8 @@ function agentView(
     holders: placement?.holders ?? [],
     holdersWanted: agent.holdersWanted,
     topics: agent.topics ?? [],
-    capabilities: agent.capabilities,
-    constraints: agent.constraints,
+    capabilities: (agent.remote ?? agent).capabilities,
+    constraints: (agent.remote ?? agent).constraints,
     decision: agent.decision,
     reason: agent.reason,
     migration: agent.migration && migrationView(state, agent.migration, progress, task),
@@ -359,5 +361,12 @@ function agentView(
     loss: agent.loss,
     priority: priorityOf(agent),
     preempts: agent.preempts === true,
+    ...(agent.remote && { remote: remoteView(state, agent) }),
   };
+}
+
+function remoteView(state: ClusterState, { remote, placement, gaveWay }: AgentRecord) {
+  const container = placement?.lost === undefined && gaveWay === undefined ? placement?.registrant : undefined;
+  const containerName = container && registrantName(state, container);
+  return { container, containerName, preferred: remote?.preferredContainer, protocol: remote?.protocol };
 }

@@ -5,6 +5,7 @@ import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
 import type { GroupMark } from '../model/group.ts';
 import type { LastMove, Migration, MigrationEnd } from '../model/migration.ts';
+import type { RemoteSpec } from '../model/registrants/remote-spec.ts';
 import type { Upgrade } from '../model/rollout.ts';
 import type { NodeId } from '../wire/message.ts';
 
@@ -16,6 +17,10 @@ export interface Placement {
   /** The start of the host that the placement is for. After a restart the host does not take the placement up. */
   boot: number;
   holders: NodeId[];
+  /** The registrant in which the code of a remote agent runs. The host reaches it. */
+  registrant?: string;
+  /** Why the agent had to leave that registrant. The placement is void then, as if its host had died. */
+  lost?: string;
 }
 
 /**
@@ -72,4 +77,6 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
   readonly group?: GroupMark | undefined;
   /** The node that has room reserved for the agent until its first placement; without meaning afterwards. */
   readonly seat?: NodeId | undefined;
+  /** Only agents of the runtime `remote` have this. */
+  readonly remote?: RemoteSpec | undefined;
 }

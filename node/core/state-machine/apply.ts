@@ -2,14 +2,16 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { offers } from '../../../strategies/capability.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
+import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';
 import { errors } from '../model/errors.ts';
 import { isEventCode, isReported } from '../model/event-codes.ts';
 import { firstVersion } from '../model/mailbox.ts';
+import { remoteNeeds } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
 import {
+  hasCode,
   isSameCode,
   isSameRuntime,
   isThread,
@@ -42,6 +44,7 @@ import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
 import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
+import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
 
@@ -56,7 +59,8 @@ export const changesMembers = (kind: string): boolean => kind.startsWith('member
  */
 export function apply(state: ClusterState, command: Command, index: number): Applied {
   const applier = appliers[command.kind] as ((s: ClusterState, c: Command, i: number) => Applied) | undefined;
-  const applied = applier?.(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
+  const run = () => applier?.(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
+  const applied = Object.hasOwn(registrantAppliers, command.kind) ? evicting(state, run) : run();
   notePlans(state, command, index, applied);
   return applied;
 }
@@ -160,6 +164,7 @@ const appliers: Appliers = {
         id,
         type: command.agentType,
         capabilities,
+        ...(type?.remote && remoteNeeds(command)),
         holdersWanted,
         created: index,
         placement: undefined,
@@ -185,7 +190,7 @@ const appliers: Appliers = {
     if ((agent.placement?.epoch ?? 0) !== command.after) return refuse('another decision about the agent came first');
     const overtaken = whyOvertaken(agent, command.loss);
     if (overtaken !== undefined) return refuse(overtaken);
-    const { host, boot, holders, migration, version, stays } = command;
+    const { host, boot, holders, registrant, migration, version, stays } = command;
     const upgrade = upgradeAfterPlacement(state, agent, command);
     if (typeof upgrade === 'string') return refuse(upgrade);
     const needs = needsAfterPlacement(state, agent, command);
@@ -193,10 +198,11 @@ const appliers: Appliers = {
     if (typeof preempted === 'string') return refuse(preempted);
     const reason = withoutAll(state, preempted, () => whyNot(state, command, agent, { ...agent, ...needs }));
     if (reason !== undefined) return refuse(reason);
-    const moves = migrationAfterPlacement(agent, { host, boot, epoch: index, migration, version });
+    const moves = migrationAfterPlacement(agent, { host, boot, epoch: index, registrant, migration, version });
     if (typeof moves === 'string') return refuse(moves);
-    const moved = agent.placement === undefined || agent.placement.host !== host;
-    const placement = { epoch: index, host, boot, holders };
+    const moved =
+      agent.placement === undefined || agent.placement.host !== host || agent.placement.registrant !== registrant;
+    const placement = { epoch: index, host, boot, holders, ...(registrant !== undefined && { registrant }) };
     const { decision, atMs } = command;
     preempt(state, preempted, agent.id, index);
     const since = (moved || agent.decision?.node === undefined) && { sinceMs: atMs };
@@ -211,10 +217,17 @@ const appliers: Appliers = {
     if (moved) state.placementCount += 1;
     const left = preempted.map(({ id }) => id);
     const details = { agent: agent.id, host, epoch: index, holders, reason: command.reason, decision, migration };
+    const inside = registrant === undefined ? '' : ` in container ${registrantName(state, registrant)}`;
     return accepted(
       'agentPlaced',
-      `${agent.id} on ${nameOf(state, host)}: ${command.reason}${moved ? whyChosen(decision, host) : ''}${left.length > 0 ? `; it preempted ${left.join(', ')}` : ''}`,
-      { ...details, version, stays, ...(left.length > 0 && { gaveWay: left }) },
+      `${agent.id}${inside} on ${nameOf(state, host)}: ${command.reason}${moved ? whyChosen(decision.containers ?? decision, registrant ?? host) : ''}${left.length > 0 ? `; it preempted ${left.join(', ')}` : ''}`,
+      {
+        ...details,
+        version,
+        stays,
+        ...(registrant !== undefined && { container: registrant }),
+        ...(left.length > 0 && { gaveWay: left }),
+      },
       [agent.id, ...left],
     );
   },
@@ -243,7 +256,7 @@ const appliers: Appliers = {
     const more = { ...(arrived && { migration: undefined }), ...(lineage && { lineage }), ...(upgrade && { upgrade }) };
     const { lastMove, sinceMs = atMs } = agent;
     const paused = lastMove?.index === epoch && { lastMove: { ...lastMove, pauseMs: Math.max(0, atMs - sinceMs) } };
-    state.changeAgent(agent, { active: agent.placement, ...more, ...paused });
+    state.changeAgent(agent, { active: agent.placement, ...more, ...paused, ...withProtocol(state, agent) });
     const host = nameOf(state, agent.placement.host);
     return accepted(
       'agentActive',
@@ -341,7 +354,7 @@ function whyNot(
   const known = [...(present?.holders ?? []), ...(active?.holders ?? [])];
   const isNew = (holder: NodeId): boolean => !known.includes(holder);
   if (command.holders.some((holder) => state.isDraining(holder) && isNew(holder))) return 'a new holder is draining';
-  return undefined;
+  return whyNotRegistrant(state, agent, wanted.remote, command);
 }
 
 /** The strategy's reason for the host, as text; empty when the strategy did not choose the host or gave no reason. */
@@ -351,13 +364,15 @@ function whyChosen({ strategy, node, ranked, ordered }: Decision, host: NodeId):
 }
 
 /** The code and type that a deployment or a group names. */
-type TypeCommand = CodeSpec & Pick<CommandOf<'agentsCreate'>, 'agentType' | 'isolation'>;
+type TypeCommand = CodeSpec & AgentSpec & Pick<CommandOf<'agentsCreate'>, 'isolation'>;
 
 /** Defines or updates the agent type that a command names; returns the refusal if that is not possible. */
 function defineType(state: ClusterState, command: TypeCommand, index: number): Applied | undefined {
   const { agentType: type } = command;
   const known = state.types.get(type);
-  const isCode = command.source !== undefined || command.container !== undefined;
+  const isCode = hasCode(command);
+  const notRemote = (isCode ? command : known)?.remote && whyNotRemote(command);
+  if (notRemote !== undefined) return refuse(notRemote);
   if (!isCode && known === undefined) return { ok: false, error: errors.typeUnknown({ type }) };
   const isFull = known === undefined && state.types.size >= limits.typesMax;
   const unused = isFull ? oldestUnused(state) : undefined;

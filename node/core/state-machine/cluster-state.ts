@@ -183,10 +183,10 @@ export class ClusterState {
     this.names.onReleased(agent.id);
   }
 
-  /** Whether the placement's host is alive and has not restarted since. */
+  /** Whether the placement's host is alive and has not restarted since, and a remote agent has its registrant. */
   stands(placement: Placement): boolean {
     const host = this.members.get(placement.host);
-    return host?.membership === 'alive' && host.boot === placement.boot;
+    return host?.membership === 'alive' && host.boot === placement.boot && placement.lost === undefined;
   }
 
   /** Whether an agent of that name exists, or was deleted and is not gone yet. */

@@ -71,6 +71,8 @@ export type Command = { atMs: number; by?: Attributed } & (
       host: NodeId;
       boot: number;
       holders: NodeId[];
+      /** The registrant of a remote agent. */
+      registrant?: string | undefined;
       reason: string;
       decision: Decision;
       /** The migration that this placement switches over, named by the log index at which it began. */

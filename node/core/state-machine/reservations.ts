@@ -5,14 +5,17 @@ import type { Reason } from '../../../strategies/reason.ts';
 import { Usage } from '../../../strategies/usage.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
 import type { Migration } from '../model/migration.ts';
+import { type RemoteSpec, registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
+import type { Placement } from './agent-record.ts';
 import { offerOf } from './offer.ts';
 
 /** The part of an agent's record that says which resources it takes, and on which nodes. */
 export interface Placed extends Needing {
   readonly id: string;
-  readonly placement?: { readonly host: NodeId } | undefined;
-  readonly migration?: Pick<Migration, 'target' | 'epoch' | 'needs'> | undefined;
+  readonly placement?: Pick<Placement, 'host' | 'registrant' | 'lost'> | undefined;
+  readonly migration?: Pick<Migration, 'target' | 'epoch' | 'needs' | 'registrant'> | undefined;
+  readonly remote?: RemoteSpec | undefined;
   /** The node that has room reserved for the agent before its first placement. */
   readonly seat?: NodeId | undefined;
   /** The agent that preempted this one, which has no reservation then. */
@@ -42,6 +45,13 @@ export function needAt(agent: Placed, node: NodeId): Need {
   return needOf({ type, capabilities, constraints });
 }
 
+/** The registrants with a reservation for a remote agent: its own and, until the switch, the target of its move. */
+function registrantsOf({ placement, migration, gaveWay }: Placed): string[] {
+  const own = placement?.lost === undefined ? placement?.registrant : undefined;
+  const target = migration?.epoch === undefined ? migration?.registrant : undefined;
+  return gaveWay === undefined ? [...new Set([own, target])].filter((id) => id !== undefined) : [];
+}
+
 /** A node as strategies see it, from the log alone: what gossip says differs from node to node. */
 export function candidateOf({ node, profile, drain }: PlaceableMember, usage: Usage): Candidate {
   const { name, site, capabilities, agentsMax } = profile;
@@ -64,6 +74,8 @@ export const withUsage = (candidate: Candidate, { agents, used, portsUsed, byTyp
 /** The resources of each node that the log has given to agents: no later decision can give them to another agent. */
 export class Reservations {
   readonly #nodes = new Map<NodeId, Usage>();
+  /** Only registrants that have agents are listed. */
+  readonly #registrants = new Map<string, Usage>();
 
   on(node: NodeId): Usage {
     let usage = this.#nodes.get(node);
@@ -71,8 +83,39 @@ export class Reservations {
     return usage;
   }
 
+  /** The remote agents in a registrant, and what they take of it. */
+  onRegistrant(id: string): Usage {
+    return this.#registrants.get(id) ?? new Usage();
+  }
+
+  /** Adds or removes the reservations of a remote agent in registrants. */
+  #countRemote(agent: Placed | undefined, change: 'add' | 'remove'): void {
+    if (agent?.remote === undefined) return;
+    const need = registrantNeedOf(agent.type, agent.remote);
+    for (const id of registrantsOf(agent)) {
+      const usage = this.onRegistrant(id);
+      usage[change](agent.id, need);
+      if (usage.agents === 0) this.#registrants.delete(id);
+      else this.#registrants.set(id, usage);
+    }
+  }
+
+  /** Runs a function that sees the registrants with other reservations: without those of some agents, and with others. */
+  supposing<T>({ without = [], beside = [] }: { without?: Placed[]; beside?: Placed[] }, run: () => T): T {
+    for (const agent of without) this.#countRemote(agent, 'remove');
+    for (const agent of beside) this.#countRemote(agent, 'add');
+    try {
+      return run();
+    } finally {
+      for (const agent of beside) this.#countRemote(agent, 'remove');
+      for (const agent of without) this.#countRemote(agent, 'add');
+    }
+  }
+
   /** Updates the reservations when the record of an agent is replaced. */
   change(before: Placed | undefined, after: Placed | undefined): void {
+    this.#countRemote(before, 'remove');
+    this.#countRemote(after, 'add');
     const isSame =
       before?.placement === after?.placement &&
       before?.migration === after?.migration &&
@@ -86,6 +129,7 @@ export class Reservations {
 
   load(agents: Iterable<Placed>): void {
     this.#nodes.clear();
+    this.#registrants.clear();
     for (const agent of agents) this.change(undefined, agent);
   }
 

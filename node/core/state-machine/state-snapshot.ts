@@ -90,6 +90,7 @@ function jsonOf(agent: AgentRecord): string {
     priority: agent.priority,
     preempts: agent.preempts,
     gaveWay: agent.gaveWay,
+    remote: agent.remote,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
   return JSON.stringify(fields);
 }

@@ -1,4 +1,4 @@
-/** The connection to an agent that speaks JSON-RPC in lines and runs in a process or a container. */
+/** The connection to an agent that speaks JSON-RPC in lines and runs in a process, a container or a registrant. */
 export interface LineChannel {
   /** Resolves when the agent's turn to start comes, if it has to wait for that. Its time limit begins then. */
   readonly turn?: Promise<void>;

@@ -1,5 +1,6 @@
 import { progressBytesMax, progressPerSMax } from '../../core/hosting/agent-code.ts';
 import { noWayBack, type Versions } from '../../core/model/version-change.ts';
+import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { reasonBytes } from '../../core/primitives/text.ts';
 import type { LineLimits } from '../runner/line-limits.ts';
 import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
@@ -40,7 +41,7 @@ interface Instance<C extends LineChannel> extends LineInstance<C> {
   /** The agent's code adopts the epoch that comes with each task, so it survives a change of epoch. */
   epochs: boolean;
   /** The context that the agent's code gets. */
-  identity: { agent: string; epoch: number };
+  identity: { agent: string; epoch: number; config?: unknown };
   /** Versions of the code, if another one wrote the state at the start; undefined once the agent has started. */
   change: Versions | undefined;
   /** Prefix for the reason of a failed start. */
@@ -82,8 +83,8 @@ const floodMbPerSMax = 16;
 const floodKbMin = 3;
 
 /**
- * Runs agents that speak JSON-RPC, one message per line. `LineRunnerInit.open` provides the process or container;
- * everything else is the same for both.
+ * Runs agents that speak JSON-RPC, one message per line. `LineRunnerInit.open` provides the process, the container
+ * or the session at a registrant; everything else is the same for all of them.
  */
 export class LineRunner<C extends LineChannel> implements Runner {
   readonly #init: LineRunnerInit<C>;
@@ -110,11 +111,12 @@ export class LineRunner<C extends LineChannel> implements Runner {
   start(order: StartedInstance): void {
     if (this.#isStopped) return;
     const { agent, agentType, epoch, state, identity, change } = order;
+    const config = order.target?.config;
     this.stop(agent, epoch);
     const instance: Instance<C> = {
       ...newInstance(agent, epoch),
       agentType,
-      identity: identity ?? { agent, epoch },
+      identity: { ...(identity ?? { agent, epoch }), ...(config !== undefined && { config: parseExactly(config) }) },
       state,
       change,
       prefix: '',

@@ -80,6 +80,9 @@ export function mergeLine(id: number, task: string, epoch: number, form: StateFo
 export const cancelLine = (task: string, reason?: string): string =>
   JSON.stringify({ jsonrpc: '2.0', method: 'cancel', params: { task, reason } });
 
+/** Whether a line of the node is a notification, to which the agent gives no answer. */
+export const isNotification = (line: string): boolean => line.startsWith('{"jsonrpc":"2.0","method"');
+
 function stateIn(form: StateForm, state: Uint8Array): string {
   return form === 'json' ? asLinePart(state) : `"${Buffer.from(state).toString('base64')}"`;
 }

@@ -33,6 +33,8 @@ const redirects = [301, 302, 303, 307, 308];
 const withheld =
   /^(authorization|cookie|proxy-.*|x-api-key|host|connection|upgrade|transfer-encoding|content-length)$/i;
 
+const ignore = (): void => {};
+
 const harmless = (headers: CallOptions['headers'] = {}): Record<string, string> =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => !withheld.test(name)));
 
@@ -145,7 +147,9 @@ export class GuardedClient {
         ? process.getBuiltinModule('node:https').request(url, { ...options, agent: false })
         : request(url, { ...options, agent: this.#agent });
     // An error after the headers also ends the body, which reports it.
-    outgoing.on('error', () => {});
+    outgoing.on('error', ignore);
+    // An abort that meets the end of the answer is an error of the socket, which the request no longer listens to.
+    outgoing.once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
     // Node.js sends the body of a GET or a DELETE without a length, so that a server would read it as another request.
     if (call.body !== undefined) outgoing.setHeader('content-length', Buffer.byteLength(call.body));
     outgoing.end(call.body);

@@ -1,4 +1,5 @@
 import { StringDecoder } from 'node:string_decoder';
+import { LineSplitter } from './line-splitter.ts';
 import { PrintedLines, type PrintedLinesInit } from './printed-lines.ts';
 
 export interface AgentOutputInit {
@@ -10,18 +11,13 @@ export interface AgentOutputInit {
   onBroken(reason: string): void;
 }
 
-const mb = 1024 * 1024;
-const newline = 0x0a;
-
 /** Reads what an agent writes: protocol lines on its output, lines for people on its error stream. */
 export class AgentOutput {
   readonly #init: AgentOutputInit;
   readonly #printedLines: PrintedLines;
   readonly #decoder = new StringDecoder('utf8');
-  #parts: Buffer[] = [];
-  #partialBytes = 0;
+  readonly #lines: LineSplitter;
   #lastPrinted = '';
-  #over = false;
 
   constructor(init: AgentOutputInit) {
     this.#init = init;
@@ -29,29 +25,21 @@ export class AgentOutput {
       this.#lastPrinted = line;
       init.printed.write(line);
     };
+    this.#lines = new LineSplitter(init.lineBytesMax, {
+      line: (line) => init.onLine(line),
+      tooLong: (reason) => this.#break(reason),
+    });
     this.#printedLines = new PrintedLines({ ...init.printed, write });
   }
 
   /** Whether protocol lines are no longer passed on. */
   get over(): boolean {
-    return this.#over;
+    return this.#lines.isClosed;
   }
 
   /** Takes a chunk of the output. */
   take(chunk: Buffer): void {
-    let from = 0;
-    for (let end = chunk.indexOf(newline); end !== -1 && !this.#over; end = chunk.indexOf(newline, from)) {
-      const line = Buffer.concat([...this.#parts, chunk.subarray(from, end)]);
-      this.#parts = [];
-      this.#partialBytes = 0;
-      from = end + 1;
-      if (line.byteLength > this.#init.lineBytesMax) this.#breakOverLine();
-      else this.#init.onLine(line.toString('utf8'));
-    }
-    if (this.#over) return;
-    this.#partialBytes += chunk.byteLength - from;
-    if (this.#partialBytes > this.#init.lineBytesMax) this.#breakOverLine();
-    else if (from < chunk.byteLength) this.#parts.push(chunk.subarray(from));
+    this.#lines.take(chunk);
   }
 
   /** Takes a chunk of the error stream. */
@@ -70,17 +58,12 @@ export class AgentOutput {
 
   /** Stops passing on protocol lines, without a call of `onBroken`. */
   close(): void {
-    this.#over = true;
-  }
-
-  #breakOverLine(): void {
-    this.#break(`it wrote a line of more than ${Math.round(this.#init.lineBytesMax / mb)} MB`);
+    this.#lines.close();
   }
 
   #break(reason: string): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#parts = [];
+    if (this.over) return;
+    this.close();
     this.#init.onBroken(reason);
   }
 }

@@ -1,5 +1,6 @@
 import type { Write } from '../../core/interface/effect.ts';
 import type { DialFailure } from '../../core/interface/event.ts';
+import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import type { RunnableCode, VersionChange } from '../../core/model/version-change.ts';
 import type { NodeId, Topic, TraceContext } from '../../core/wire/message.ts';
@@ -101,6 +102,8 @@ export interface StartedInstance extends RunnableCode {
   change?: VersionChange | undefined;
   /** The rest of a large state, which follows `state`. Only for modules in threads. */
   more?: readonly Uint8Array[];
+  /** Where a remote agent runs. */
+  target?: RemoteTarget | undefined;
 }
 
 /**

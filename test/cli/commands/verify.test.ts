@@ -19,7 +19,7 @@ beforeEach(async () => {
     agent: ({ agent }) => agentView(agent, { host, holders: ids }),
     task: ({ agent, task }) => ({ agent, task, value: Buffer.from(String(tasks.add(task).size)) }),
     migrate: ({ agent, target }) => {
-      host = target;
+      host = target ?? host;
       return { agent: agentView(agent, { host }) };
     },
   };

@@ -50,6 +50,13 @@ const RegisterBody = Type.Object(
     capabilities: Type.Optional(Type.Array(Name, { maxItems: most.capabilitiesMax })),
     resources: Type.Optional(Amounts('what it has, such as `cpu_count` and `memory_limit` in bytes')),
     metadata: Type.Optional(mapOf(Type.Unknown(), 'every token may read it')),
+    secret: Type.Optional(
+      Type.String({
+        minLength: most.secretLengthMin,
+        maxLength: most.secretLengthMax,
+        description: 'key with which the nodes sign their calls to its agents; no answer has it',
+      }),
+    ),
     lease_ms: Type.Optional(
       Type.Integer({
         minimum: most.leaseMsMin,

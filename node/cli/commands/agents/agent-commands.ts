@@ -4,7 +4,12 @@ import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
-import { type DeployOptions, deploymentOf, withDeployOptions } from '../../options/deploy-options.ts';
+import {
+  type DeployOptions,
+  deploymentOf,
+  withDeployOptions,
+  withRemoteOptions,
+} from '../../options/deploy-options.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { agentsTable, agentText } from '../status.ts';
@@ -57,11 +62,11 @@ export function registerAgentCommands(program: Command, session: Session): void 
 }
 
 function registerDeploy(program: Command, session: Session): void {
-  withDeployOptions(program.command('deploy'))
+  withRemoteOptions(withDeployOptions(program.command('deploy')))
     .description('create agents and place them on nodes')
     .addHelpText(
       'after',
-      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
+      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
     .action((argument: string, options: DeployOptions) =>
       session.withClient(async (client, { json }) => {

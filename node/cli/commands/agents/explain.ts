@@ -42,7 +42,7 @@ function explanationText({
   const { status, decision, now } = told;
   const since = sinceMs === null ? '' : ` since ${new Date(sinceMs).toISOString()}`;
   const lines = [
-    `${agent} ${host === null || status === 'pending' ? 'has no node' : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
+    `${agent} ${host === null || status === 'pending' ? `has no ${now.containers ? 'container' : 'node'}` : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
     `${text}.`,
   ];
   // The decision for an agent that still waits is left out: it equals the current one, or is out of date.
@@ -50,7 +50,10 @@ function explanationText({
     const how = decision.ordered
       ? `an operator chose the node; ${decision.strategy} rated`
       : `${decision.strategy} thought`;
-    lines.push(`When it was decided, ${how} of the nodes:`, ...decisionLines(decision, toldMax));
+    lines.push(
+      `When it was decided, ${how} of the ${decision.containers ? 'containers' : 'nodes'}:`,
+      ...decisionLines(decision, toldMax),
+    );
   }
   return [...lines, `If it were placed now, by ${now.strategy}:`, ...decisionLines(now, toldMax)].join('\n');
 }

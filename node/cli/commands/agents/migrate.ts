@@ -11,6 +11,7 @@ import { agentsTable, migrationText } from '../status.ts';
 interface MigrateOptions {
   wait?: boolean;
   cancel?: boolean;
+  host?: boolean;
 }
 
 const pollMs = 200;
@@ -20,32 +21,38 @@ export function registerMigrate(program: Command, session: Session): void {
   program
     .command('migrate')
     .argument('<agent>')
-    .argument('[node]', 'name, id or end of an id')
-    .description('move an agent with its state to another node')
+    .argument('[node]', 'name, id or end of an id; for a remote agent, a container (default: any other)')
+    .description('move an agent with its state to another node or container')
     .option('--wait', 'wait until the agent has moved, and print the progress; exit code 1 if the move fails')
     .option('--cancel', 'cancel the move; possible until the agent has switched')
+    .option('--host', 'move only the host of a remote agent: the name is that of a node')
     .addHelpText(
       'after',
       '\nExamples:\n  conclave migrate trading-1 node-3 --wait\n  conclave migrate trading-1 --cancel',
     )
-    .action((agent: string, node: string | undefined, { wait, cancel }: MigrateOptions) =>
+    .action((agent: string, node: string | undefined, { wait, cancel, host }: MigrateOptions) =>
       session.withClient(async (client, { json }) => {
         const path = pathOf(agent);
         const tell = (text: string): void => void session.console.err.write(`${text}\n`);
         let answer: FullAgent & { already_there?: boolean };
         if (cancel) answer = (await client.delete<{ agent: FullAgent }>(`${path}/migration`)).agent;
-        else if (node === undefined)
-          throw new UsageError('Name the target node: conclave migrate <agent> <node>. Nothing was changed.');
         else {
           const before = await client.getFromLeader<FullAgent>(path);
-          const body = { target: node, ...(wait && { wait: false }) };
+          const isContainer = before.remote && !host;
+          if (node === undefined && !isContainer)
+            throw new UsageError('Name the target node: conclave migrate <agent> <node>. Nothing was changed.');
+          const body = {
+            ...(isContainer ? { container: node ?? true } : { target: node }),
+            ...(wait && { wait: false }),
+          };
           answer = (await client.post<{ agent: FullAgent }>(`${path}/migrate`, body)).agent;
           const isUnchanged = answer.migration === null && answer.epoch === before.epoch;
           if (wait) answer = await untilOver(client, path, answer, tell);
           // Without a migration and with the same epoch, the agent was on that node already.
           answer = { ...answer, already_there: isUnchanged };
         }
-        const there = `${answer.id} is on ${answer.host_name} already. Nothing was changed.`;
+        const inside = answer.container_name === null ? '' : `in ${answer.container_name} `;
+        const there = `${answer.id} is ${inside}on ${answer.host_name} already. Nothing was changed.`;
         print(session.console, json, answer, () => (answer.already_there ? there : agentsTable([answer])));
       }),
     );

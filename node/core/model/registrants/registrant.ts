@@ -23,6 +23,8 @@ export interface Registration {
   metadata: Readonly<Record<string, unknown>>;
   /** It becomes inactive after this time without a heartbeat. */
   leaseMs: number;
+  /** The key with which nodes sign their calls to its agents. No view and no event has it. */
+  secret?: string | undefined;
 }
 
 /** A program that is no node and works for the cluster. Records are replaced, never changed. */
@@ -50,7 +52,7 @@ export interface RegistrantLoad {
 }
 
 /** The fields of a heartbeat are missing until the present leader has had one. */
-export interface RegistrantView extends Registrant, Partial<RegistrantLoad> {
+export interface RegistrantView extends Omit<Registrant, 'secret'>, Partial<RegistrantLoad> {
   heartbeatAgeMs?: number;
   viaNames: string[];
   /** The agents that are placed on it. */
@@ -90,6 +92,8 @@ export type RegistrantCommand =
 export const registrantLimits = {
   registrantsMax: 500,
   nameLengthMax: 128,
+  secretLengthMin: 16,
+  secretLengthMax: 256,
   urlLengthMax: 256,
   capabilitiesMax: 64,
   /** Number of resources, and of figures in a heartbeat. */

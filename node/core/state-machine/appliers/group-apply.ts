@@ -5,10 +5,12 @@ import { needOf } from '../../model/constraints.ts';
 import { errors } from '../../model/errors.ts';
 import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../../model/group.ts';
 import type { HostNeeds } from '../../model/migration.ts';
+import { remoteNeeds } from '../../model/registrants/remote-spec.ts';
 import { limits } from '../../model/settings.ts';
 import { neededCapabilities } from '../../model/type-capability.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { whyUnfit } from '../remote-placement.ts';
 import { candidateOf } from '../reservations.ts';
 import { codeIn, versionOf } from '../type-version.ts';
 
@@ -31,7 +33,8 @@ export function needsFor(
   const { strategy, constraints, holders: holdersWanted, topics = [], priority, preempts } = group;
   const capabilities = neededCapabilities(group.capabilities, codeIn(state, agent.type, versionOf(agent)) ?? {});
   const mark = { name: group.group, since: group.since };
-  return { strategy, capabilities, constraints, holdersWanted, topics, priority, preempts, group: mark };
+  const remote = agent.remote && remoteNeeds({ ...agent.remote, capabilities, constraints });
+  return { strategy, capabilities, constraints, ...remote, holdersWanted, topics, priority, preempts, group: mark };
 }
 
 /**
@@ -46,8 +49,8 @@ export function needsOnMove(
   if (since === undefined) return undefined;
   const group = state.groups.get(agent.group?.name ?? '');
   if (group?.since !== since) return changedMeanwhile;
-  const { capabilities, constraints } = needsFor(state, agent, group);
-  return { capabilities, constraints };
+  const { capabilities, constraints, remote } = needsFor(state, agent, group);
+  return { capabilities, constraints, ...(remote && { remote }) };
 }
 
 const changedMeanwhile = 'its group was changed meanwhile';
@@ -56,6 +59,12 @@ const changedMeanwhile = 'its group was changed meanwhile';
 export function whyNotHere(state: ClusterState, agent: AgentRecord, group: GroupRecord) {
   const { placement, migration, gaveWay } = agent;
   if (migration !== undefined) return 'is on its way to another node';
+  const { remote } = needsFor(state, agent, group);
+  if (remote !== undefined) {
+    const registrant = placement?.lost === undefined ? state.registrants.get(placement?.registrant ?? '') : undefined;
+    const unfit = registrant && whyUnfit(state, agent, remote, registrant);
+    return unfit && `runs it in a container that ${unfit}`;
+  }
   const host = gaveWay === undefined && placement ? state.members.get(placement.host) : undefined;
   if (host === undefined) return undefined;
   // The agent is going to leave a host that is lost; until then no port there may be counted twice.

@@ -5,6 +5,7 @@ import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../cluster-state.ts';
 import type { Command, CommandOf } from '../command.ts';
 import { nameOf } from '../member-name.ts';
+import { registrantName, whyNotRegistrant } from '../remote-placement.ts';
 import { capabilitiesAt, versionOf } from '../type-version.ts';
 import { needsOnMove } from './group-apply.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
@@ -30,14 +31,18 @@ export const migrationAppliers: MigrationAppliers = {
       return { ok: false, error: errors.agentBusyMoving({ agent: id }) };
     }
     if (version !== undefined) return beginUpgrade(state, agent, { target, boot, reason, version, atMs }, index);
-    if (placement.host === target) return refuse(`agent ${id} is there already`);
+    const { registrant } = command;
+    if (placement.host === target && placement.registrant === registrant) return refuse(`agent ${id} is there already`);
     const needs = needsOnMove(state, agent, group);
     if (typeof needs === 'string') return refuse(needs);
     const problem = whyNotTarget(state, agent, { target, boot, needs });
     if (problem !== undefined) {
       return { ok: false, error: errors.nodeNotEligible({ node: nameOf(state, target), reason: problem }) };
     }
+    const unfit = whyNotRegistrant(state, agent, needs?.remote ?? agent.remote, { host: target, registrant });
+    if (unfit !== undefined) return { ok: false, error: errors.containerNotEligible({ agent: id, reason: unfit }) };
     const more = {
+      ...(registrant !== undefined && { registrant }),
       ...(decision && { decision }),
       ...(rebalances && { rebalances }),
       ...(drains && { drains }),
@@ -47,12 +52,13 @@ export const migrationAppliers: MigrationAppliers = {
     const later = { preparedBytes: undefined, epoch: undefined };
     const migration = { since: index, sinceMs: atMs, target, boot, reason, ...more, ...later };
     state.changeAgent(agent, { migration });
-    const text = `${id} moves to ${nameOf(state, target)}: ${reason}`;
+    const text = `${id} moves to ${targetText(state, migration)}: ${reason}`;
     const details = {
       agent: id,
       since: index,
       host: placement.host,
       target,
+      ...(registrant !== undefined && { container: registrant }),
       reason,
       ...(rebalances && { rebalances }),
       ...(drains && { drains }),
@@ -92,6 +98,12 @@ export const migrationAppliers: MigrationAppliers = {
   },
 };
 
+/** The target of a move, for people. */
+function targetText(state: ClusterState, { target, registrant }: Pick<Migration, 'target' | 'registrant'>): string {
+  const node = nameOf(state, target);
+  return registrant === undefined ? node : `container ${registrantName(state, registrant)} on ${node}`;
+}
+
 function end(state: ClusterState, agent: AgentRecord, cancelled: boolean, reason: string): Applied {
   const { id, migration } = agent;
   if (migration === undefined) return over();
@@ -99,7 +111,7 @@ function end(state: ClusterState, agent: AgentRecord, cancelled: boolean, reason
   state.changeAgent(agent, { migration: undefined, migrationEnd: { since, cancelled, reason } });
   const stays = migration.epoch === undefined ? ', and it stays where it is' : '';
   const what =
-    migration.version === undefined ? `the move of ${id} to ${nameOf(state, target)}` : `the upgrade of ${id}`;
+    migration.version === undefined ? `the move of ${id} to ${targetText(state, migration)}` : `the upgrade of ${id}`;
   const text = `${what} has ended${stays}: ${reason}`;
   const kind = cancelled ? 'migrationCancelled' : 'migrationFailed';
   return accepted(kind, text, { agent: id, since, target, reason }, [id]);
@@ -168,7 +180,8 @@ export function needsAfterPlacement(
   agent: AgentRecord,
   { version, migration }: Pick<CommandOf<'agentPlace'>, 'migration' | 'version'>,
 ): HostNeeds {
-  const { capabilities, constraints } = (migration !== undefined && agent.migration?.needs) || agent;
+  const { capabilities, constraints, remote } = (migration !== undefined && agent.migration?.needs) || agent;
+  if (remote !== undefined) return { capabilities, constraints, remote };
   const type = state.types.get(agent.type);
   if (version === undefined || type === undefined) return { capabilities, constraints };
   return { capabilities: capabilitiesAt(type, agent, version), constraints };
@@ -184,14 +197,16 @@ export function migrationAfterPlacement(
     host,
     boot,
     epoch,
+    registrant,
     migration: named,
     version,
-  }: Pick<Placement, 'host' | 'boot' | 'epoch'> & Pick<CommandOf<'agentPlace'>, 'migration' | 'version'>,
+  }: Pick<Placement, 'host' | 'boot' | 'epoch'> & Pick<CommandOf<'agentPlace'>, 'registrant' | 'migration' | 'version'>,
 ): Pick<AgentRecord, 'migration' | 'migrationEnd' | 'lastMove'> | string {
   const { migration, migrationEnd, placement } = agent;
   if (named !== undefined) {
     if (migration?.since !== named || migration.epoch !== undefined) return 'that migration is over';
-    if (migration.target !== host || migration.boot !== boot) return 'that migration has another target';
+    if (migration.target !== host || migration.boot !== boot || migration.registrant !== registrant)
+      return 'that migration has another target';
     const moved = { index: epoch, ...(migration.drains && { drained: migration.drains }) };
     const lastMove = version === undefined ? moved : agent.lastMove;
     return { migration: { ...migration, epoch }, migrationEnd, ...(lastMove && { lastMove }) };
@@ -200,7 +215,8 @@ export function migrationAfterPlacement(
   // Another decision about the agent's version replaces an upgrade that is being prepared, and changes what a move
   // requires.
   const isOvertaken = version !== undefined && (migration.version !== undefined || migration.needs !== undefined);
-  if (placement?.host === host && migration.epoch === undefined && !isOvertaken) return { migration, migrationEnd };
+  const isThere = placement?.host === host && placement.registrant === registrant;
+  if (isThere && migration.epoch === undefined && !isOvertaken) return { migration, migrationEnd };
   const { since } = migration;
   return { migration: undefined, migrationEnd: { since, cancelled: false, reason: 'the agent was placed again' } };
 }

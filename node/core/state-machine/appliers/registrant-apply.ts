@@ -88,7 +88,7 @@ export const registrantAppliers = {
     if (holder !== undefined) return refused(errors.addressTaken({ url, holder: holder.id }));
     const when = { since: index, sinceMs: atMs };
     if (isOwn) {
-      const next = inState(known, known.state === 'active' ? 'active' : 'registering', when);
+      const { secret: _, ...next } = inState(known, known.state === 'active' ? 'active' : 'registering', when);
       return store(state, 'registrantAdded', { ...next, ...registration }, `registered again at ${url}`);
     }
     if (known !== undefined) state.registrants.delete(known.id);

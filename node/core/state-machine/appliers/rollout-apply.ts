@@ -201,7 +201,11 @@ function addVersion(
   const { source = '' } = command;
   const code = { source, ...runtimeOf(command) };
   // A new version of a container type changes its image, not its runtime.
-  if (known.interpreter !== code.interpreter || (known.container === undefined) !== (code.container === undefined)) {
+  if (
+    known.remote !== code.remote ||
+    known.interpreter !== code.interpreter ||
+    (known.container === undefined) !== (code.container === undefined)
+  ) {
     const problem = `the type ${known.type} uses ${runtimeName(known)}; use another type for code with another runtime`;
     return refuse(problem);
   }

@@ -1,0 +1,41 @@
+import { Planner } from '../../../strategies/planner/planner.ts';
+import { type Move, type MoveCost, planRebalance, type RebalanceRules } from '../../../strategies/planner/rebalance.ts';
+import { Scales } from '../../../strategies/planner/scales.ts';
+import { Usage } from '../../../strategies/usage.ts';
+import type { Registrant } from '../model/registrants/registrant.ts';
+import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { registrantCandidate, registrantName } from '../state-machine/remote-placement.ts';
+
+const activeIn = ({ registrants }: ClusterState): Registrant[] =>
+  [...registrants.values()].filter(({ state }) => state === 'active');
+
+/** The active registrants by their reservations in the log. */
+export const registrantScales = (state: ClusterState): Scales =>
+  new Scales(activeIn(state).map((each) => registrantCandidate(each, state.reservations.onRegistrant(each.id))));
+
+const isPreferred = 'are in their preferred container';
+
+/** Plans the moves that even out remote agents over the active registrants, by the rules that apply to nodes. */
+export function planRegistrantMoves(
+  state: ClusterState,
+  costs: () => (agent: string) => MoveCost,
+  rules: RebalanceRules,
+): Move[] {
+  if (state.registrants.size < 2 || registrantScales(state).isWithin(rules.startAt)) return [];
+  const planner = new Planner();
+  const preferring = new Set<string>();
+  for (const registrant of activeIn(state)) {
+    const { agents: _, used, portsUsed, byType, agentIds, ...profile } = registrantCandidate(registrant, new Usage());
+    planner.setNode(profile);
+    for (const { id, type, remote } of state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds)) {
+      if (remote === undefined) continue;
+      planner.reserve(id, registrant.id, registrantNeedOf(type, remote));
+      if ([registrant.id, registrantName(state, registrant.id)].includes(remote.preferredContainer ?? ''))
+        preferring.add(id);
+    }
+  }
+  const costOf = costs();
+  const stays = { costS: 0, stays: { why: isPreferred, counted: isPreferred } };
+  return planRebalance(planner, (agent) => (preferring.has(agent) ? stays : costOf(agent)), rules).moves;
+}
