@@ -30,6 +30,7 @@ const orders = {
     'remote',
     'containers',
     'network',
+    'join',
     'processes',
     'store',
     'threads',
@@ -171,11 +172,11 @@ module.exports = {
     {
       name: 'outside-takes-types-only',
       severity: 'error',
-      comment: 'How numbers and files are read, and states compared, is the same on all sides.',
+      comment: 'How numbers, files, names and invitations are read, and states compared, is the same on all sides.',
       from: { path: '^(docker|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover)|sim)/',
-        pathNot: '^node/core/primitives/(exact-json|file-text|json-differences)\\.ts$',
+        pathNot: '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

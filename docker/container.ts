@@ -2,7 +2,8 @@ import type { ContainerCreateOptions, ContainerInfo } from 'dockerode';
 import tar from 'tar-stream';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
-import type { FleetNode, NodeSecrets, NodeState } from './fleet.ts';
+import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
+import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
 import { agentVariablesName, webhookSecretName } from './node-settings.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
@@ -16,6 +17,8 @@ export const labels = {
   adminHost: 'conclave.admin-host',
   /** State directory of the cluster on the host, which contains the secrets. */
   home: 'conclave.home',
+  /** The `HostSettings` that the container was created with, as JSON; none when the label is missing. */
+  hostSettings: 'conclave.host-settings',
   /** On containers of agents: the node that created them, as `cluster/node`. */
   owner: 'conclave.owner',
   /** Label by which the earlier system found the containers of its agents. */
@@ -31,6 +34,7 @@ const secretsDirectory = 'secrets';
 const agentVariablesFile = 'agents.env';
 const otlpHeadersFile = 'otlp-headers';
 const webhookSecretFile = 'webhook.secret';
+const invitationFile = 'invitation';
 /** Id of the user and of the group that a node runs as. */
 export const nodeUser = 1000;
 
@@ -43,6 +47,9 @@ export interface NodePlan {
   expect: number;
   portFirst: number;
   address: AdminAddress;
+  hostSettings?: HostSettings;
+  /** Address on the engine's machine on which the peer port is published, if there is a join address. */
+  peerBind?: string | undefined;
   /** Numbers of the nodes that this node dials first. */
   join: number[];
   home: string;
@@ -75,13 +82,32 @@ export const containerNameOf = (cluster: string, number: number): string =>
   cluster === 'conclave' ? `conclave-${nodeNameOf(number)}` : `conclave-${cluster}-${nodeNameOf(number)}`;
 export const volumeOf = (cluster: string, number: number): string => `${containerNameOf(cluster, number)}-data`;
 
-const addressOf = (cluster: string, number: number): string => `/dns4/${hostOf(cluster, number)}/tcp/${peerPort}`;
+/** The multiaddr of a node in the network between the nodes, which other hosts do not reach. */
+export const addressOf = (cluster: string, number: number): string =>
+  `/dns4/${hostOf(cluster, number)}/tcp/${peerPort}`;
+
+/**
+ * The addresses that a node announces. Its neighbours keep the short way: not every router sends packets for its outer
+ * address back inside.
+ */
+function announcedBy({ cluster, number, hostSettings: { joinAddress, nodeName } = {} }: NodePlan): string[] {
+  const inner = nodeName === undefined ? [addressOf(cluster, number)] : [];
+  return joinAddress === undefined ? inner : [...inner, announcedOf(joinAddress, number)];
+}
+
+/** The ports of a node's container that are published, each with its place on the engine's machine. */
+function portBindings({ number, portFirst, address, hostSettings: { joinAddress } = {}, peerBind }: NodePlan) {
+  const admin = { [`${adminPort}/tcp`]: [{ HostIp: address.bind, HostPort: String(portFirst + number - 1) }] };
+  if (joinAddress === undefined) return admin;
+  return { ...admin, [`${peerPort}/tcp`]: [{ HostIp: peerBind, HostPort: String(peerPortOf(joinAddress, number)) }] };
+}
 
 /**
  * Returns the options for creating a node's container, without secrets: `docker inspect` shows the options to anyone.
  */
 export function containerOptions(plan: NodePlan): ContainerCreateOptions & { name: string } {
-  const { cluster, number, image, expect, portFirst, address, join, home, programs } = plan;
+  const { cluster, number, image, expect, portFirst, address, join, home, programs, hostSettings = {} } = plan;
+  const PortBindings = portBindings(plan);
   const access = engineAccess(plan.engine);
   const name = containerNameOf(cluster, number);
   const hostPort = portFirst + number - 1;
@@ -89,7 +115,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
   const environment = {
     ...plan.settings,
     CONCLAVE_NAME: nodeNameOf(number),
-    CONCLAVE_ANNOUNCE: addressOf(cluster, number),
+    CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
     CONCLAVE_JOIN: join.map((other) => addressOf(cluster, other)).join(','),
     CONCLAVE_EXPECT: String(expect),
     CONCLAVE_ADMIN_URL: `http://${address.host}:${hostPort}`,
@@ -101,23 +127,25 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     ...programVariables(programs),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
   };
+  const variables = withInvitation(environment, hostSettings, `/data/${secretsDirectory}/${invitationFile}`);
   return {
     name,
     Image: image,
     Hostname: name,
-    Env: Object.entries(environment).map(([key, value]) => `${key}=${value}`),
+    Env: Object.entries(variables).map(([key, value]) => `${key}=${value}`),
     Labels: {
       ...shared,
       [labels.expect]: String(expect),
       [labels.portFirst]: String(portFirst),
       [labels.adminHost]: address.host,
       [labels.agentCapable]: 'true',
+      ...(hostSettings.joinAddress && { [labels.hostSettings]: JSON.stringify(hostSettings) }),
     },
-    ExposedPorts: { [`${adminPort}/tcp`]: {} },
+    ExposedPorts: Object.fromEntries(Object.keys(PortBindings).map((port) => [port, {}])),
     StopSignal: 'SIGTERM',
     StopTimeout: stopTimeoutS,
     HostConfig: {
-      PortBindings: { [`${adminPort}/tcp`]: [{ HostIp: address.bind, HostPort: String(hostPort) }] },
+      PortBindings,
       Mounts: [
         { Type: 'volume', Source: volumeOf(cluster, number), Target: '/data', VolumeOptions: volumeOptions(shared) },
         ...access.mounts,
@@ -148,6 +176,7 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
   const files = {
     'network.key': secrets.networkKey,
     'token-public.pem': secrets.tokenPublicKey,
+    [invitationFile]: secrets.invitation,
     [agentVariablesFile]: secrets.agentVariables,
     [otlpHeadersFile]: secrets.otlpHeaders,
     [webhookSecretFile]: secrets.webhookSecret,
@@ -168,9 +197,11 @@ export function readContainer(info: ContainerInfo): FleetNode | undefined {
   const portFirst = Number(info.Labels[labels.portFirst]);
   if (!Number.isInteger(number) || !Number.isInteger(portFirst)) return undefined;
   const exitCode = /^Exited \((\d+)\)/.exec(info.Status)?.[1];
+  const hostSettings = JSON.parse(info.Labels[labels.hostSettings] ?? '{}') as HostSettings;
   return {
-    name,
+    name: hostSettings.nodeName ?? name,
     number,
+    ...(hostSettings.joinAddress && { joinAddress: hostSettings.joinAddress }),
     state: states[info.State] ?? 'exited',
     exitCode: exitCode === undefined ? undefined : Number(exitCode),
     admin: `http://${info.Labels[labels.adminHost] ?? ownAddress.host}:${portFirst + number - 1}`,

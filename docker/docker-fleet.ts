@@ -29,12 +29,14 @@ import {
   findNode,
   foundersMax,
   type HealthCheck,
+  type HostSettings,
   type NodeSecrets,
   type OnProgress,
   type UpResult,
 } from './fleet.ts';
 import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, imageOf, removeImages } from './image.ts';
+import { boundHostOf, checkPeerPorts, hasOtherSettings } from './join-address.ts';
 import { describeKept, type KeptNode } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
 import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
@@ -100,7 +102,9 @@ interface CreatePlan {
   /** Number of founding members. */
   expect: number;
   engine: NodeEngine | undefined;
-  /** Nodes that rejected their settings, whose containers are replaced. */
+  hostSettings: HostSettings;
+  peerBind: string | undefined;
+  /** Nodes that rejected their settings, or are down and get another address. Their containers are replaced. */
   refused: readonly FleetNode[];
   /** Numbers of the nodes that have a container already. */
   known: ReadonlySet<number>;
@@ -131,7 +135,9 @@ class ContainerFleet implements DockerFleet {
     checkCount(this.name, count, Math.max(founders, ...present.map((node) => node.number), 0));
     // A container keeps the settings that it was created with. A node that rejected them gets a new container with the
     // old volume.
-    const refused = present.filter(({ exitCode }) => exitCode === exitCodeSettings);
+    const hostSettings = await this.#options.home.hostSettings();
+    const isMoved = (node: FleetNode): boolean => isDown(node) && hasOtherSettings(node, hostSettings);
+    const refused = present.filter((node) => node.exitCode === exitCodeSettings || isMoved(node));
     const kept = present.filter((node) => !refused.includes(node));
     const known = new Set(kept.map((node) => node.number));
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((number) => !known.has(number));
@@ -140,6 +146,7 @@ class ContainerFleet implements DockerFleet {
     try {
       const address = await findAdminAddress(this.engine);
       await checkPorts(portFirst, missing, present.length > 0, address.isThisMachine);
+      const peerBind = await findPeerBind(hostSettings, missing, address);
       const keptText = await this.#describeKept(kept, missing.length);
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
       let start: Starts<number>['start'] = async () => {};
@@ -151,7 +158,7 @@ class ContainerFleet implements DockerFleet {
         const engine = await this.#nodeEngine(image, notices);
         await this.#ensureNetworks(networks, undo);
         const expect = founders === 0 ? Math.min(count, foundersMax) : founders;
-        const shared = { image, count, expect, portFirst, address, secrets, engine };
+        const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
         const plan: CreatePlan = { ...shared, refused, known, volumes, notices };
         start = (number) => this.#create(number, plan, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
@@ -170,7 +177,12 @@ class ContainerFleet implements DockerFleet {
         keptText +
         (await this.#describeOlder(kept.map(({ handle }) => images.get(handle) ?? '')));
       onProgress({ phase: 'nodes', text, done: true });
-      return { nodes: await this.list(), created: missing.map(nodeNameOf), revived, notices: [...notices] };
+      return {
+        nodes: await this.list(),
+        created: missing.map((number) => hostSettings.nodeName ?? nodeNameOf(number)),
+        revived,
+        notices: [...notices],
+      };
     } catch (error) {
       // After an interruption the new nodes are kept, and the next `up` continues with them.
       if (signal?.aborted && (await this.list().catch(() => undefined))?.length !== 0) throw error;
@@ -474,7 +486,10 @@ class ContainerFleet implements DockerFleet {
 
   async #attach(container: string, number: number): Promise<void> {
     const network = this.engine.getNetwork(networkOf(this.name));
-    await network.connect({ Container: container, EndpointConfig: { Aliases: [hostOf(this.name, number)] } });
+    // On a joined host the alias would hide a node of the host that founded the cluster, which announces the same name.
+    const { nodeName } = await this.#options.home.hostSettings();
+    const Aliases = nodeName === undefined ? [hostOf(this.name, number)] : [];
+    await network.connect({ Container: container, EndpointConfig: { Aliases } });
   }
 
   async address(node: string): Promise<string> {
@@ -514,6 +529,19 @@ class ContainerFleet implements DockerFleet {
       ...unused.map((image) => `image ${image}`),
     ];
   }
+}
+
+const isDown = ({ state }: FleetNode): boolean => state === 'exited' || state === 'created';
+
+/** Returns the address on which the peer ports of new nodes are published, if any. Throws `FleetError` for a taken port. */
+async function findPeerBind(
+  { joinAddress }: HostSettings,
+  numbers: readonly number[],
+  { isThisMachine }: AdminAddress,
+) {
+  if (joinAddress === undefined) return undefined;
+  await checkPeerPorts(joinAddress, numbers, isThisMachine);
+  return boundHostOf(joinAddress, isThisMachine);
 }
 
 /** Whether the address, which may be on another machine, accepts connections. */

@@ -21,7 +21,7 @@ export const foundersMax = 5;
 
 /** One node of a fleet as its container or process shows it. Its health in the cluster is not known here. */
 export interface FleetNode {
-  /** `node-1`, `node-2`, … */
+  /** `node-1`, `node-2`, …, or the name under which the node joined by invitation. */
   name: string;
   number: number;
   state: NodeState;
@@ -33,6 +33,8 @@ export interface FleetNode {
   handle: string;
   /** Whether the node is attached to the cluster's network; always true for processes. */
   connected: boolean;
+  /** The join address of the fleet when the node got its settings. */
+  joinAddress?: JoinAddress;
 }
 
 export interface UpResult {
@@ -95,8 +97,10 @@ export interface Fleet {
 
 /** Key material for the nodes. The private key that signs tokens is not included: it never leaves the host. */
 export interface NodeSecrets {
-  networkKey: Uint8Array;
-  tokenPublicKey: Uint8Array;
+  networkKey?: Uint8Array;
+  tokenPublicKey?: Uint8Array;
+  /** In place of the keys, for a node that gets them from the cluster. */
+  invitation?: Uint8Array | undefined;
   /** Environment variables for agents, one `NAME=value` per line. */
   agentVariables?: Uint8Array | undefined;
   /** Headers for the collector of traces. */
@@ -105,11 +109,28 @@ export interface NodeSecrets {
   webhookSecret?: Uint8Array | undefined;
 }
 
+export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>>;
+
+/** The address at which other hosts reach the first node of a fleet. */
+export interface JoinAddress {
+  /** A DNS name or an IP address. */
+  host: string;
+  port: number;
+}
+
+/** How a fleet is part of a cluster on several hosts; empty for a cluster on one machine. */
+export interface HostSettings {
+  joinAddress?: JoinAddress | undefined;
+  /** Name of the fleet's only node, if that joins by invitation. */
+  nodeName?: string | undefined;
+}
+
 /** The state directory of a cluster on the host. */
 export interface FleetHome {
   readonly directory: string;
+  hostSettings(): Promise<HostSettings>;
   secrets(): Promise<NodeSecrets | undefined>;
-  makeSecrets(): Promise<NodeSecrets>;
+  makeSecrets(): Promise<NodeKeys>;
   /** Removes the cluster's files from the directory, and the directory itself if it is empty then. */
   forget(): Promise<void>;
 }

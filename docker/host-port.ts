@@ -20,7 +20,8 @@ export function isAnswered(port: number, host: string, timeoutMs = connectTimeou
   });
 }
 
-function canListen(port: number, host: string): Promise<boolean> {
+/** Whether this machine has the address, and the port is free there. */
+export function canListen(port: number, host: string): Promise<boolean> {
   const server = createServer();
   return new Promise((resolve) => {
     // This user may not be allowed to use a port below 1024, while the engine is.
@@ -42,9 +43,9 @@ export async function isPortTaken(port: number, host = '127.0.0.1', isFree = can
 const releaseMs = 1_000;
 const releasePollMs = 50;
 
-async function staysTaken(port: number): Promise<boolean> {
+export async function staysTaken(port: number, host?: string): Promise<boolean> {
   const deadlineMs = performance.now() + releaseMs;
-  while (await isPortTaken(port)) {
+  while (await isPortTaken(port, host)) {
     if (performance.now() >= deadlineMs) return true;
     await delay(releasePollMs);
   }

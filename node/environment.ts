@@ -4,9 +4,16 @@ import { isAbsolute } from 'node:path';
 import { imagePattern } from './core/model/container-spec.ts';
 import { eventLevels } from './core/model/event-codes.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
-import { nameText, nodeNamePattern, whatIsWrongWithName } from './core/primitives/name-text.ts';
+import {
+  nameText,
+  nodeNameOfHost,
+  nodeNamePattern,
+  nodeNameRule,
+  whatIsWrongWithName,
+} from './core/primitives/name-text.ts';
 import type { Profile } from './core/wire/message.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
+import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toJoinAddress, toListenAddress } from './peer-address.ts';
 import { readRegistrantNetworks } from './registrant-settings.ts';
@@ -47,6 +54,7 @@ export interface Environment {
   corsOrigins: string[];
   networkKeyFile: string | undefined;
   tokenPublicKeyFile: string;
+  invitation: InvitationSettings | undefined;
   site: string;
   /** Name of the machine. Nodes of a site with the same name fail together. */
   machine: string;
@@ -179,7 +187,7 @@ function readName(variable: string, text: string, example: string): string {
 
 function checkNodeName(name: string): string {
   if (nodeNamePattern.test(name)) return name;
-  const problem = `is ${quoted(name)}, not up to 63 letters from a to z, digits, dots, dashes and underscores, the first a letter or a digit`;
+  const problem = `is ${quoted(name)}, not ${nodeNameRule}`;
   throw new EnvironmentError('CONCLAVE_NAME', problem, 'node-1');
 }
 
@@ -187,6 +195,19 @@ function tracingVariablesIn(variables: Variables): Variables | undefined {
   const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: whole } = variables;
   if (!base?.trim() && !whole?.trim()) return undefined;
   return Object.fromEntries(Object.entries(variables).filter(([name]) => /^(OTEL|CONCLAVE_OTLP)_/.test(name)));
+}
+
+type Read = (name: string, other: string) => string;
+
+/** A node that joins by invitation writes its key files itself. Throws `EnvironmentError`. */
+function readKeyFiles(variables: Variables, text: Read, needed: Read) {
+  const invitation = readInvitationSettings(text);
+  const { networkKey, tokenPublicKey } = invitation?.files ?? {};
+  return {
+    invitation,
+    networkKeyFile: networkKey ?? variables['CONCLAVE_NETWORK_KEY_FILE'],
+    tokenPublicKeyFile: tokenPublicKey ?? needed('CONCLAVE_TOKEN_PUBLIC_KEY_FILE', '/secrets/token-public.pem'),
+  };
 }
 
 /** Reads and checks the CONCLAVE_ variables. Throws `EnvironmentError` for the first invalid one. */
@@ -231,7 +252,7 @@ export function readEnvironment(given: Variables): Environment {
   const adminPort = whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535);
   return {
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
-    name: checkNodeName(needed('CONCLAVE_NAME', 'node-1').trim()),
+    name: checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname()))),
     listen: addresses('CONCLAVE_LISTEN', '/ip4/0.0.0.0/tcp/7000', listened),
     announce: addresses('CONCLAVE_ANNOUNCE', '', announced).slice(0, 8),
     join: addresses('CONCLAVE_JOIN', '', joined),
@@ -242,8 +263,7 @@ export function readEnvironment(given: Variables): Environment {
     adminPort,
     adminUrl: text('CONCLAVE_ADMIN_URL', `http://127.0.0.1:${adminPort}`),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
-    networkKeyFile: variables['CONCLAVE_NETWORK_KEY_FILE'],
-    tokenPublicKeyFile: needed('CONCLAVE_TOKEN_PUBLIC_KEY_FILE', '/secrets/token-public.pem'),
+    ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
     capabilities: [...capabilities].slice(0, capabilitiesMax - interpreters.size - (containers?.images.length ?? 0)),

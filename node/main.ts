@@ -16,7 +16,11 @@ import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from './
 import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
+import { readInvitation } from './invitation-settings.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
+import { joinByInvitation } from './runtime/join/invited-start.ts';
+import { JoinRefused } from './runtime/join/refusal.ts';
+import { Sponsor } from './runtime/join/sponsor.ts';
 import { LiveHost } from './runtime/live-host.ts';
 import { LoadProbe } from './runtime/load-probe.ts';
 import { LogLines } from './runtime/log-lines.ts';
@@ -53,10 +57,18 @@ const agentsEndWithinMs = 4_000;
 const goneWithinMs = 9_800;
 
 /**
- * Exit codes, after sysexits.h: 64 settings, 65 damaged data, 69 port in use, 70 internal error, 73 and 74 disk, 78
- * wrong cluster.
+ * Exit codes, after sysexits.h: 64 settings, 65 damaged data, 69 port in use, 70 internal error, 73 and 74 disk, 77
+ * invitation refused, 78 wrong cluster.
  */
-const exitCodes = { settings: 64, damaged: 65, portTaken: 69, internal: 70, runsAlready: 73, wrongCluster: 78 };
+const exitCodes = {
+  settings: 64,
+  damaged: 65,
+  portTaken: 69,
+  internal: 70,
+  runsAlready: 73,
+  refused: 77,
+  wrongCluster: 78,
+};
 
 /** Tells the other nodes why this node ends; resolves when they should have received it. */
 let announceEnd: ((code: number, reason: string) => Promise<void>) | undefined;
@@ -139,6 +151,18 @@ async function checkInterpreters(interpreters: ReadonlyMap<string, string>): Pro
   }
 }
 
+/** Redeems the node's invitation, if it has one and has not joined yet. Returns the addresses of members. */
+async function redeemInvitation(environment: Environment, log: Logger): Promise<string[]> {
+  const { invitation } = environment;
+  if (invitation === undefined) return [];
+  return joinByInvitation({
+    ...environment,
+    files: invitation.files,
+    readInvitation: (isNeeded) => readInvitation(invitation.file, isNeeded),
+    log: (level, text) => log[level]({ step: 'join' }, text),
+  });
+}
+
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
   const { dataDirectory, networkKeyFile, tokenPublicKeyFile, onDamage, join: joinAddresses } = environment;
@@ -151,12 +175,21 @@ async function openParts(environment: Environment) {
   if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
   await claimDataDirectory(dataDirectory, networkKey);
   const rejoins = onDamage === 'rejoin';
-  const { identity, store, rejoin } = await openDisk({ dataDirectory, rejoins, canJoin: joinAddresses.length > 0 });
+  const invitedIn = environment.invitation?.files.directory;
+  const { identity, store, rejoin } = await openDisk({
+    dataDirectory,
+    rejoins,
+    canJoin: joinAddresses.length > 0,
+    invitedIn,
+  });
   const { listen, announce, name } = environment;
   await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey });
   const records = await store.load();
-  const transport = await createTransport({ identity, listen, announce, networkKey });
+  const sponsor = new Sponsor();
+  const transport = await createTransport({ identity, listen, announce, networkKey, onJoin: sponsor.serve });
   return {
+    sponsor,
+    currentKeys: () => ({ networkKey, tokenPublicKeysPem: tokenKey.toString('utf8') }),
     store,
     records,
     rejoin,
@@ -425,6 +458,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => leave());
   warnOfEvenVoters(environment, log);
   await checkInterpreters(environment.interpreters);
+  environment.join.push(...(await redeemInvitation(environment, log)));
   announceEnd = (code, reason) => announceUnstarted(environment, code, reason);
   const parts = await openParts(environment);
   const { transport, rejoin } = parts;
@@ -450,6 +484,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
+  parts.sponsor.open({ host, keys: parts, log });
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
@@ -493,6 +528,7 @@ function fail(error: unknown, log: Logger): void {
   if (error instanceof EnvironmentError) code = exitCodes.settings;
   else if (error instanceof DataDirectoryError) code = exitCodes.wrongCluster;
   else if (error instanceof IdentityDamaged || error instanceof DataDirectoryDamaged) code = exitCodes.damaged;
+  else if (error instanceof JoinRefused) code = exitCodes.refused;
   else if (error instanceof ListenFailed) code = exitCodes.portTaken;
   else if (error instanceof OriginalRuns) code = exitCodes.runsAlready;
   else if (known.code === 'EACCES' && known.syscall === 'listen') {

@@ -1,9 +1,11 @@
-import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
+import { registerInvite } from './commands/access/invite.ts';
+import { registerJoin } from './commands/access/join.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
@@ -28,13 +30,12 @@ import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
-import { withNetworks } from './options/networks.ts';
+import { joinAddressOf, upTimeoutS, withFleetOptions } from './options/fleet-options.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
 import { completeUsageError } from './output/wrong-usage.ts';
 
-const upTimeoutS = 60;
 const eventLevels: EventLevel[] = ['info', 'warn', 'error'];
 
 const examples = `
@@ -53,6 +54,7 @@ The variables CONCLAVE_ADMIN and CONCLAVE_TOKEN are the defaults of --admin and
 const upExamples = `
 Examples:
   conclave up 5
+  conclave up 3 --join-address host-1.example:7000
   conclave up 5 --docker --interpreters node=/usr/local/bin/node
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1
   conclave up 5 --docker --containers conversation-agent:1`;
@@ -60,6 +62,7 @@ Examples:
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'accounts'],
+  'Several hosts': ['invite', 'join'],
   'Cluster and nodes': [
     'status',
     'top',
@@ -118,6 +121,8 @@ export function createProgram(console: Console): { program: Command; session: Se
     .configureHelp({ showGlobalOptions: true })
     .addHelpText('after', examples);
   registerFleetCommands(program, session);
+  registerInvite(program, session);
+  registerJoin(program, session);
   registerViewCommands(program, session);
   registerAudit(program, session);
   registerTop(program, session);
@@ -143,46 +148,20 @@ export function createProgram(console: Console): { program: Command; session: Se
   return { program, session };
 }
 
-/**
- * Adds an interpreter to those before it. Nodes refuse a path that is not absolute, but only after they were made. An
- * empty text removes the interpreters of a node.
- */
-function withInterpreter(text: string, before: readonly string[] = []): string[] {
-  if (text === '' || /^[^=]+=\//.test(text)) return [...before, text];
-  throw new InvalidArgumentError('Give a name and an absolute path, such as python3=/usr/bin/python3.');
-}
-
 function registerFleetCommands(program: Command, session: Session): void {
   const { console } = session;
-  program
+  const upCommand = program
     .command('up')
     .argument('<count>', 'number of nodes', whole(1, 100))
     .description('start a cluster on this machine, or its missing nodes')
     // The option has no default, because an existing cluster keeps its ports.
     .option('--port <port>', 'admin port of the first node of a new cluster (default: 8000)', whole(1, 65_535))
-    .option('--processes', 'run the nodes as local processes, not in containers')
-    .option('--docker', 'run the nodes in containers, or fail')
-    .option('--base <image>', 'in Docker: base image of the nodes, with Node and the programs that agents need')
-    .addOption(
-      new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices([
-        'missing',
-        'never',
-      ]),
-    )
     .option(
-      '--interpreters <name=path...>',
-      'programs that may run agents as processes, with their paths on the nodes',
-      withInterpreter,
-    )
-    .option(
-      '--containers <image...>',
-      'images that may run as agents; gives the nodes access to the Docker engine, which equals root access',
-    )
-    .option(
-      '--registrant-networks <cidr...>',
-      'networks in which the nodes may call containers that register',
-      withNetworks,
-    )
+      '--join-address <host:port>',
+      'where other hosts reach the first node; the others get the next ports',
+      joinAddressOf,
+    );
+  withFleetOptions(upCommand)
     .addHelpText('after', upExamples)
     .action(async (count: number, options: UpOptions) => {
       const { name, json, timeout = upTimeoutS } = session.globals;

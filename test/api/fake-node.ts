@@ -328,12 +328,13 @@ const defaults: Required<Answers> = {
   }),
   applyPlan: ({ moves }) => ({ index: 43, moves: moves.length }),
   undrain: ({ node }) => ({ node: nodeView(3, { id: node }) }),
-  invite: ({ invitation: { secretHash: _, ...invitation }, validMs }) => ({
+  invite: ({ invitation: { secretHash: _, clusterKey: _key, ...invitation }, validMs }) => ({
     ...invitationView,
     ...invitation,
     expiresMs: validMs,
   }),
   invitations: () => [invitationView],
+  invitationKey: () => ({ cluster: 'c1', clusterKey: undefined, nowMs: 0 }),
   withdrawInvitation: ({ id }) => ({ ...invitationView, id, status: 'withdrawn' }),
   redeemInvitation: () => ({ invitedBy: 'operator', mayVote: true }),
   audit: () => ({ entries: [], gapThrough: 0 }),

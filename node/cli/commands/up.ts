@@ -1,10 +1,14 @@
 import type { PullPolicy } from '../../../docker/base-image.ts';
-import { FleetError, type FleetNode } from '../../../docker/fleet.ts';
-import { type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
+import { FleetError, type FleetNode, type JoinAddress } from '../../../docker/fleet.ts';
+import { joinAddressText } from '../../../docker/join-address.ts';
+import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
+import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
 import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster/fleet.ts';
-import { afterUp, clusterTable, roleOf } from '../output/cluster-table.ts';
+import { joinCluster } from '../local-cluster/join-cluster.ts';
+import { afterJoin, afterUp, clusterTable, roleOf } from '../output/cluster-table.ts';
 import { onInterrupt } from '../output/interrupt.ts';
-import { type Console, guarded, standardConsole } from '../output/output.ts';
+import { type Console, guarded, print, standardConsole } from '../output/output.ts';
+import { printableLines } from '../output/printable.ts';
 import { type ProgressView, plainProgress, terminalProgress } from '../output/progress-view.ts';
 
 /** Options that `up`, `down` and `kill` share. */
@@ -26,6 +30,8 @@ export interface ClusterOptions {
 export interface UpOptions extends ClusterOptions {
   /** Admin port of the first node. */
   port?: number | undefined;
+  /** Where other hosts reach the first node; the other nodes get the ports that follow. */
+  joinAddress?: JoinAddress | undefined;
   /** Docker only: base image of the nodes' own image. */
   base?: string | undefined;
   /** Docker only: whether images that the engine lacks may be pulled. */
@@ -55,19 +61,18 @@ export function fleetOptions(options: ClusterOptions): FleetOptions {
 export async function up(count: number, options: UpOptions = {}, console = standardConsole): Promise<number> {
   return guarded(console, options.json, async () => {
     const startedMs = performance.now();
-    const chosen = await openFleet({
-      ...fleetOptions(options),
-      portFirst: options.port,
-      base: options.base,
-      pull: options.pull,
-      programs: {
-        interpreters: options.interpreters,
-        containers: options.containers,
-        registrantNetworks: options.registrantNetworks,
-      },
-    });
-    if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);
-    const result = await showing(chosen, count, options, console);
+    const chosen = await chooseFleet(options, console);
+    const { nodeName } = await chosen.home.hostSettings();
+    if (nodeName !== undefined && count === 1) return joinAndPrint(chosen, options, console, startedMs);
+    if (nodeName !== undefined) {
+      throw new FleetError(
+        `This host has joined a cluster as ${nodeName}, and "up" adds no nodes to it. Nothing was changed. "conclave up 1" starts ` +
+          `${nodeName} if it is down; "conclave join" with another "--name" adds a node.`,
+      );
+    }
+    const result = await showing(chosen, options, console, '"conclave up" with the same number', (shared) =>
+      bringUp({ ...shared, count }),
+    );
     for (const notice of result.notices) console.err.write(`${notice}\n`);
     const elapsedMs = Math.round(performance.now() - startedMs);
     if (options.json) console.out.write(`${JSON.stringify(asJson(result, chosen, elapsedMs))}\n`);
@@ -78,22 +83,67 @@ export async function up(count: number, options: UpOptions = {}, console = stand
   });
 }
 
-async function showing(
+export interface JoinOptions extends UpOptions {
+  /** Undefined to start a node that has joined before. */
+  invitation?: InvitationContent | undefined;
+  nodeName?: string | undefined;
+}
+
+/** `conclave join`: starts one node on this machine, which joins a cluster elsewhere. Returns the exit code. */
+export async function join(options: JoinOptions, console = standardConsole): Promise<number> {
+  return guarded(console, options.json, async () => {
+    const startedMs = performance.now();
+    await joinAndPrint(await chooseFleet(options, console), options, console, startedMs);
+  });
+}
+
+async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: Console, startedMs: number) {
+  const { invitation, nodeName, json } = options;
+  const { node, notices } = await showing(chosen, options, console, 'The same command', (shared) =>
+    joinCluster({ ...shared, invitation, nodeName }),
+  );
+  for (const notice of notices) console.err.write(`${printableLines(notice)}\n`);
+  const { name, kind } = chosen.fleet;
+  const joinAddress = node.joinAddress && joinAddressText(node.joinAddress);
+  const answer = { ok: true, name, kind, home: chosen.home.directory, node: node.name, admin: node.admin, notices };
+  const elapsedMs = Math.round(performance.now() - startedMs);
+  print(console, json, { ...answer, join_address: joinAddress, elapsed_ms: elapsedMs }, () => afterJoin(node, name));
+}
+
+async function chooseFleet(options: UpOptions, console: Console): Promise<ChosenFleet> {
+  const chosen = await openFleet({
+    ...fleetOptions(options),
+    portFirst: options.port,
+    base: options.base,
+    pull: options.pull,
+    programs: {
+      interpreters: options.interpreters,
+      containers: options.containers,
+      registrantNetworks: options.registrantNetworks,
+    },
+  });
+  if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);
+  return chosen;
+}
+
+/** Shows the progress of `work`. `again`: the command that continues after an interruption. */
+async function showing<T>(
   { fleet, home }: ChosenFleet,
-  count: number,
-  { json, timeoutMs }: UpOptions,
+  { json, timeoutMs, joinAddress }: UpOptions,
   console: Console,
-): Promise<BroughtUp> {
+  again: string,
+  work: (shared: Omit<BringUpOptions, 'count'>) => Promise<T>,
+): Promise<T> {
   const live = console.out.isTTY === true && console.out === process.stdout && !json;
   const view: ProgressView = live ? terminalProgress() : plainProgress(console.err);
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
-    const result = await bringUp({
+    const result = await work({
       fleet,
       home,
-      count,
+      joinAddress,
       onProgress: (progress) => view.report(progress),
       signal,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
@@ -103,16 +153,19 @@ async function showing(
   } catch (error) {
     await view.end(error);
     if (!abort.signal.aborted) throw error;
-    throw interrupted(fleet.name, await fleet.list().catch(() => []));
+    throw interrupted(fleet.name, again, await fleet.list().catch(() => []));
   } finally {
     stopListening();
   }
 }
 
-function interrupted(name: string, left: readonly FleetNode[]): FleetError {
-  const what = left.length === 0 ? 'No node was started' : `${left.map((node) => node.name).join(', ')} remain`;
+function interrupted(name: string, again: string, left: readonly FleetNode[]): FleetError {
+  const what =
+    left.length === 0
+      ? 'No node was started'
+      : `${left.map((node) => node.name).join(', ')} ${left.length === 1 ? 'remains' : 'remain'}`;
   return new FleetError(
-    `Interrupted. ${what}. "conclave up" with the same number continues; "conclave down --name ${name}" removes everything.`,
+    `Interrupted. ${what}. ${again} continues; "conclave down --name ${name}" removes everything.`,
     130,
   );
 }

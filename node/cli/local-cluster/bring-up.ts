@@ -1,9 +1,17 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Fleet, FleetError, type FleetNode, type HealthCheck, type OnProgress } from '../../../docker/fleet.ts';
+import {
+  type Fleet,
+  FleetError,
+  type FleetNode,
+  type HealthCheck,
+  type JoinAddress,
+  type OnProgress,
+} from '../../../docker/fleet.ts';
 import type { StatusView } from '../../core/interface/operation.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
 import { openRequest, probe, readText } from './http-request.ts';
+import { describeUnmoved, takeJoinAddress } from './join-settings.ts';
 import { signToken } from './token.ts';
 
 /** Polling interval per node: it grows with the cluster, because each answer describes all nodes. */
@@ -13,7 +21,7 @@ const pollMsMin = 50;
 const askedTogether = 3;
 const fleetPollMs = 400;
 const requestTimeoutMs = 1_000;
-const timeoutMsDefault = 60_000;
+export const timeoutMsDefault = 60_000;
 const logLinesShown = 15;
 
 /** The fields of `GET /api/v1/cluster/status` that are needed here. */
@@ -30,6 +38,8 @@ export interface BringUpOptions {
   fleet: Fleet;
   home: Home;
   count: number;
+  /** Makes the nodes reachable from other hosts. Default: the one that the fleet has, if any. */
+  joinAddress?: JoinAddress | undefined;
   /** Time limit for the cluster to form after the nodes were started; default 60 s. */
   timeoutMs?: number;
   onProgress?: OnProgress;
@@ -54,7 +64,9 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     // A lost signing key does not keep existing nodes from starting, but a new cluster could not be used without the
     // key.
     if ((await fleet.list()).length === 0) await home.checkKeys();
-    const { created, revived, notices } = await fleet.up(count, options.onProgress, signal, isHealthy);
+    const up = () => fleet.up(count, options.onProgress, signal, isHealthy);
+    const { created, revived, notices } = await takeJoinAddress(options, up);
+    notices.push(...(await describeUnmoved(options)));
     const status = await waitForMembers(options);
     founded = true;
     return { nodes: await fleet.list(), created, revived, notices, status };
@@ -137,7 +149,7 @@ function drainedText(nodes: readonly FleetNode[], status: Status): string {
   return `; ${names} ${drained.length === 1 ? 'is' : 'are'} drained: "conclave drain ${first.name} --undo" lets it take agents again`;
 }
 
-const isHealthy: HealthCheck = async (admin, check) =>
+export const isHealthy: HealthCheck = async (admin, check) =>
   (await probe(`${admin}/health/${check}`, requestTimeoutMs).catch(() => 0)) === 200;
 
 async function allReady(nodes: readonly FleetNode[]): Promise<boolean> {
@@ -163,7 +175,7 @@ export async function askAny(nodes: readonly FleetNode[], token: string): Promis
   return undefined;
 }
 
-async function exitedEarly(fleet: Fleet, node: FleetNode): Promise<FleetError> {
+export async function exitedEarly(fleet: Fleet, node: FleetNode): Promise<FleetError> {
   const log = plainLines(await fleet.logs(node.name, logLinesShown).catch(() => ''));
   const code = node.exitCode === undefined ? '' : ` with code ${node.exitCode}`;
   return new FleetError(

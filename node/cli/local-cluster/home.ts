@@ -8,6 +8,8 @@ import {
   type EnginePlace,
   FleetError,
   type FleetHome,
+  type HostSettings,
+  type NodeKeys,
   type NodeSecrets,
 } from '../../../docker/fleet.ts';
 import { accessHome } from './home-access.ts';
@@ -41,6 +43,9 @@ interface StoredNote extends Partial<HomeNote> {
 export interface Home extends FleetHome {
   note(): Promise<HomeNote | undefined>;
   writeNote(note: HomeNote): Promise<void>;
+  writeHostSettings(settings: HostSettings): Promise<void>;
+  /** Stores the invitation with which the node of this host joins. */
+  writeInvitation(text: string): Promise<void>;
   /** Removes the directory if it is empty. */
   tidy(): Promise<void>;
   /** Throws `FleetError` when some keys of a cluster exist, but not all. */
@@ -62,6 +67,8 @@ export function homeDirectory(name: string, { env = process.env, cwd = process.c
   checkClusterName(name);
   return join(resolve(cwd, env['CONCLAVE_HOME'] || '.conclave'), name);
 }
+
+export const invitationFileOf = ({ directory }: FleetHome): string => join(directory, 'secrets', 'invitation');
 
 /** Opens the state directory, which is created with its first file. */
 export function openHome(directory: string): Home {
@@ -87,7 +94,31 @@ class DirectoryHome implements Home {
     this.directory = directory;
   }
 
+  async hostSettings(): Promise<HostSettings> {
+    const text = (await this.#read(this.#hostPath))?.toString('utf8') ?? '{}';
+    try {
+      return JSON.parse(text) as HostSettings;
+    } catch {
+      throw new FleetError(`${this.#hostPath} is damaged. Nothing was changed. Restore or remove it.`);
+    }
+  }
+
+  writeHostSettings(settings: HostSettings): Promise<void> {
+    return this.#write(this.#hostPath, `${JSON.stringify(settings)}\n`);
+  }
+
+  writeInvitation(text: string): Promise<void> {
+    return this.#write(invitationFileOf(this), `${text}\n`);
+  }
+
+  get #hostPath(): string {
+    return join(this.directory, 'host.json');
+  }
+
   async secrets(): Promise<NodeSecrets | undefined> {
+    // A joined node has its keys in its data directory, and needs the invitation only once.
+    if ((await this.hostSettings()).nodeName !== undefined)
+      return { invitation: await this.#read(invitationFileOf(this)) };
     const networkKey = await this.#read(this.#secret(files.networkKey));
     const tokenPublicKey = await this.#read(this.#secret(files.tokenPublicKey));
     if (networkKey !== undefined && tokenPublicKey !== undefined) return { networkKey, tokenPublicKey };
@@ -111,7 +142,7 @@ class DirectoryHome implements Home {
     return Object.values(files).filter((file) => there.includes(file));
   }
 
-  async makeSecrets(): Promise<NodeSecrets> {
+  async makeSecrets(): Promise<NodeKeys> {
     const { privateKey, publicKey } = generateKeyPairSync('ed25519', {
       privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
       publicKeyEncoding: { type: 'spki', format: 'pem' },
@@ -172,6 +203,8 @@ class DirectoryHome implements Home {
     const own = [
       ...keys.map((file) => this.#secret(file)),
       ...ofNodes.map((name) => join(nodes, name)),
+      invitationFileOf(this),
+      this.#hostPath,
       this.#notePath,
     ];
     // A command that was killed may have left the temporary file of a write.

@@ -6,7 +6,7 @@ import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type AgentPrograms, localEngineSocket, programVariables } from '../../../docker/agent-programs.ts';
-import type { HealthCheck, OnProgress, UpResult } from '../../../docker/fleet.ts';
+import type { HealthCheck, HostSettings, OnProgress, UpResult } from '../../../docker/fleet.ts';
 import {
   checkClusterName,
   checkCount,
@@ -17,6 +17,14 @@ import {
   foundersMax,
 } from '../../../docker/fleet.ts';
 import { checkPorts, freePort } from '../../../docker/host-port.ts';
+import {
+  announcedOf,
+  boundHostOf,
+  checkPeerPorts,
+  multiaddrOf,
+  peerPortOf,
+  withInvitation,
+} from '../../../docker/join-address.ts';
 import { describeKept } from '../../../docker/kept-settings.ts';
 import {
   agentVariablesName,
@@ -28,7 +36,7 @@ import {
 } from '../../../docker/node-settings.ts';
 import { readProgram } from '../../../docker/program.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
-import type { Home } from './home.ts';
+import { type Home, invitationFileOf } from './home.ts';
 import { lookAtProcess, signalProcess, stateOfProcess } from './process-identity.ts';
 import { type ProcessRecord, ProcessRecords } from './process-record.ts';
 
@@ -65,6 +73,17 @@ function compileCache(): Record<string, string> {
   const used = getCompileCacheDir();
   return used === undefined ? {} : { NODE_COMPILE_CACHE: dirname(used) };
 }
+
+/** Returns the addresses of a node: those of the join address, else a port on loopback. */
+async function addressesOf({ number, peerPort }: ProcessRecord, { joinAddress }: HostSettings) {
+  if (joinAddress === undefined)
+    return { CONCLAVE_LISTEN: addressOf(peerPort), CONCLAVE_ANNOUNCE: addressOf(peerPort) };
+  const listen = multiaddrOf(await boundHostOf(joinAddress), peerPortOf(joinAddress, number));
+  return { CONCLAVE_LISTEN: listen, CONCLAVE_ANNOUNCE: announcedOf(joinAddress, number) };
+}
+
+/** The name of a node in the cluster. `record.name` is that of its directory. */
+const nameOf = ({ name, hostSettings }: ProcessRecord): string => hostSettings?.nodeName ?? name;
 
 /** Returns the settings of a node's last start. */
 function settingsOf({ settings = {}, programs = {} }: ProcessRecord): Record<string, string> {
@@ -132,6 +151,7 @@ class ProcessFleet implements Fleet {
     const known = new Set(present.map((record) => record.number));
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((number) => !known.has(number));
     await checkPorts(portFirst, missing, present.length > 0);
+    await this.#checkPeerPorts(missing);
     await readProgram(distDirectory);
     const keptText = this.#describeKept(present, missing.length, await this.list());
     const hadSecrets = (await home.secrets()) !== undefined;
@@ -168,7 +188,7 @@ class ProcessFleet implements Fleet {
       const what = count === 1 ? 'process runs' : 'processes run';
       const text = `${count} ${what} (${extra.filter((part) => part !== '').join('; ') || 'already'})${keptText}`;
       onProgress({ phase: 'nodes', text, done: true });
-      return { nodes: await this.list(), created: made.map((record) => record.name), revived, notices: [] };
+      return { nodes: await this.list(), created: made.map(nameOf), revived, notices: [] };
     } catch (error) {
       if (signal?.aborted) throw error;
       // A new node that has run in an existing cluster may already be a voter or have replicas of states, so it stays.
@@ -182,10 +202,15 @@ class ProcessFleet implements Fleet {
     }
   }
 
+  async #checkPeerPorts(numbers: readonly number[]): Promise<void> {
+    const { joinAddress } = await this.#options.home.hostSettings();
+    if (joinAddress !== undefined) await checkPeerPorts(joinAddress, numbers);
+  }
+
   /** See `describeKept`. A process gets the current settings when it is restarted. */
   #describeKept(records: readonly ProcessRecord[], made: number, nodes: readonly FleetNode[]): string {
     const stays = new Set(nodes.filter(({ state }) => state !== 'exited').map(({ name }) => name));
-    const kept = records.filter(({ name }) => stays.has(name));
+    const kept = records.filter((record) => stays.has(nameOf(record)));
     return describeKept({
       cluster: this.name,
       programs: this.#options.programs ?? {},
@@ -219,6 +244,7 @@ class ProcessFleet implements Fleet {
     founders: number,
   ): Promise<ProcessRecord[]> {
     const planned: ProcessRecord[] = [];
+    const hostSettings = await this.#options.home.hostSettings();
     const adminPorts = numbers.map((number) => portFirst + number - 1);
     const peerPorts = new Set(present.map((record) => record.peerPort));
     const isTaken = (port: number): boolean => adminPorts.includes(port) || peerPorts.has(port);
@@ -228,14 +254,14 @@ class ProcessFleet implements Fleet {
       peerPorts.add(peerPort);
       const expect = number <= founders ? founders : 0;
       const adminPort = portFirst + number - 1;
-      planned.push({ name: `node-${number}`, number, adminPort, peerPort, expect, process: undefined });
+      planned.push({ name: `node-${number}`, number, adminPort, peerPort, expect, hostSettings, process: undefined });
     }
     for (const record of planned) await this.#records.write(record);
     return planned;
   }
 
   async #spawn(record: ProcessRecord): Promise<void> {
-    const { distDirectory } = this.#options;
+    const { home, distDirectory } = this.#options;
     const directory = this.#records.directoryOf(record.name);
     await mkdir(join(directory, 'data'), { recursive: true, mode: 0o700 });
     // A node keeps the settings that it was created with until others are given, whichever command restarts it.
@@ -246,13 +272,16 @@ class ProcessFleet implements Fleet {
     record.programs = { ...kept.programs, ...definedIn(this.#options.programs) };
     record.settings = kept.settings;
     record.settings = { ...(await engineSettings(record)), ...record.settings, ...settingsNow() };
+    record.hostSettings = await home.hostSettings();
+    const addresses = await addressesOf(record, record.hostSettings);
+    const variables = { ...this.#environment(record, directory), ...addresses, ...(await this.#meeting(record)) };
     const log = await open(join(directory, 'node.log'), 'a', 0o600);
     try {
       const child = spawn(process.execPath, [...nodeFlags, join(distDirectory, 'node.mjs')], {
         cwd: directory,
         detached: true,
         stdio: ['ignore', log.fd, log.fd],
-        env: { ...this.#environment(record, directory), ...(await this.#meeting(record)) },
+        env: withInvitation(variables, record.hostSettings, invitationFileOf(home)),
       });
       child.on('exit', (code) => this.#exitCodes.set(record.name, code ?? 137));
       await new Promise<void>((resolve, reject) => child.once('spawn', resolve).once('error', reject));
@@ -279,8 +308,9 @@ class ProcessFleet implements Fleet {
     const hasStore = (other: ProcessRecord): boolean =>
       existsSync(join(this.#records.directoryOf(other.name), 'data', 'store'));
     const isFounded = (await this.#options.home.note())?.founded === true && others.some(hasStore);
+    const addresses = await Promise.all(others.map((other) => addressesOf(other, other.hostSettings ?? {})));
     return {
-      CONCLAVE_JOIN: others.map(({ peerPort }) => addressOf(peerPort)).join(','),
+      CONCLAVE_JOIN: addresses.map((other) => other.CONCLAVE_ANNOUNCE).join(','),
       CONCLAVE_EXPECT: String(isFounded ? 0 : expect),
     };
   }
@@ -295,8 +325,6 @@ class ProcessFleet implements Fleet {
       CONCLAVE_DATA: join(directory, 'data'),
       CONCLAVE_LOG_FILE: join(directory, 'node.log'),
       CONCLAVE_NAME: record.name,
-      CONCLAVE_LISTEN: addressOf(record.peerPort),
-      CONCLAVE_ANNOUNCE: addressOf(record.peerPort),
       CONCLAVE_ADMIN_HOST: '127.0.0.1',
       CONCLAVE_ADMIN_PORT: String(record.adminPort),
       CONCLAVE_ADMIN_URL: `http://127.0.0.1:${record.adminPort}`,
@@ -322,9 +350,11 @@ class ProcessFleet implements Fleet {
 
   async #look(record: ProcessRecord): Promise<FleetNode> {
     const state = record.process && (await stateOfProcess(record.process));
+    const { joinAddress } = record.hostSettings ?? {};
     return {
-      name: record.name,
+      name: nameOf(record),
       number: record.number,
+      ...(joinAddress && { joinAddress }),
       state: state ?? 'exited',
       exitCode: state === undefined ? this.#exitCodes.get(record.name) : undefined,
       admin: `http://127.0.0.1:${record.adminPort}`,
@@ -335,7 +365,7 @@ class ProcessFleet implements Fleet {
 
   async #record(name: string): Promise<ProcessRecord> {
     const records = await this.#records.list();
-    const record = records.find((each) => each.name === name);
+    const record = records.find((each) => nameOf(each) === name || each.name === name);
     if (record === undefined) findNode(await this.list(), name);
     return record as ProcessRecord;
   }
@@ -367,6 +397,7 @@ class ProcessFleet implements Fleet {
     const record = await this.#record(node);
     if (record.process !== undefined && (await stateOfProcess(record.process)) !== undefined) return;
     await checkPorts(record.adminPort - record.number + 1, [record.number], true);
+    await this.#checkPeerPorts([record.number]);
     await this.#spawn(record);
   }
 
@@ -393,7 +424,7 @@ class ProcessFleet implements Fleet {
     await Promise.all(alive.map(({ name, state }) => (state === 'paused' ? this.kill(name) : this.#end(name))));
     await this.#options.home.forget();
     return records.map(
-      ({ name, process }) => `process of ${name}${process ? ` (pid ${process.pid})` : ''} and its data`,
+      (record) => `process of ${nameOf(record)}${record.process ? ` (pid ${record.process.pid})` : ''} and its data`,
     );
   }
 }

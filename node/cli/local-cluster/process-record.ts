@@ -1,7 +1,7 @@
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { AgentPrograms } from '../../../docker/agent-programs.ts';
-import { FleetError } from '../../../docker/fleet.ts';
+import { FleetError, type HostSettings } from '../../../docker/fleet.ts';
 import { accessHome } from './home-access.ts';
 import type { ProcessIdentity } from './process-identity.ts';
 
@@ -19,6 +19,8 @@ export interface ProcessRecord {
   settings?: Record<string, string> | undefined;
   /** Programs and settings before the last start. They are used again when the node rejected the new ones. */
   before?: Pick<ProcessRecord, 'programs' | 'settings'> | undefined;
+  /** The fleet's host settings at the node's last start. */
+  hostSettings?: HostSettings;
   /** Process of the node's last start. */
   process: ProcessIdentity | undefined;
 }

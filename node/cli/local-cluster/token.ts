@@ -26,6 +26,12 @@ export interface TokenClaims {
 export async function signToken(home: Home | string, claims: TokenClaims = {}): Promise<string> {
   const opened = typeof home === 'string' ? openHome(home) : home;
   const pem = await opened.tokenPrivateKey();
+  if (pem === undefined && (await opened.hostSettings()).nodeName !== undefined) {
+    throw new FleetError(
+      'This host has joined by invitation, so it has no key that signs tokens. Nothing was changed. Run "conclave token" on ' +
+        'the host that started the cluster, and give the result here with "--token" or CONCLAVE_TOKEN.',
+    );
+  }
   if (pem === undefined) {
     throw new FleetError(
       `There is no cluster here: ${opened.directory} has no key for tokens. Nothing was changed. Run this in the directory ` +

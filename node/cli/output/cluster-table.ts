@@ -45,5 +45,18 @@ export function afterUp(status: Status, nodes: readonly FleetNode[], name: strin
     `  npx conclave deploy trading --count 5${option}`,
     `  npx conclave task trading-1 '{"symbol":"MSFT","price":39.81}'${option}`,
     `  npx conclave kill ${leader}${option}`,
+    ...(nodes[0]?.joinAddress === undefined ? [] : [`  npx conclave invite${option}`]),
+  ].join('\n');
+}
+
+/** Returns the text after a join: the node, and how to use the cluster from this host. */
+export function afterJoin(node: FleetNode, name: string): string {
+  const option = name === 'conclave' ? '' : ` --name ${name}`;
+  return [
+    `${node.name} is a member. It answers at ${node.admin}`,
+    '',
+    'Try next, with a token that "conclave token" prints where the cluster was started:',
+    `  npx conclave status --token <token>${option}`,
+    `  npx conclave logs ${node.name}${option}`,
   ].join('\n');
 }

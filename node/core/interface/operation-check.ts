@@ -242,7 +242,7 @@ const isSha256 = (value: unknown): boolean => matches(/^[0-9a-f]{64}$/, value);
 
 export const checkInvite: Check = ({ invitation, validMs }) => {
   if (!isObject(invitation)) return 'invitation';
-  const { id, secretHash, uses, site = 'any', labels = [], mayVote, invitedBy } = invitation;
+  const { id, secretHash, uses, site = 'any', labels = [], mayVote, invitedBy, clusterKey } = invitation;
   const { usesMax, validMsMax, labelsMax } = invitationLimits;
   if (!isCount(uses, usesMax)) return `number of uses: 1 to ${usesMax}`;
   if (!isCount(validMs, validMsMax)) return 'duration: at most a year';
@@ -250,9 +250,12 @@ export const checkInvite: Check = ({ invitation, validMs }) => {
   if (problem !== undefined) return `site: it ${problem}`;
   if (!isListOf(labels, labelsMax, (label) => matches(labelPattern, label)))
     return `label: at most ${labelsMax}, each a name and a value of up to 63 letters, digits and "._/-"`;
+  if (clusterKey !== undefined && !matches(/^[\w-]{43}$/, clusterKey)) return 'key of the invitation';
   const isComplete = isId(id) && isSha256(secretHash) && typeof mayVote === 'boolean';
   return isComplete && isText(invitedBy, tokenNameLengthMax) ? undefined : 'invitation';
 };
+
+export const checkInvitationKey: Check = (f) => (isId(f.id) ? checkLeaderQuery(f) : 'invitation');
 
 export const checkWithdrawInvitation: Check = ({ id, withdrawnBy }) =>
   isId(id) && isText(withdrawnBy, tokenNameLengthMax) ? undefined : 'invitation';

@@ -3,7 +3,7 @@ import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
-import type { InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
+import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -428,6 +428,7 @@ export interface Results extends RegistrantResults {
   undrain: { node: NodeView };
   invite: InvitationView;
   invitations: InvitationView[];
+  invitationKey: InvitationKey;
   withdrawInvitation: InvitationView;
   /** A node that was a member before keeps the rights that it had. */
   redeemInvitation: Rights & { invitedBy: string };

@@ -20,3 +20,13 @@ export function whatIsWrongWithName(text: string): string | undefined {
   const code = (hidden.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   return `has the character U+${code}, which is invisible`;
 }
+
+/** Completes "not …" in a message about a name. */
+export const nodeNameRule =
+  'up to 63 letters from a to z, digits, dots, dashes and underscores, the first a letter or a digit';
+
+/** Returns the default name of a node: the name of its host, made to fit `nodeNamePattern`. */
+export function nodeNameOfHost(hostName: string): string {
+  const fitted = hostName.replace(/[^A-Za-z0-9._-]+/g, '-').replace(/^[._-]+/, '');
+  return fitted.slice(0, 63) || 'node';
+}

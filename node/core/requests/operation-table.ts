@@ -25,7 +25,7 @@ import type { Fields } from '../primitives/plain-json.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
-import { invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
+import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { changeAccounts } from './accounts.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
@@ -265,6 +265,10 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
   invite: command(check.checkInvite, invite),
   invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
+  invitationKey: query(check.checkInvitationKey, 'leader', ({ id }, at) => ({
+    ok: true,
+    result: invitationKey(at, id),
+  })),
   withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
   redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),

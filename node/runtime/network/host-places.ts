@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import { multiaddr } from '@multiformats/multiaddr';
 import type { HostNames } from './host-names.ts';
 
@@ -6,6 +7,21 @@ const families: Record<string, 4 | 6 | undefined> = { dns4: 4, dns6: 6 };
 
 /** Whether a multiaddr has a DNS name in the place of an IP address. */
 export const hasName = (address: string): boolean => /^\/dns[46]?\//.test(address);
+
+const nameMsMax = 300;
+
+/**
+ * Leaves out the addresses of a node whose names do not resolve soon, unless none would be left. libp2p tries one address
+ * after the other, so a name that only another host's Docker network knows could take all the time of a dial.
+ */
+export async function withoutUnknownNames(addresses: readonly string[], names: HostNames): Promise<readonly string[]> {
+  if (addresses.length < 2 || !addresses.some(hasName)) return addresses;
+  const late = delay(nameMsMax, [], { ref: false });
+  const resolve = (address: string) => (hasName(address) ? Promise.race([placesOf(address, names), late]) : [address]);
+  const places = await Promise.all(addresses.map(resolve));
+  const known = addresses.filter((_, at) => places[at]?.length !== 0);
+  return known.length > 0 ? known : addresses;
+}
 
 /**
  * Resolves a multiaddr with a DNS name to one multiaddr for each of its current IP addresses; the list is empty if

@@ -11,7 +11,8 @@ import type { NodeId, Topic } from '../../core/wire/message.ts';
 import type { Transport, TransportEvents } from '../runner/ports.ts';
 import { encodeFrames, FrameReader } from './frame.ts';
 import { HostNames } from './host-names.ts';
-import { hasName, placesOf } from './host-places.ts';
+import { hasName, placesOf, withoutUnknownNames } from './host-places.ts';
+import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { knownProtocols } from './known-protocols.ts';
 import { directProtocol, Link } from './link.ts';
 import { guardWithKey } from './network-key.ts';
@@ -29,6 +30,8 @@ export interface TransportInit {
   announce: readonly string[];
   /** Pre-shared key of the network. If it is set, a peer without it cannot complete the handshake. */
   networkKey: Uint8Array | undefined;
+  /** Serves hosts that have no network key yet and ask to join. */
+  onJoin?: JoinHandler;
   /** See `Link`. */
   answerMsMax?: number;
   /** Default: the system's resolver. */
@@ -110,7 +113,7 @@ const keyOfGossip = (from: Uint8Array | undefined, sequence: Uint8Array | undefi
  * Creates the libp2p node. Its own reconnecting, pruning and peer scoring are off, because the core decides about
  * peers.
  */
-function create({ identity, listen, announce, networkKey }: TransportInit, names: HostNames) {
+function create({ identity, listen, announce, networkKey, onJoin }: TransportInit, names: HostNames) {
   const dialOpts = { keepAlive: true, lookup: names.lookup };
   return createLibp2p({
     start: false,
@@ -119,7 +122,7 @@ function create({ identity, listen, announce, networkKey }: TransportInit, names
     transports: [tcp({ dialOpts })],
     connectionEncrypters: [noiseWithLengths({ crypto: noiseCrypto })],
     streamMuxers: [yamuxWithFewUpdates()],
-    ...(networkKey && { connectionProtector: guardWithKey(networkKey) }),
+    ...(networkKey && { connectionProtector: withJoinPreamble(guardWithKey(networkKey), onJoin) }),
     connectionGater: {
       denyDialMultiaddr: () => false,
       denyInboundEncryptedConnection: (peer) => peer.type !== 'Ed25519',
@@ -350,7 +353,8 @@ class Libp2pTransport implements Transport {
       // The peer may have connected while the dial was queued.
       if (this.#connectedNodes.has(node)) return false;
       const peer = peerIdFromString(node);
-      const targets = addresses.slice(0, 8).map((address) => multiaddr(`${address}/p2p/${peer.toString()}`));
+      const usable = await withoutUnknownNames(addresses.slice(0, 8), this.#names);
+      const targets = usable.map((address) => multiaddr(`${address}/p2p/${peer.toString()}`));
       try {
         await this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs) });
         return true;

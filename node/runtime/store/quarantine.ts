@@ -18,6 +18,8 @@ export interface DiskInit {
   rejoins: boolean;
   /** Whether any join addresses are configured. */
   canJoin: boolean;
+  /** Directory with the identity for which an invitation was redeemed. It is moved, so that it has only one store. */
+  invitedIn?: string | undefined;
 }
 
 /** Describes a node that lost its store and is not a member again yet. Such a node must not found a cluster. */
@@ -62,7 +64,9 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
     store = await openStore(directory);
   }
   try {
-    // Loaded after the store, because an identity without a store means that the store was lost.
+    // Only after the store, because an identity without a store means that the store was lost.
+    if (init.invitedIn !== undefined)
+      await renameIfThere(join(init.invitedIn, names.identity), join(dataDirectory, names.identity));
     return { store, identity: await loadIdentity(dataDirectory), rejoin: await readNote(dataDirectory) };
   } catch (error) {
     await store.close();

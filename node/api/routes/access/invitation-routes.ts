@@ -1,11 +1,13 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
 import { type InvitationView, invitationLimits } from '../../../core/model/access/invitation.ts';
+import { errors } from '../../../core/model/errors.ts';
+import { endpointOf, formatInvitation, invitationAddressesMax } from '../../../core/primitives/invitation-text.ts';
 import { nameText } from '../../../core/primitives/name-text.ts';
 import { labelOf } from '../../../core/state-machine/offer.ts';
 import { flag, list, mapOf, number, orNull, text } from '../../json/fields.ts';
 import { idPattern } from '../../json/schemas.ts';
-import { base, nameOfCaller, perform, type Route, read } from '../route.ts';
+import { type Api, base, nameOfCaller, perform, type Route, read } from '../route.ts';
 
 const InvitationAnswer = Type.Object({
   id: text(),
@@ -20,6 +22,13 @@ const InvitationAnswer = Type.Object({
 });
 export type InvitationAnswer = Static<typeof InvitationAnswer>;
 
+const InviteAnswer = Type.Object({
+  invitation: InvitationAnswer,
+  secret: text(),
+  text: text('`conclave-join-…`: all that a host needs, for `conclave join` or CONCLAVE_INVITATION_FILE'),
+});
+export type InviteAnswer = Static<typeof InviteAnswer>;
+
 const InvitationBody = Type.Object(
   {
     expires_in_ms: Type.Integer({ minimum: 1, maximum: invitationLimits.validMsMax }),
@@ -27,6 +36,13 @@ const InvitationBody = Type.Object(
     site: Type.Optional(Type.String({ minLength: 1 })),
     labels: Type.Optional(mapOf(text(), 'the node has these labels and no others')),
     may_vote: Type.Optional(flag('default: true')),
+    addresses: Type.Optional(
+      Type.Array(text(), {
+        minItems: 1,
+        maxItems: invitationAddressesMax,
+        description: 'multiaddrs at which the hosts find the cluster; default: those that members announce',
+      }),
+    ),
   },
   { additionalProperties: false },
 );
@@ -43,6 +59,17 @@ const invitationJson = (view: InvitationView): InvitationAnswer => ({
   invited_by: view.invitedBy,
 });
 
+/** Returns the id of the cluster and the addresses for an invitation. Throws `bodyMalformed` if they are of no use. */
+async function whereToJoin(api: Api, given: string[] | undefined) {
+  const { cluster, nodes } = await perform(api, { type: 'counts' });
+  const announced = nodes.flatMap(({ membership, addresses }) => (membership === 'alive' ? addresses : []));
+  const addresses = given ?? announced.filter(endpointOf).slice(0, invitationAddressesMax);
+  if (addresses.length > 0 && addresses.every(endpointOf)) return { cluster, addresses };
+  throw errors.bodyMalformed({
+    reason: '"addresses" needs multiaddrs of a host and a TCP port, such as /dns4/host-1/tcp/7000',
+  });
+}
+
 /** The routes by which an operator lets nodes in. */
 export const invitationRoutes: readonly Route[] = [
   {
@@ -52,13 +79,16 @@ export const invitationRoutes: readonly Route[] = [
     summary: 'Makes an invitation, with which hosts can join',
     description: 'Only this answer has the secret; the cluster keeps its hash.',
     body: InvitationBody,
-    answer: Type.Object({ invitation: InvitationAnswer, secret: text() }),
+    answer: InviteAnswer,
     async handle(api, request) {
       const body = request.body as Static<typeof InvitationBody>;
       const secret = randomBytes(16).toString('base64url');
+      const where = await whereToJoin(api, body.addresses);
+      const { d: clusterKey = '', x = '' } = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
       const invitation = {
         id: randomBytes(8).toString('hex'),
         secretHash: createHash('sha256').update(secret).digest('hex'),
+        clusterKey,
         uses: body.uses ?? 1,
         site: body.site && nameText(body.site),
         labels: body.labels && Object.entries(body.labels).map(([key, value]) => `${key}=${value}`),
@@ -66,7 +96,18 @@ export const invitationRoutes: readonly Route[] = [
         invitedBy: nameOfCaller(request),
       };
       const made = await perform(api, { type: 'invite', invitation, validMs: body.expires_in_ms });
-      return { invitation: invitationJson(made), secret };
+      const { id, expiresMs, site = '', labels = [], mayVote } = made;
+      const content = {
+        ...where,
+        fingerprint: Buffer.from(x, 'base64url'),
+        id,
+        secret,
+        expiresMs,
+        site,
+        labels,
+        mayVote,
+      };
+      return { invitation: invitationJson(made), secret, text: formatInvitation(content) };
     },
   },
   {

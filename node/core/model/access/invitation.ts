@@ -13,6 +13,8 @@ export interface InvitationDraft extends Rights {
   id: string;
   /** SHA-256 of the secret, in hexadecimal. */
   secretHash: string;
+  /** Seed of the Ed25519 key by which members prove the invitation's fingerprint, in base64url. No route shows it. */
+  clusterKey?: string;
   /** Number of nodes that the invitation admits. */
   uses: number;
   /** Name of the token with which the invitation was made. */
@@ -30,7 +32,16 @@ export interface Invitation extends InvitationDraft {
 
 export type InvitationStatus = 'open' | 'usedUp' | 'expired' | 'withdrawn';
 
-export type InvitationView = Omit<Invitation, 'secretHash'> & { status: InvitationStatus };
+export type InvitationView = Omit<Invitation, 'secretHash' | 'clusterKey'> & { status: InvitationStatus };
+
+/** What a member needs to answer a host that asks to join. */
+export interface InvitationKey {
+  cluster: string;
+  /** Undefined when the cluster does not remember the invitation. */
+  clusterKey: string | undefined;
+  /** The leader's clock, ms since 1970. */
+  nowMs: number;
+}
 
 /** The rights that an invitation has bound to one node id. They outlive the invitation. */
 export interface Grant extends Rights {
@@ -67,9 +78,10 @@ export type InvitationOperation =
   /** `validMs` is a duration, so that no clock but the leader's counts. */
   | { type: 'invite'; invitation: InvitationDraft; validMs: number }
   | { type: 'invitations'; consistency: 'leader' }
+  | { type: 'invitationKey'; id: string; consistency: 'leader' }
   | { type: 'withdrawInvitation'; id: string; withdrawnBy: string }
-  /** Spends one use on a node id. The same node may repeat this until the invitation expires. */
-  | ({ type: 'redeemInvitation' } & Redemption);
+  /** Spends one use on a node id. The same node may repeat this until the invitation expires. `checksOnly` spends none. */
+  | ({ type: 'redeemInvitation'; checksOnly?: boolean } & Redemption);
 
 export type InvitationCommand =
   | { kind: 'invitationCreate'; invitation: InvitationDraft; validMs: number }

@@ -2,7 +2,13 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { type Invitation, type InvitationView, type Redemption, statusAt } from '../../model/access/invitation.ts';
+import {
+  type Invitation,
+  type InvitationKey,
+  type InvitationView,
+  type Redemption,
+  statusAt,
+} from '../../model/access/invitation.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import { whyNotRedeem } from '../../state-machine/access/invitation-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
@@ -23,6 +29,12 @@ function viewOf(invitation: Invitation, wallMs: number): InvitationView {
 /** The invitations that the cluster remembers, oldest first. */
 export const invitationViews = ({ context, decisions }: Leader): InvitationView[] =>
   [...decisions.state.admissions.invitations.values()].map((invitation) => viewOf(invitation, context.wallMs));
+
+export const invitationKey = ({ context, decisions }: Leader, id: string): InvitationKey => ({
+  cluster: context.out.cluster,
+  clusterKey: decisions.state.admissions.invitations.get(id)?.clusterKey,
+  nowMs: context.wallMs,
+});
 
 function outcomeOf({ context, decisions }: Leader, id: string): Outcome<'invite'> {
   const invitation = decisions.state.admissions.invitations.get(id);
@@ -57,7 +69,7 @@ export function withdrawInvitation(
  */
 export function redeemInvitation(
   { context, decisions }: Leader,
-  { id, secretHash, node, name }: OperationOf<'redeemInvitation'>,
+  { id, secretHash, node, name, checksOnly }: OperationOf<'redeemInvitation'>,
   by: Serial,
   done: Done<'redeemInvitation'>,
 ): void {
@@ -69,6 +81,11 @@ export function redeemInvitation(
     if (error !== undefined) return done(refusal(error));
     const earlier = admissionOf(state, redemption);
     if (earlier !== undefined) return done(earlier);
+    const invitation = state.admissions.invitations.get(id);
+    if (checksOnly && invitation !== undefined) {
+      const { invitedBy, site, labels, mayVote } = invitation;
+      return done({ ok: true, result: { invitedBy, site, labels, mayVote } });
+    }
     // The log refuses the second of two attempts that overlap, and the node is admitted all the same.
     decisions.propose({ kind: 'invitationRedeem', ...redemption, by }, (result) =>
       done(admissionOf(state, redemption) ?? (result.ok ? refusal(errors.invitationUnknown({ id })) : result)),

@@ -1,0 +1,60 @@
+import { isIP } from 'node:net';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { JoinAddress } from '../../../docker/fleet.ts';
+import { joinPortDefault } from '../../../docker/join-address.ts';
+import { withNetworks } from './networks.ts';
+
+/** Default time limit of `up` and `join`. */
+export const upTimeoutS = 60;
+
+/**
+ * Adds an interpreter to those before it. Nodes refuse a path that is not absolute, but only after they were made. An
+ * empty text removes the interpreters of a node.
+ */
+function withInterpreter(text: string, before: readonly string[] = []): string[] {
+  if (text === '' || /^[^=]+=\//.test(text)) return [...before, text];
+  throw new InvalidArgumentError('Give a name and an absolute path, such as python3=/usr/bin/python3.');
+}
+
+/** Parses `host`, `host:port` or `[IPv6 address]:port`. */
+export function joinAddressOf(text: string): JoinAddress {
+  const [, inBrackets, plain, digits] =
+    /^(?:\[([\da-f:.]+)\]|([a-z\d][\w.-]{0,252}))(?::(\d{1,5}))?$/i.exec(text.trim()) ?? [];
+  const host = inBrackets ?? plain ?? '';
+  const port = Number(digits ?? joinPortDefault);
+  if (host === '0.0.0.0' || host === '::')
+    throw new InvalidArgumentError('Give the address at which other hosts reach this one, not one to listen on.');
+  const isName = inBrackets === undefined && !/^[\d.]*$/.test(host);
+  if ((isName || isIP(host) !== 0) && port >= 1 && port <= 65_535) return { host, port };
+  throw new InvalidArgumentError(
+    'Give a host and a port, such as host-1.example:7000, 10.0.0.5:7000 or [fd00::5]:7000.',
+  );
+}
+
+/** Adds the options that say what nodes run in, which `up` and `join` share. */
+export function withFleetOptions(command: Command): Command {
+  return command
+    .option('--processes', 'run the nodes as local processes, not in containers')
+    .option('--docker', 'run the nodes in containers, or fail')
+    .option('--base <image>', 'in Docker: base image of the nodes, with Node and the programs that agents need')
+    .addOption(
+      new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices([
+        'missing',
+        'never',
+      ]),
+    )
+    .option(
+      '--interpreters <name=path...>',
+      'programs that may run agents as processes, with their paths on the nodes',
+      withInterpreter,
+    )
+    .option(
+      '--containers <image...>',
+      'images that may run as agents; gives the nodes access to the Docker engine, which equals root access',
+    )
+    .option(
+      '--registrant-networks <cidr...>',
+      'networks in which the nodes may call containers that register',
+      withNetworks,
+    );
+}

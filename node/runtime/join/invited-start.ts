@@ -1,0 +1,103 @@
+import { existsSync } from 'node:fs';
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  addressText,
+  type InvitationContent,
+  invitationAddressesMax,
+  rightsText,
+} from '../../core/primitives/invitation-text.ts';
+import { names } from '../../store/quarantine.ts';
+import { loadIdentity } from '../network/identity.ts';
+import { listenForCallBack } from './call-back.ts';
+import type { ClusterKeys } from './exchange.ts';
+import { askToJoin } from './newcomer.ts';
+import { clockText, JoinRefused, refusalOf, waitText } from './refusal.ts';
+
+const retryMs = 1_000;
+const reportEveryMs = 10_000;
+
+export interface InvitedStart {
+  dataDirectory: string;
+  /** Directory for what the exchange yields, and the two key files in it. */
+  files: { directory: string; networkKey: string; tokenPublicKey: string };
+  /** Reads the invitation; `isNeeded` is false when the node has joined, and the file may be gone. */
+  readInvitation(isNeeded: boolean): Promise<InvitationContent | undefined>;
+  name: string;
+  listen: readonly string[];
+  announce: readonly string[];
+  log(level: 'info' | 'warn', text: string): void;
+}
+
+/** Content of `cluster.json`, which is written after the keys: with it, the node has joined. */
+interface Joined {
+  cluster: string;
+  addresses: string[];
+}
+
+/**
+ * Redeems the invitation at the first start of a node, and writes the key files. Waits for as long as no member answers.
+ * Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
+ */
+export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
+  const { dataDirectory, files } = start;
+  const note = join(files.directory, 'cluster.json');
+  const joined = existsSync(note) ? (JSON.parse(await readFile(note, 'utf8')) as Joined) : undefined;
+  const invitation = await start.readInvitation(joined === undefined);
+  if (invitation === undefined) return joined?.addresses ?? [];
+  // A newer invitation may have newer addresses.
+  if (joined?.cluster === invitation.cluster) return [...new Set([...invitation.addresses, ...joined.addresses])];
+  if (joined !== undefined || existsSync(join(dataDirectory, names.store))) {
+    const whose =
+      joined === undefined
+        ? 'a node that has key files of its own'
+        : `a node of cluster ${joined.cluster}, and the invitation is of another cluster, ${invitation.cluster}`;
+    throw new JoinRefused(
+      `The data directory ${dataDirectory} belongs to ${whose}. Nothing was changed. Join with an empty data directory.`,
+    );
+  }
+  await mkdir(files.directory, { recursive: true, mode: 0o700 });
+  const keys = await redeem(start, invitation);
+  const { cluster, addresses } = invitation;
+  await writeDurably(files.networkKey, Buffer.from(keys.networkKey, 'base64'));
+  await writeDurably(files.tokenPublicKey, keys.tokenPublicKeysPem);
+  await writeDurably(note, `${JSON.stringify({ cluster, addresses } satisfies Joined)}\n`);
+  return addresses;
+}
+
+async function redeem(start: InvitedStart, invitation: InvitationContent): Promise<ClusterKeys> {
+  const { name, listen, announce, files, log } = start;
+  // The identity is on disk before it is used: a second try is then the same node, and spends no second use.
+  const identity = await loadIdentity(files.directory);
+  const listener = await listenForCallBack(listen);
+  const addresses = (announce.length > 0 ? [...announce] : listener.addresses).slice(0, invitationAddressesMax);
+  log('info', `asking ${invitation.addresses.map(addressText).join(', ')} to admit ${name}`);
+  let reportedMs = Number.NEGATIVE_INFINITY;
+  try {
+    for (;;) {
+      const attempt = await askToJoin(invitation, identity, { name, addresses, callBackWord: listener.word });
+      if (attempt.sponsor !== undefined && attempt.answer.outcome === 'admitted') {
+        const clock = clockText(attempt.answer.leaderMs);
+        if (clock !== undefined)
+          log('warn', `${clock} This node would refuse valid tokens, or take expired ones: set the clock.`);
+        log('info', `${attempt.sponsor} proved the fingerprint and sent the keys (${rightsText(invitation)})`);
+        return attempt.answer.keys;
+      }
+      const refusal = refusalOf(attempt, invitation);
+      if (refusal !== undefined) throw refusal;
+      if (performance.now() - reportedMs >= reportEveryMs) {
+        reportedMs = performance.now();
+        log('info', waitText(attempt));
+      }
+      await delay(retryMs);
+    }
+  } finally {
+    await listener.close();
+  }
+}
+
+async function writeDurably(file: string, content: string | Uint8Array): Promise<void> {
+  await writeFile(`${file}.new`, content, { mode: 0o600, flush: true });
+  await rename(`${file}.new`, file);
+}
