@@ -30,6 +30,7 @@ import {
   foundersMax,
   type HealthCheck,
   type HostSettings,
+  isRemoved,
   type NodeSecrets,
   type OnProgress,
   type UpResult,
@@ -164,7 +165,11 @@ class ContainerFleet implements DockerFleet {
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
       // The existing nodes start first, because the new ones cannot join without them.
-      const revived = await this.#revive(kept, turns, isHealthy);
+      const revived = await this.#revive(
+        kept.filter((node) => !isRemoved(node)),
+        turns,
+        isHealthy,
+      );
       await startInTurn(missing, {
         ...turns,
         start,
@@ -173,7 +178,7 @@ class ContainerFleet implements DockerFleet {
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${missing.length} nodes started` }),
       });
       const text =
-        describeUp(count, missing.length, revived) +
+        describeUp(count - kept.filter(isRemoved).length, missing.length, revived) +
         keptText +
         (await this.#describeOlder(kept.map(({ handle }) => images.get(handle) ?? '')));
       onProgress({ phase: 'nodes', text, done: true });

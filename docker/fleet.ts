@@ -37,6 +37,12 @@ export interface FleetNode {
   joinAddress?: JoinAddress;
 }
 
+/** Exit code of a node that the cluster has removed for good. */
+export const exitCodeRemoved = 67;
+
+/** Whether a node has ended because it was removed. `up` does not start such a node again, and keeps its data. */
+export const isRemoved = ({ exitCode }: Pick<FleetNode, 'exitCode'>): boolean => exitCode === exitCodeRemoved;
+
 export interface UpResult {
   nodes: FleetNode[];
   /** Names of the nodes that this call made. */

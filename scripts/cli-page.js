@@ -9,15 +9,16 @@ const end = '<!-- end of commands -->';
 
 const cell = (text) => text.replaceAll('|', '\\|').replaceAll('\n', ' ');
 
-/** One row for a command without subcommands, else one for each of these. */
+/** One row for a command that does something itself, and one for each of its subcommands. */
 function rowsOf(command, parents = '') {
   const name = `${parents}${command.name()}`;
-  if (command.commands.length > 0) return command.commands.flatMap((child) => rowsOf(child, `${name} `));
+  const children = command.commands.flatMap((child) => rowsOf(child, `${name} `));
+  if (children.length > 0 && !command._actionHandler) return children;
   const args = command.registeredArguments.map((argument) => {
     const dots = argument.variadic ? '…' : '';
     return argument.required ? ` <${argument.name()}${dots}>` : ` [${argument.name()}${dots}]`;
   });
-  return [`| \`${name}${args.join('')}\` | ${cell(command.description())} |`];
+  return [`| \`${name}${args.join('')}\` | ${cell(command.description())} |`, ...children];
 }
 
 /** The page's text with a table that matches the program. */

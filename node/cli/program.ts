@@ -6,6 +6,7 @@ import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
 import { registerInvite } from './commands/access/invite.ts';
 import { registerJoin } from './commands/access/join.ts';
+import { registerRemoveNode } from './commands/access/remove-node.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
@@ -233,7 +234,7 @@ function registerViewCommands(program: Command, session: Session): void {
         print(console, json, status, () => statusText(status));
       }),
     );
-  program
+  const nodes = program
     .command('nodes')
     .description('list the nodes')
     .addOption(consistencyOption())
@@ -243,6 +244,7 @@ function registerViewCommands(program: Command, session: Session): void {
         print(console, json, answer, () => nodesTable(answer.nodes));
       }),
     );
+  registerRemoveNode(nodes, session);
   program
     .command('agents')
     .description('list the agents')

@@ -10,6 +10,7 @@ import type { LeaderView, Outcome } from './interface/operation.ts';
 import { isTaskAsk } from './interface/operation-check.ts';
 import { Outbox } from './interface/outbox.ts';
 import { type DecisionEvents, Decisions } from './log/decisions.ts';
+import type { StoredLog } from './log/log-records.ts';
 import { keys, writeJson } from './log/records.ts';
 import { Connections } from './membership/connections.ts';
 import { Detector, type DetectorEvents } from './membership/detector.ts';
@@ -21,6 +22,7 @@ import { LoadBoard } from './membership/load-board.ts';
 import { Membership } from './membership/membership.ts';
 import { type PeerFacts, Peers } from './membership/peers.ts';
 import { RegistrantProbes } from './membership/registrant-probes.ts';
+import { RemovedNodes } from './membership/removed-nodes.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
 import { pastStates } from './model/inspection.ts';
@@ -83,8 +85,8 @@ const quietTicks = 2;
 /** A handler for each type of event. */
 type EventHandlers = { [K in EventType]: (event: EventOf<K>) => void };
 
-/** Messages other than `hello` and those of Raft. */
-type PartMessageType = Exclude<MessageType, 'hello' | RaftMessageType>;
+/** Messages other than `hello`, `removed` and those of Raft. */
+type PartMessageType = Exclude<MessageType, 'hello' | 'removed' | RaftMessageType>;
 
 /** Messages that a host sends to the leader. */
 type ForLeader = 'activate' | 'relinquish' | 'prepared' | 'crashReport' | 'refusing' | 'holdersReport';
@@ -152,6 +154,7 @@ export class Node {
   readonly #views: Views;
   readonly #requests: Requests;
   readonly #membership: Membership;
+  readonly #removed: RemovedNodes;
   readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
   readonly #webhook: WebhookController;
@@ -184,8 +187,7 @@ export class Node {
     const loads = new LoadBoard(context);
     this.#loads = loads;
     this.#fitness = new Fitness(context, decisions, loads, peers);
-    const exits = new ExitReasons(context, decisions, peers);
-    this.#exits = exits;
+    this.#exits = new ExitReasons(context, decisions, peers);
 
     // The agents that run on this node, and the replicas that it holds.
     const { state } = decisions;
@@ -213,7 +215,7 @@ export class Node {
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
     this.#probes = new RegistrantProbes(context, state, (operation, done) => this.#requests.ask(operation, done));
-    const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits });
+    const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
     this.#operator = operator;
@@ -229,8 +231,15 @@ export class Node {
     });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
-    this.#membership.learnOf(restored.log.entries);
-    if (restored.log.snapshot !== undefined) this.#membership.onMembersChanged(detector, loads);
+    this.#removed = new RemovedNodes(context, state, peers, (removal) => this.#requests.onOwnRemoval(removal));
+    this.#resume(restored.log);
+  }
+
+  /** Takes up what the stored log says of other nodes. */
+  #resume({ entries, snapshot }: StoredLog): void {
+    this.#membership.learnOf(entries);
+    if (snapshot !== undefined) this.#membership.onMembersChanged(this.#detector, this.#loads);
+    this.#removed.shutOut();
   }
 
   /** The cluster this node belongs to; empty before it belongs to one. */
@@ -290,7 +299,7 @@ export class Node {
     this.#settle();
     this.#lookForQuorum();
     this.#askToWake();
-    return this.#connections.route(this.#context.out.take());
+    return this.#connections.route(this.#removed.filterEffects(this.#context.out.take()));
   }
 
   /**
@@ -302,7 +311,7 @@ export class Node {
     const membership = this.#decisions.state.members.get(self)?.membership;
     // The other nodes know when a node has left. A node that has just started may not have read yet that it is a member;
     // the others ignore the exit of one that never was.
-    if (this.#cluster === '' || membership === 'left') return [];
+    if (this.#cluster === '' || membership === 'left' || this.#removed.isSelfRemoved) return [];
     const body = {
       node: self,
       start: this.#membership.isMember() ? start : '',
@@ -383,6 +392,7 @@ export class Node {
   readonly #onEvent: EventHandlers = {
     wake: () => void (this.#wakeAtMs = Number.NEGATIVE_INFINITY),
     connected: ({ node }) => {
+      if (this.#removed.has(node)) return;
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
       this.#detector.onHeard(node);
@@ -398,7 +408,7 @@ export class Node {
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),
     message: (event) => this.#onMessage(event),
     gossip: ({ from, cluster, message }) => {
-      if (cluster !== this.#cluster || cluster === '') return;
+      if (cluster !== this.#cluster || cluster === '' || this.#removed.has(from)) return;
       if (message.type === 'load') this.#loads.onLoad(from, message.body, this.#decisions.state.members.has(from));
       if (message.type === 'rumor' && message.body.accuser === from) this.#detector.onRumor(message.body);
     },
@@ -430,7 +440,10 @@ export class Node {
 
   // ---- messages ----
 
-  #onMessage({ from, cluster, message, disk }: EventOf<'message'>): void {
+  #onMessage({ from, cluster, message: received, disk }: EventOf<'message'>): void {
+    const message = this.#removed.filterMessage(from, received);
+    if (message === undefined) return;
+    if (message.type === 'removed') return this.#removed.onNotice(from, cluster, message.body);
     if (cluster !== '' && this.#cluster !== '' && cluster !== this.#cluster) {
       this.#membership.turnAwayStranger(from, cluster);
       return;
@@ -603,6 +616,7 @@ export class Node {
       this.#detector.clearSuspicion(String(applied.details.node));
       this.#peers.onJoined(String(applied.details.node));
     }
+    if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
     if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
     for (const agent of applied.agents) {
       if (applied.kind === 'agentDeleted') this.#manager.deletions.onDeleted();
@@ -624,6 +638,7 @@ export class Node {
     this.#manager.touch();
     this.#addressing.forget();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
+    this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
     for (const agent of new Set([...state.agents.keys(), ...this.#hosting.agents()])) {
       this.#hosting.onDecided(agent);

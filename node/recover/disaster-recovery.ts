@@ -8,6 +8,7 @@ import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import {
   byLog,
+  isRemoved,
   lostVoters,
   nameOf,
   type OpenSurvivor,
@@ -72,6 +73,7 @@ export async function recover(options: RecoveryOptions): Promise<Recovery> {
     const [first, ...others] = opened as [OpenSurvivor, ...OpenSurvivor[]];
     const { survivor } = first;
     refuseTwins(opened);
+    refuseRemoved(opened.map((one) => one.survivor));
     if (survivor.cluster === '' || survivor.voters.length === 0) {
       throw refused(`${survivor.directory} knows of no cluster: its log names no voters`, 'Give another survivor.');
     }
@@ -99,6 +101,12 @@ function refuseTwins(opened: readonly OpenSurvivor[]): void {
   const twin = opened.find(({ survivor }, at) => nodes.indexOf(survivor.node) < at);
   if (twin === undefined) return;
   throw refused(`${twin.survivor.directory} is of a node that was given twice`, 'Give one directory of each node.');
+}
+
+function refuseRemoved(survivors: readonly Survivor[]): void {
+  const removed = survivors.find((survivor) => isRemoved(survivor, survivors));
+  if (removed !== undefined)
+    throw refused(`${removed.directory} is of ${removed.name}, which was removed for good`, 'Leave it out.');
 }
 
 function refuseUnlessBest(opened: readonly OpenSurvivor[], { confirm, forceThisOne }: RecoveryOptions): void {

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../consensus/quorum.ts';
-import { byLog, lostVoters, nameOf, openSurvivor, type Survivor } from './survivor.ts';
+import { byLog, isRemoved, lostVoters, nameOf, openSurvivor, type Survivor } from './survivor.ts';
 
 /** An inspected directory: the survivor in it, or the reason why it cannot be used. */
 export type Inspected = { directory: string } & (
@@ -22,8 +22,13 @@ export interface Inspection {
  * LevelDB may rewrite its files.
  */
 export async function inspect(directories: readonly string[]): Promise<Inspection> {
-  const inspected: Inspected[] = [];
-  for (const directory of directories) inspected.push(await look(directory));
+  const found: Inspected[] = [];
+  for (const directory of directories) found.push(await look(directory));
+  const readable = found.flatMap(({ survivor }) => survivor ?? []);
+  const inspected = found.map((one): Inspected => {
+    if (one.survivor === undefined || !isRemoved(one.survivor, readable)) return one;
+    return { directory: one.directory, survivor: undefined, problem: `${one.survivor.name} was removed for good.` };
+  });
   const usable = inspected.flatMap(({ survivor }) => (survivor && survivor.voters.length > 0 ? [survivor] : []));
   const all = inspected.flatMap(({ survivor }) => survivor ?? []);
   return { inspected, ...advise(usable, all) };

@@ -1,13 +1,16 @@
 import { access } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
+import { decodeConfiguration } from '../../consensus/configuration.ts';
+import { entryKinds } from '../../consensus/entry.ts';
 import { Raft } from '../../consensus/raft.ts';
 import { keys } from '../core/log/records.ts';
 import { isBranch } from '../core/model/branch.ts';
 import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Restored, restore } from '../core/replication/restored.ts';
+import { applyOnce } from '../core/state-machine/apply-once.ts';
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
-import { joinsIn } from '../core/state-machine/command.ts';
+import { decodeCommand, joinsIn } from '../core/state-machine/command.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import { loadIdentity } from '../runtime/network/identity.ts';
@@ -40,6 +43,8 @@ export interface Survivor {
   learners: NodeId[];
   /** Names of nodes, according to the log. */
   names: Record<NodeId, string>;
+  /** The nodes that the log has removed for good. */
+  removed: NodeId[];
   /** Highest epoch that the node has sealed or stored for any agent. */
   epoch: number;
   recovered: Recovered | undefined;
@@ -120,6 +125,7 @@ function read(directory: string, node: NodeId, records: ReadonlyMap<string, Uint
     voters: [...voters],
     learners: [...learners],
     names,
+    removed: removedIn(restored.log),
     epoch: highestEpoch(restored.holders),
     recovered: note === undefined ? undefined : (fromJson(fromBytes(note)) as Recovered),
   };
@@ -132,6 +138,22 @@ function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string>
   const joined = [...state.members.values(), ...joinsIn(entries)];
   return Object.fromEntries(joined.map(({ node, profile }) => [node, profile.name]));
 }
+
+/** Applies the whole log, as the recovered cluster will: the state machine may refuse a removal that an entry has. */
+function removedIn({ snapshot, entries }: Restored['log']): NodeId[] {
+  const state = new ClusterState();
+  if (snapshot !== undefined) loadState(state, snapshot.data);
+  for (const { index, kind, data } of entries.filter((entry) => entry.index > state.index)) {
+    state.index = index;
+    if (kind === entryKinds.command) applyOnce(state, decodeCommand(data), index);
+    if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], index);
+  }
+  return [...state.admissions.removals.keys()];
+}
+
+/** Whether the log of any survivor has removed this one. Its own log ends before that entry. */
+export const isRemoved = ({ node }: Survivor, all: readonly Survivor[]): boolean =>
+  all.some(({ removed }) => removed.includes(node));
 
 /**
  * Sorts the survivor first whose log has everything that the other may have committed; 0 when they end alike (Raft,

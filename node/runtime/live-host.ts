@@ -322,6 +322,8 @@ export class LiveHost {
         return transport.dialAddress(effect.address);
       case 'hangUp':
         return transport.hangUp(effect.node);
+      case 'shutOut':
+        return this.#encoded(effect, (bytes) => transport.shutOut(effect.node, bytes));
       case 'startAgent':
         return this.#runner.start(effect);
       case 'stopAgent':
@@ -367,7 +369,10 @@ export class LiveHost {
     this.#gather({ type: 'registrantProbed', registrant: registrant.id, failure });
   }
 
-  #encoded({ message, cluster }: EffectOf<'send' | 'sendBeside' | 'publish'>, use: (bytes: Uint8Array) => void): void {
+  #encoded(
+    { message, cluster }: EffectOf<'send' | 'sendBeside' | 'publish' | 'shutOut'>,
+    use: (bytes: Uint8Array) => void,
+  ): void {
     let bytes: Uint8Array;
     try {
       bytes = encode(cluster, message, { found: this.#foundBatch, batch: this.#init.store.batch });

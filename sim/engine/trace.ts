@@ -137,6 +137,7 @@ export class Trace {
     dial: ({ node }) => this.#mixWord(this.#wordOf(node)),
     dialAddress: ({ address }) => this.#mixWord(this.#wordOf(address)),
     hangUp: ({ node }) => this.#mixWord(this.#wordOf(node)),
+    shutOut: ({ node }) => this.#mixWord(this.#wordOf(node)),
     startAgent: (effect) => this.#mixInstance(effect, effect.state),
     stopAgent: (effect) => this.#mixInstance(effect, undefined),
     renewAgent: (effect) => this.#mixInstance(effect, undefined),

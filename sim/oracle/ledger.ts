@@ -164,6 +164,9 @@ export class Ledger implements Observer {
     memberJoined: ({ node, boot, draining = false }) => this.#setMember(node, { boot, membership: 'alive', draining }),
     memberDead: ({ node, boot }) => this.#setMember(node, { boot, membership: 'dead' }),
     memberLeft: ({ node, boot }) => this.#setMember(node, { boot, membership: 'left' }),
+    memberRemoved: ({ node }) => {
+      if (this.members.has(node)) this.#setMember(node, { membership: 'left', draining: false });
+    },
     membersForgotten: ({ nodes = [] }) => {
       for (const node of nodes) this.members.delete(node);
     },

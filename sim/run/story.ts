@@ -7,6 +7,7 @@ const summaryEvents: ReadonlySet<string> = new Set([
   'memberJoined',
   'memberDead',
   'memberLeft',
+  'memberRemoved',
   'membersForgotten',
   'votersChanged',
   'agentPlaced',

@@ -76,6 +76,7 @@ export interface RegistrantAccess {
 type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
 
 const loadIntervalMs = 1_000;
+const dismissedAfterMs = 50;
 /** Timers of a real process fire late by up to this time, ms. */
 const timerLateMsMax = 1.5;
 const batchWritesMax = 4_096;
@@ -113,6 +114,8 @@ export class Host {
   #wish = 0;
   /** Number of the last batch that was on the disk before this process started. */
   #foundBatch = 0;
+  /** The removed nodes that this process has shut out. */
+  readonly #shutOut = new Map<NodeId, EffectOf<'shutOut'>>();
 
   constructor(parts: HostParts) {
     this.id = parts.id;
@@ -207,6 +210,7 @@ export class Host {
     this.#node = undefined;
     this.#runner = undefined;
     this.#inbox.clear();
+    this.#shutOut.clear();
     this.#gatheredEvents = [];
     this.#frames = [];
     this.#orderedEffects = [];
@@ -393,6 +397,10 @@ export class Host {
       dial: ({ node }) => network.dial(id, node),
       dialAddress: ({ address }) => network.dialAddress(id, address),
       hangUp: ({ node }) => network.hangUp(id, node),
+      shutOut: (effect) => {
+        this.#shutOut.set(effect.node, effect);
+        this.#dismiss(effect.node);
+      },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
       progress: nothing,
       startSpan: nothing,
@@ -400,6 +408,18 @@ export class Host {
       ...runnerEffects(() => this.#runner),
       exit: ({ code, reason }) => this.#exit('exit', code, reason),
     };
+  }
+
+  /**
+   * Tells a node that is shut out why, and closes the connection a moment later. Unlike the live transport, this host
+   * passes on what arrives until then, so that the core has to cope with it.
+   */
+  #dismiss(node: NodeId): void {
+    const notice = this.#shutOut.get(node);
+    if (notice === undefined) return;
+    const { id, network } = this.#parts;
+    network.send(id, node, encode(notice.cluster, notice.message), notice.message.type);
+    this.#later(dismissedAfterMs, () => network.hangUp(id, node));
   }
 
   #exit(why: Parameters<HostEvents['exited']>[1], code: number, reason: string): void {
@@ -437,7 +457,11 @@ export class Host {
     return {
       responsive: () => this.state === 'running',
       ...(this.#parts.processor && { shakeHands: (done) => this.#post(done, workMs.handshake) }),
-      connected: (node) => post({ type: 'connected', node }),
+      connected: (node) =>
+        this.#post(() => {
+          this.#dismiss(node);
+          this.feed({ type: 'connected', node });
+        }),
       disconnected: (node) => post({ type: 'disconnected', node }),
       dialFailed: (address) => post({ type: 'dialFailed', address }),
       frame: (from, bytes) =>

@@ -105,6 +105,7 @@ const admin = [
   'POST /accounts',
   'PUT /accounts/:account/password',
   'DELETE /accounts/:account',
+  'DELETE /nodes/:node',
   'GET /invitations',
   'POST /invitations',
   'DELETE /invitations/:invitation',

@@ -336,6 +336,7 @@ const defaults: Required<Answers> = {
   invitations: () => [invitationView],
   invitationKey: () => ({ cluster: 'c1', clusterKey: undefined, nowMs: 0 }),
   withdrawInvitation: ({ id }) => ({ ...invitationView, id, status: 'withdrawn' }),
+  removeNode: ({ node, removedBy }) => ({ node, name: 'node-3', removedBy, removedMs: 1_000 }),
   redeemInvitation: () => ({ invitedBy: 'operator', mayVote: true }),
   audit: () => ({ entries: [], gapThrough: 0 }),
   rebalance: () => rebalanceView(),

@@ -24,6 +24,7 @@ class PromptTransport implements Transport {
   hangUp(node: string): void {
     this.#events?.disconnected(node);
   }
+  shutOut(): void {}
   send(): void {}
   sendBeside(): void {}
   locate(): void {}

@@ -101,6 +101,7 @@ export class Spans {
     },
     memberDead: ({ atMs }, node) => this.#switchOff(node, atMs, 'dead'),
     memberLeft: ({ atMs }, node) => this.#switchOff(node, atMs, 'left'),
+    memberRemoved: ({ atMs }, node) => this.#switchOff(node, atMs, 'left'),
     drainBegun: ({ atMs }, node) => this.#begin('draining', node, atMs),
     drainDone: ({ atMs }, node) => this.#begin('draining', node, atMs, 'drained'),
     drainUndone: ({ atMs }, node) => this.#end('draining', node, atMs),

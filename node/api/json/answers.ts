@@ -43,6 +43,7 @@ export const NodeAnswer = Type.Object(
     membership: Type.Enum(['alive', 'dead', 'left'], {
       description: 'according to the log, which forgets nodes that are gone for a day',
     }),
+    removed: flag('whether an operator has removed it for good; it is listed as `left` for a day'),
     reachable: flag('whether the answering node can reach it'),
     status: Type.Enum(['registering', 'active', 'inactive', 'draining', 'left'], {
       description: '`membership` and `reachable` together',

@@ -83,6 +83,7 @@ export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
     machine: node.machine,
     capabilities: node.capabilities,
     membership: node.membership,
+    removed: node.removed === true,
     reachable: node.reachable,
     status: node.status,
     voter: node.voter,

@@ -2,6 +2,7 @@ import { Type } from 'typebox';
 import { accountRoutes } from './access/account-routes.ts';
 import { auditRoutes } from './access/audit-routes.ts';
 import { invitationRoutes } from './access/invitation-routes.ts';
+import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
@@ -27,6 +28,7 @@ export const allRoutes: readonly Route[] = [
   ...healthRoutes,
   ...metricsRoutes,
   ...nodeRoutes,
+  ...removalRoutes,
   ...invitationRoutes,
   ...planRoutes,
   ...rebalanceRoutes,

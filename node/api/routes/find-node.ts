@@ -9,7 +9,7 @@ const idPartMin = 6;
 
 /**
  * Finds a node by its id, its name or a suffix of its id. A live node takes precedence over dead ones with the same
- * name.
+ * name, and those over removed ones.
  */
 export function findNode(nodes: readonly NodeView[], wanted: string): NodeView {
   const byId = nodes.find((node) => node.id === wanted);
@@ -18,7 +18,8 @@ export function findNode(nodes: readonly NodeView[], wanted: string): NodeView {
     (node) => node.name === wanted || (wanted.length >= idPartMin && node.id.endsWith(wanted)),
   );
   const alive = meant.filter((node) => node.membership === 'alive');
-  const [found, second] = alive.length > 0 ? alive : meant;
+  const kept = meant.filter((node) => node.removed !== true);
+  const [found, second] = [alive, kept].find(({ length }) => length > 0) ?? meant;
   if (found === undefined) throw errors.nodeUnknown({ node: wanted });
   if (second === undefined) return found;
   const ids = meant.map((node) => node.id).join(', ');
@@ -28,7 +29,8 @@ export function findNode(nodes: readonly NodeView[], wanted: string): NodeView {
 /** Returns the id of the node in the path, which must not have left. */
 export async function memberIn(api: Api, request: FastifyRequest): Promise<string> {
   const { node: wanted } = request.params as NodeParams;
-  const { id, membership } = findNode(await perform(api, { type: 'nodes' }), wanted);
+  const { id, membership, removed } = findNode(await perform(api, { type: 'nodes' }), wanted);
+  if (removed === true) throw errors.nodeRemoved({ node: wanted });
   if (membership === 'left') throw errors.nodeUnknown({ node: wanted, left: true });
   return id;
 }

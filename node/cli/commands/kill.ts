@@ -1,4 +1,4 @@
-import { type Fleet, FleetError, type FleetNode } from '../../../docker/fleet.ts';
+import { type Fleet, FleetError, type FleetNode, isRemoved } from '../../../docker/fleet.ts';
 import { askAny } from '../local-cluster/bring-up.ts';
 import { openFleet } from '../local-cluster/fleet.ts';
 import { type Home, othersText } from '../local-cluster/home.ts';
@@ -18,7 +18,8 @@ export async function kill(node: string, options: ClusterOptions = {}, console =
     const { fleet, home } = await openFleet(fleetOptions(options));
     const target = await resolveNode(fleet, home, node);
     if (target.state === 'exited') {
-      throw new FleetError(`${target.name} is down already. Nothing was changed. "conclave up" starts it again.`);
+      const next = isRemoved(target) ? 'It was removed from the cluster' : '"conclave up" starts it again';
+      throw new FleetError(`${target.name} is down already. Nothing was changed. ${next}.`);
     }
     await fleet.kill(target.name);
     if (options.json) console.out.write(`${JSON.stringify({ ok: true, name: fleet.name, killed: target.name })}\n`);

@@ -4,6 +4,7 @@ import {
   FleetError,
   type FleetNode,
   type HealthCheck,
+  isRemoved,
   type JoinAddress,
   type OnProgress,
 } from '../../../docker/fleet.ts';
@@ -69,7 +70,9 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     notices.push(...(await describeUnmoved(options)));
     const status = await waitForMembers(options);
     founded = true;
-    return { nodes: await fleet.list(), created, revived, notices, status };
+    const nodes = await fleet.list();
+    notices.push(...nodes.filter(isRemoved).map(({ name }) => removedText(fleet, name, nodes.length)));
+    return { nodes: nodes.filter((node) => !isRemoved(node)), created, revived, notices, status };
   } finally {
     const left = await fleet.list().catch(() => []);
     if (left.length > 0) {
@@ -79,6 +82,9 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     await release();
   }
 }
+
+const removedText = (fleet: Fleet, name: string, count: number): string =>
+  `${name} was removed from the cluster and stays out. "conclave up ${count + 1} --name ${fleet.name}" adds a new node.`;
 
 /**
  * Reads the note about the cluster. Throws `FleetError` when it is about another cluster, which needs the keys there.
@@ -100,7 +106,9 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'>): Pr
   const { fleet, home, timeoutMs = timeoutMsDefault, onProgress = () => {}, signal } = options;
   const token = await signToken(home);
   const deadline = performance.now() + timeoutMs;
-  let nodes = await fleet.list();
+  // A node that was off when it was removed learns that only now, and ends.
+  const staying = async (): Promise<FleetNode[]> => (await fleet.list()).filter((node) => !isRemoved(node));
+  let nodes = await staying();
   let checkFleetAt = performance.now() + fleetPollMs;
   let lastText = '';
   for (;;) {
@@ -118,7 +126,7 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'>): Pr
     lastText = text;
     if (performance.now() > deadline) throw outOfTime(fleet, nodes, missing, timeoutMs, text);
     if (performance.now() > checkFleetAt) {
-      nodes = await fleet.list();
+      nodes = await staying();
       checkFleetAt = performance.now() + fleetPollMs;
       const ended = nodes.find((node) => node.state === 'exited');
       if (ended !== undefined) throw await exitedEarly(fleet, ended);

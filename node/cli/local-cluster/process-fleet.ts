@@ -10,11 +10,13 @@ import type { HealthCheck, HostSettings, OnProgress, UpResult } from '../../../d
 import {
   checkClusterName,
   checkCount,
+  exitCodeRemoved,
   type Fleet,
   FleetError,
   type FleetNode,
   findNode,
   foundersMax,
+  isRemoved,
 } from '../../../docker/fleet.ts';
 import { checkPorts, freePort } from '../../../docker/host-port.ts';
 import {
@@ -166,7 +168,8 @@ class ProcessFleet implements Fleet {
       const turns = { founders: foundersMax, cores: availableParallelism(), signal };
       const look = async ({ name }: { name: string }) => this.#look(await this.#record(name));
       // The existing nodes start first, because the new ones cannot join without them.
-      const down = (await this.list()).filter((node) => known.has(node.number) && node.state !== 'running');
+      const staying = (await this.list()).filter((node) => !isRemoved(node));
+      const down = staying.filter((node) => known.has(node.number) && node.state !== 'running');
       await startInTurn(down, {
         ...turns,
         start: (node) => this.#revive(node),
@@ -185,8 +188,8 @@ class ProcessFleet implements Fleet {
         made.length > 0 ? `${made.length} made` : '',
         revived.join(', ') && `${revived.join(', ')} started again`,
       ];
-      const what = count === 1 ? 'process runs' : 'processes run';
-      const text = `${count} ${what} (${extra.filter((part) => part !== '').join('; ') || 'already'})${keptText}`;
+      const what = staying.length === 1 ? 'process runs' : 'processes run';
+      const text = `${staying.length} ${what} (${extra.filter((part) => part !== '').join('; ') || 'already'})${keptText}`;
       onProgress({ phase: 'nodes', text, done: true });
       return { nodes: await this.list(), created: made.map(nameOf), revived, notices: [] };
     } catch (error) {
@@ -348,6 +351,10 @@ class ProcessFleet implements Fleet {
     return Promise.all(records.map((record) => this.#look(record)));
   }
 
+  async #exitCodeOf(name: string): Promise<number | undefined> {
+    return (await wasRemoved(this.#records.directoryOf(name))) ? exitCodeRemoved : this.#exitCodes.get(name);
+  }
+
   async #look(record: ProcessRecord): Promise<FleetNode> {
     const state = record.process && (await stateOfProcess(record.process));
     const { joinAddress } = record.hostSettings ?? {};
@@ -356,7 +363,7 @@ class ProcessFleet implements Fleet {
       number: record.number,
       ...(joinAddress && { joinAddress }),
       state: state ?? 'exited',
-      exitCode: state === undefined ? this.#exitCodes.get(record.name) : undefined,
+      exitCode: state === undefined ? await this.#exitCodeOf(record.name) : undefined,
       admin: `http://127.0.0.1:${record.adminPort}`,
       handle: String(record.process?.pid ?? ''),
       connected: true,
@@ -451,6 +458,13 @@ async function endOf(path: string): Promise<string> {
   } finally {
     await log.close();
   }
+}
+
+/** Whether the node in a directory has ended because it was removed, and its data directory was not emptied since. */
+async function wasRemoved(directory: string): Promise<boolean> {
+  const log = await endOf(join(directory, 'node.log'));
+  const endedAt = log.lastIndexOf(`"code":${exitCodeRemoved},`);
+  return endedAt > log.lastIndexOf('"msg":"started"') && existsSync(join(directory, 'data', 'identity.key'));
 }
 
 /** Whether the last start of a node failed because of its settings. */

@@ -41,6 +41,11 @@ export type Effect =
   | { type: 'dialAddress'; address: string }
   /** Closes all connections to a node that is suspected to be dead. */
   | { type: 'hangUp'; node: NodeId }
+  /**
+   * Closes all connections to a removed node, now and whenever it connects again, and drops its frames and its gossip.
+   * Each connection carries `message` first. The effect does not wait for writes, since the removal is committed.
+   */
+  | { type: 'shutOut'; node: NodeId; message: Message; cluster: string }
   | ({
       type: 'startAgent';
       agent: string;
@@ -120,6 +125,7 @@ export type EffectType = Effect['type'];
 export type EffectOf<T extends EffectType> = Extract<Effect, { type: T }>;
 
 const promiseNothing: ReadonlySet<EffectType> = new Set([
+  'shutOut',
   'prepareAgent',
   'releaseAgent',
   'startAgent',

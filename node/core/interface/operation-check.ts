@@ -260,6 +260,9 @@ export const checkInvitationKey: Check = (f) => (isId(f.id) ? checkLeaderQuery(f
 export const checkWithdrawInvitation: Check = ({ id, withdrawnBy }) =>
   isId(id) && isText(withdrawnBy, tokenNameLengthMax) ? undefined : 'invitation';
 
+export const checkRemoveNode: Check = (f) =>
+  isText(f.removedBy, tokenNameLengthMax) && isFlag(f.force) ? checkNode(f) : 'removal';
+
 export const checkRedeemInvitation: Check = (f) => {
   if (!isId(f.id) || !isSha256(f.secretHash)) return 'invitation';
   return matches(nodeNamePattern, f.name) ? checkNode(f) : 'name: up to 63 letters, digits and "._-"';

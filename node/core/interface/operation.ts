@@ -4,6 +4,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
+import type { RemovalOperation, RemovedNode } from '../model/access/removal.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
@@ -113,6 +114,7 @@ export type Operation =
   | { type: 'drain'; node: NodeId; deadlineMs?: number }
   | { type: 'undrain'; node: NodeId }
   | InvitationOperation
+  | RemovalOperation
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
@@ -243,6 +245,8 @@ export interface NodeView {
   health?: HealthView | undefined;
   /** Why the node's process ended, if it could report that; undefined once the node is back. */
   exit?: ExitReason | undefined;
+  /** Whether an operator has removed the node for good; its membership is `left` then. */
+  removed?: boolean;
 }
 
 export interface LoadView {
@@ -430,6 +434,7 @@ export interface Results extends RegistrantResults {
   invitations: InvitationView[];
   invitationKey: InvitationKey;
   withdrawInvitation: InvitationView;
+  removeNode: RemovedNode;
   /** A node that was a member before keeps the rights that it had. */
   redeemInvitation: Rights & { invitedBy: string };
   plan: Plan;

@@ -31,8 +31,8 @@ const unfit = 0.3;
 const fit = 0.7;
 const unfitForMs = 5_000;
 const handOverPauseMs = 60_000;
-/** Pause between two attempts of a draining leader to transfer the leadership, ms. */
-const drainPauseMs = 1_000;
+/** Pause between two attempts of a leader that has to step aside, ms. */
+const stepAsidePauseMs = 1_000;
 
 /** Fitness by each measurement: 0 or less, only if no other node leads; 1 or more, fully fit. */
 function scores({ cpu, loopDelayMs, reach }: Condition): Record<keyof Condition, number> {
@@ -86,7 +86,9 @@ export class Fitness {
     const own = fitness(condition);
     const isDraining = state.isDraining(self);
     raft.setPriority(isDraining ? 0 : own);
-    if (raft.role === 'leader' && isDraining) return this.#transferForDrain();
+    if (raft.role === 'leader' && isDraining) return this.stepAside('is being drained');
+    // Only `conclave recover` makes such a node a voter.
+    if (raft.role === 'leader' && !state.admissions.mayVote(self)) return this.stepAside('may not vote');
     if (raft.role !== 'leader' || own >= unfit) {
       this.#unfitSinceMs = undefined;
       return;
@@ -102,13 +104,13 @@ export class Fitness {
     raft.transferLeadership(successor, nowMs, `${profile.name} ${weakness(condition)}`);
   }
 
-  /** Transfers the leadership of a draining leader to any voter that can lead, however unfit. */
-  #transferForDrain(): void {
+  /** Transfers the leadership to any voter that can lead, however unfit. `why` follows the name of this node. */
+  stepAside(why: string): void {
     const { nowMs, profile } = this.#context;
-    const successor = nowMs - this.#handedOverMs >= drainPauseMs ? this.#successor(0, () => true) : undefined;
+    const successor = nowMs - this.#handedOverMs >= stepAsidePauseMs ? this.#successor(0, () => true) : undefined;
     if (successor === undefined) return;
     this.#handedOverMs = nowMs;
-    this.#decisions.raft.transferLeadership(successor, nowMs, `${profile.name} is being drained`);
+    this.#decisions.raft.transferLeadership(successor, nowMs, `${profile.name} ${why}`);
   }
 
   /**

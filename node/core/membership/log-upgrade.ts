@@ -2,6 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type LogFeature, logVersionFor } from '../model/settings.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
+import type { NodeId } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
 
 /** With more members, the limit of log version 1 is near. */
@@ -32,16 +33,17 @@ export class LogUpgrade {
 
   /**
    * Proposes the version that the feature needs, unless the log has it; a command that is proposed next is applied under
-   * it. Returns the reason when that is not possible yet.
+   * it. Returns the reason when that is not possible yet. The program of `leaving`, a node that is about to be removed,
+   * does not count.
    */
-  raise(feature: LogFeature): string | undefined {
+  raise(feature: LogFeature, leaving?: NodeId): string | undefined {
     const decisions = this.#decisions;
     const version = logVersionFor[feature];
     if (decisions.state.logVersion >= version || decisions.isProposed('logVersion', `${version}`)) return undefined;
     if (decisions.countProposed('memberJoin') > 0 || decisions.state.members.size === 0) return 'a node is joining';
     // A dead member counts, since it may come back with the program that it had.
     const older = [...decisions.state.members.values()].filter(
-      (member) => this.#versionOf(member) < version && member.membership !== 'left',
+      (member) => this.#versionOf(member) < version && member.membership !== 'left' && member.node !== leaving,
     );
     if (older.length > 0) {
       const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);

@@ -4,7 +4,14 @@ import type { Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
-import { nextVoterChange, type VoterCandidate, type VoterChange, type VoterPicture, whyNoVoter } from './voters.ts';
+import {
+  hasMajorityWithout,
+  nextVoterChange,
+  type VoterCandidate,
+  type VoterChange,
+  type VoterPicture,
+  whyNoVoter,
+} from './voters.ts';
 
 /** A voter answers if its last heartbeat response is younger than this, ms. */
 const answeringMs = 400;
@@ -32,6 +39,8 @@ export class VoterChanges {
   #learnersChangedMs = Number.NEGATIVE_INFINITY;
   #lastVoters: readonly NodeId[] = [];
   #ledSinceMs: number | undefined;
+  /** Nodes whose removal an operator has asked for: they lose their vote at once, and get none. */
+  beingRemoved: ReadonlySet<NodeId> = new Set();
 
   constructor(context: Context, decisions: Decisions, detector: Detector, deadForMs: (node: NodeId) => number) {
     this.#context = context;
@@ -63,6 +72,13 @@ export class VoterChanges {
     if (!this.#decisions.isReady()) return undefined;
     const picture = this.#picture();
     return (node) => whyNoVoter(picture, this.#context.settings, node);
+  }
+
+  /** The other voters that do not answer, if the rest would be no majority without this node; undefined otherwise. */
+  silentWithout(node: NodeId): NodeId[] | undefined {
+    const picture = this.#picture();
+    if (hasMajorityWithout(picture, node)) return undefined;
+    return picture.voters.filter((voter) => voter !== node && !picture.members.get(voter)?.answers);
   }
 
   #observe(): void {
@@ -180,7 +196,7 @@ export class VoterChanges {
   }
 
   #mayVote(node: NodeId): boolean {
-    return this.#decisions.state.admissions.mayVote(node);
+    return this.#decisions.state.admissions.mayVote(node) && !this.beingRemoved.has(node);
   }
 
   #isSuspect(node: NodeId): boolean {

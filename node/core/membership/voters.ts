@@ -62,6 +62,11 @@ const behindMax = 16;
  */
 export function nextVoterChange(picture: VoterPicture, rules: VoterRules): VoterChange | undefined {
   const { voters } = picture;
+  const barred = voters.find(
+    (node) =>
+      node !== picture.self && picture.members.get(node)?.mayVote === false && hasMajorityWithout(picture, node),
+  );
+  if (barred !== undefined) return { node: barred, votes: false, reason: 'it is being removed, or may not vote' };
   const lost = lostVoters(picture, rules);
   const [first] = lost;
   // The replacement of a dead voter is added before that voter is removed, so for a moment there is one voter more.
@@ -89,7 +94,7 @@ export function whyNoVoter(picture: VoterPicture, rules: VoterRules, node: NodeI
   const member = picture.members.get(node);
   if (member === undefined) return 'it is no member';
   if (member.membership !== 'alive') return member.membership === 'left' ? 'it left' : 'it is dead';
-  if (!member.mayVote) return 'its invitation does not let it vote';
+  if (!member.mayVote) return 'it may not vote';
   if (picture.voters.length >= rules.votersMax && lostVoters(picture, rules).length === 0) {
     return `${picture.voters.length} voters are enough`;
   }
@@ -152,9 +157,14 @@ function isGain(voters: number, lost: number, { votersMax }: VoterRules): boolea
  * Whether a voter can be removed safely: the others that answer are a majority without it. A voter that is dead in the
  * log but answers is back, and stays.
  */
-function mayGo({ voters, members }: VoterPicture, node: NodeId): boolean {
-  const gone = members.get(node);
+function mayGo(picture: VoterPicture, node: NodeId): boolean {
+  const gone = picture.members.get(node);
   if (gone?.membership !== 'alive' && gone?.answers) return false;
+  return hasMajorityWithout(picture, node);
+}
+
+/** Whether the other voters that answer are a majority of the other voters. */
+export function hasMajorityWithout({ voters, members }: VoterPicture, node: NodeId): boolean {
   const remaining = voters.filter((voter) => voter !== node);
   const answering = remaining.filter((voter) => members.get(voter)?.answers).length;
   return answering >= majorityOf(remaining.length);

@@ -222,6 +222,25 @@ const definitions = {
       `Node "${d.node}" was removed from the cluster for good. Nothing was changed. Its host can join as a new node, with an ` +
       'empty data directory and a new invitation.',
   ),
+  /** `silent`: the other voters that do not answer; empty when the node is the only voter. */
+  removalLosesMajority: define<{ node: string; silent: readonly string[] }>(
+    409,
+    'the voters that answer would be no majority without the node',
+    (d) =>
+      d.silent.length === 0
+        ? `Node "${d.node}" is the only voter. Nothing was changed. Add a node that may vote first.`
+        : `Without "${d.node}" the voters that answer would be no majority: ${d.silent.join(', ')} cannot be reached. Nothing ` +
+          'was changed. Start those nodes again, or remove them first.',
+  ),
+  removalLosesState: define<{ node: string; agents: readonly string[]; count: number }>(
+    409,
+    'agents cannot be recovered without the node',
+    (d) =>
+      `Without "${d.node}" the acknowledged state of ${d.agents.join(', ')}` +
+      `${d.count > d.agents.length ? ` and ${d.count - d.agents.length} more` : ''} cannot be recovered. Nothing was changed. ` +
+      `Start the nodes that are down, and move the state away with "conclave drain ${d.node}". For a node that is lost or ` +
+      'stolen, "--force" removes it all the same; "conclave recover-agent" then goes on with what is left.',
+  ),
   nodeNameTaken: define<{ name: string }>(
     409,
     'a living member has the name under which a node wants to join',

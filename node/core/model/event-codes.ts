@@ -39,6 +39,7 @@ export const eventCodes = {
   votersChanged: cluster('info', 'the cluster has other voters'),
   memberJoined: cluster('info', 'a node became a member, or came back'),
   memberLeft: cluster('info', 'a node was asked to stop, and left'),
+  memberRemoved: cluster('info', 'an operator removed a node for good; its agents are recovered elsewhere'),
   memberDead: cluster(
     'warn',
     'a node does not answer; its agents are recovered elsewhere. Start it again, or replace it',

@@ -271,6 +271,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   })),
   withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
   redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
+  removeNode: command(check.checkRemoveNode, ({ operator }, ...info) => operator.removals.remove(...info)),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
   accounts: query(checkAccounts, 'leader', ({ name }, { decisions }) => ({
     ok: true,

@@ -18,6 +18,7 @@ import type { Result } from '../state-machine/applied.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
+import { Removals } from './access/removals.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
@@ -59,6 +60,7 @@ export class Operator {
   readonly #manager: Manager;
   readonly #views: Views;
   readonly #fitness: Fitness;
+  readonly removals: Removals;
   readonly registry: Registry;
   #waitingRequests: Awaited[] = [];
   /** Callbacks of the requests that wait for the end of a deleted agent. */
@@ -70,6 +72,7 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
+    this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
   }
 
@@ -407,6 +410,7 @@ export class Operator {
 
   /** Answers the requests whose agents are settled by now, or whose time is up. */
   tick(): void {
+    this.removals.tick();
     if (this.#waitingRequests.length === 0) return;
     const { nowMs } = this.#context;
     const ready = this.#waitingRequests.filter((awaited) => nowMs >= awaited.deadlineMs || this.#isSettled(awaited));

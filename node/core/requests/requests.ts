@@ -6,6 +6,7 @@ import { encodeOperation } from '../interface/operation-codec.ts';
 import { errorCodeOf } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
+import type { RemovedNode } from '../model/access/removal.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
@@ -578,6 +579,14 @@ export class Requests {
     this.#heldOperations = [];
     for (const { operation, info, done } of held) this.#lead(operation, info, done);
     for (const pending of this.#pendingOperations.values()) if (pending.sentTo === undefined) this.#dispatch(pending);
+  }
+
+  /** Answers the user who asked this node to remove itself: the leader sends it nothing any more. */
+  onOwnRemoval(result: RemovedNode): void {
+    for (const pending of this.#pendingOperations.values()) {
+      const { operation } = pending;
+      if (operation.type === 'removeNode' && operation.node === result.node) this.#end(pending, { ok: true, result });
+    }
   }
 
   /** Called when an agent was placed, became active, or was deleted. */

@@ -217,6 +217,7 @@ export class Views {
       load: this.#load(node),
       health: this.#health.view(node),
       exit: this.#exits.of(node),
+      removed: this.#decisions.state.admissions.removals.has(node),
     };
   }
 

@@ -22,6 +22,7 @@ import {
 import type { TypeCode } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
 import { admitProfile, invitationAppliers } from './access/invitation-apply.ts';
+import { removalAppliers } from './access/removal-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
 import { accountAppliers } from './appliers/account-apply.ts';
@@ -81,12 +82,14 @@ const appliers: Appliers = {
   ...tokenAppliers,
   ...goneMembersAppliers,
   ...invitationAppliers,
+  ...removalAppliers,
   ...exitReasonAppliers,
   ...webhookAppliers,
   agentRecover: applyAcceptLoss,
 
   memberJoin(state, { node, boot, start, profile }, index) {
     const known = state.members.get(node);
+    if (state.admissions.removals.has(node)) return refuse(`node ${profile.name} was removed`);
     if (state.isOutdated(node, boot, start)) return refuse(`node ${profile.name} asked to join from an older disk`);
     const refused = whyNoMember(state, profile, known === undefined);
     if (refused !== undefined) return refuse(refused);

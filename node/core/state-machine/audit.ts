@@ -8,6 +8,7 @@ const rare: ReadonlySet<string> = new Set([
   'memberJoined',
   'memberDead',
   'memberLeft',
+  'memberRemoved',
   'membersForgotten',
   'invitationCreated',
   'invitationRedeemed',

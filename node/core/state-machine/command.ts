@@ -3,6 +3,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AccountCommand } from '../model/access/account.ts';
 import type { Change } from '../model/access/audit.ts';
 import type { InvitationCommand } from '../model/access/invitation.ts';
+import type { RemovalCommand } from '../model/access/removal.ts';
 import type { Attributed } from '../model/access/requester.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
@@ -44,6 +45,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | { kind: 'memberLeft'; node: NodeId; boot: number }
   | MembersForgetCommand
   | InvitationCommand
+  | RemovalCommand
   /** Notes why the next Raft configuration adds or removes a voter. */
   | { kind: 'voterNote'; node: NodeId; votes: boolean; reason: string }
   | ({

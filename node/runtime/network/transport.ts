@@ -19,6 +19,7 @@ import { guardWithKey } from './network-key.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
+import { ShutOut } from './shut-out.ts';
 import { WaitingFrames } from './waiting-frames.ts';
 import { yamuxWithFewUpdates } from './window-updates.ts';
 
@@ -113,7 +114,7 @@ const keyOfGossip = (from: Uint8Array | undefined, sequence: Uint8Array | undefi
  * Creates the libp2p node. Its own reconnecting, pruning and peer scoring are off, because the core decides about
  * peers.
  */
-function create({ identity, listen, announce, networkKey, onJoin }: TransportInit, names: HostNames) {
+function create({ identity, listen, announce, networkKey, onJoin }: TransportInit, names: HostNames, shutOut: ShutOut) {
   const dialOpts = { keepAlive: true, lookup: names.lookup };
   return createLibp2p({
     start: false,
@@ -166,7 +167,7 @@ function create({ identity, listen, announce, networkKey, onJoin }: TransportIni
         fastMsgIdFn: ({ from, seqno }) => keyOfGossip(from, seqno),
         maxInboundDataLength: 4 * gossipBytesMax,
         // Many nodes behind one IP address are normal here. The default score would exclude them.
-        scoreParams: { IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
+        scoreParams: { IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0, appSpecificScore: shutOut.gossipScore },
       }),
     },
   });
@@ -186,6 +187,7 @@ class Libp2pTransport implements Transport {
   readonly #turns = new SendTurns();
   readonly #waitingFrames = new WaitingFrames();
   readonly #connectedNodes = new Set<NodeId>();
+  readonly #shutOut: ShutOut;
   /** Consecutive failures of the stream to a peer. */
   readonly #failures = new Map<NodeId, number>();
   readonly #dialKeys = new Set<string>();
@@ -205,9 +207,10 @@ class Libp2pTransport implements Transport {
   #lookTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
-  constructor(libp2p: Libp2p, names: HostNames, { announce, answerMsMax }: TransportInit) {
+  constructor(libp2p: Libp2p, names: HostNames, shutOut: ShutOut, { announce, answerMsMax }: TransportInit) {
     this.#libp2p = libp2p;
     this.#names = names;
+    this.#shutOut = shutOut;
     this.#announce = announce;
     this.#answerMsMax = answerMsMax;
     this.self = libp2p.peerId.toString();
@@ -230,6 +233,7 @@ class Libp2pTransport implements Transport {
       if (topic === undefined || detail.type !== 'signed' || detail.data.byteLength > gossipBytesMax) return;
       events.gossip(detail.from.toString(), topic, detail.data);
     });
+    for (const topic of Object.values(topics)) pubsub.topicValidators.set(topic, this.#shutOut.validateGossip);
     await this.#open();
     for (const topic of Object.values(topics)) pubsub.subscribe(topic);
     this.#lookTimer = setInterval(() => {
@@ -253,6 +257,7 @@ class Libp2pTransport implements Transport {
   #onOpen(connection: Connection): void {
     if (this.#isStopped) return;
     const node = connection.remotePeer.toString();
+    if (this.#shutOut.has(node)) return void this.#shutOut.dismiss(connection);
     let link = this.#links.get(node);
     if (link === undefined) {
       const events = { up: () => this.#onUp(node), failed: () => this.#onLinkFailed(node, connection.remotePeer) };
@@ -327,6 +332,7 @@ class Libp2pTransport implements Transport {
 
   #onStream(stream: Stream, connection: Connection): void {
     const from = connection.remotePeer.toString();
+    if (this.#shutOut.has(from)) return stream.abort(new Error('the node was removed from the cluster'));
     stream.inactivityTimeout = Number.MAX_SAFE_INTEGER;
     const reader = new FrameReader(frameBytesMax, (frame) => {
       // Data that is still buffered when the connection closes would arrive after `disconnected`, so it is ignored.
@@ -463,6 +469,15 @@ class Libp2pTransport implements Transport {
     this.#drop(node);
   }
 
+  shutOut(node: NodeId, notice: Uint8Array): void {
+    if (this.#shutOut.has(node)) return;
+    this.#shutOut.add(node, notice);
+    this.#drop(node);
+    // The id comes from an operator, and need not be a valid one.
+    const isToNode = ({ remotePeer }: Connection): boolean => remotePeer.toString() === node;
+    for (const connection of this.#libp2p.getConnections().filter(isToNode)) void this.#shutOut.dismiss(connection);
+  }
+
   send(node: NodeId, bytes: Uint8Array, waits = false): void {
     if (waits && !this.#connectedNodes.has(node)) this.#waitingFrames.add(node, bytes, performance.now());
     else this.#links.get(node)?.send(bytes);
@@ -520,5 +535,6 @@ function whyNoListener(text: string): string {
  */
 export async function createTransport(init: TransportInit): Promise<Transport> {
   const { names = new HostNames() } = init;
-  return new Libp2pTransport(await create(init, names), names, init);
+  const shutOut = new ShutOut();
+  return new Libp2pTransport(await create(init, names, shutOut), names, shutOut, init);
 }

@@ -101,6 +101,7 @@ const aboutMembers: ReadonlySet<string> = new Set([
   'memberJoined',
   'memberDead',
   'memberLeft',
+  'memberRemoved',
   'drainBegun',
   'drainUndone',
 ]);

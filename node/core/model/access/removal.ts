@@ -9,6 +9,8 @@ export interface Removal {
   removedMs: number;
 }
 
+export type RemovedNode = Removal & { node: NodeId };
+
 /** `force`: the node is removed even if agents cannot be recovered without it. */
 export interface RemovalOrder {
   node: NodeId;

@@ -17,6 +17,7 @@ export const exitReasonAppliers = {
     const member = state.members.get(node);
     const exit = { code, reason, endedMs };
     if (!isCurrent(member, start)) return refuse('the node has started again since');
+    if (state.admissions.removals.has(node)) return refuse('the node was removed');
     if (isKnown(member, exit)) return refuse('that exit is already recorded');
     member.exit = exit;
     const { name } = member.profile;

@@ -10,6 +10,7 @@ const outdating: ReadonlySet<CommandKind> = new Set<CommandKind>([
   'memberJoin',
   'memberDead',
   'memberLeft',
+  'memberRemove',
   'drainBegin',
   'drainUndo',
   'agentsCreate',

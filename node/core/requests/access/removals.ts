@@ -1,0 +1,114 @@
+import type { Serial } from '../../../../consensus/sessions.ts';
+import type { Manager } from '../../controllers/manager.ts';
+import type { Context } from '../../interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import type { Fitness } from '../../membership/fitness.ts';
+import type { RemovalOrder } from '../../model/access/removal.ts';
+import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import { whyNotRemove } from '../../state-machine/access/removal-apply.ts';
+import type { Draft } from '../../state-machine/command.ts';
+import { nameOf } from '../../state-machine/member-name.ts';
+import type { NodeId } from '../../wire/message.ts';
+
+/** A removal that this leader has been asked for and has not answered. */
+interface Asked {
+  order: RemovalOrder;
+  by: Serial;
+  done: Done<'removeNode'>;
+  deadlineMs: number;
+  isProposed: boolean;
+}
+
+/** Time for the node to lose its vote, ms. A voter that is late for a moment does not cause a refusal. */
+const demotedWithinMs = 3_000;
+const askedMax = 64;
+
+/**
+ * Removes nodes on the leader. A voter becomes a learner first, and a leader transfers the leadership before that; the
+ * entry node then repeats the request at the next leader. No step waits for a follower that is being removed
+ * (docs/adr/0055).
+ */
+export class Removals {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #manager: Manager;
+  readonly #fitness: Fitness;
+  readonly #asked = new Set<Asked>();
+
+  constructor(context: Context, decisions: Decisions, manager: Manager, fitness: Fitness) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#manager = manager;
+    this.#fitness = fitness;
+  }
+
+  remove({ node, removedBy, force }: OperationOf<'removeNode'>, by: Serial, done: Done<'removeNode'>): void {
+    const earlier = this.#outcomeOf(node);
+    if (earlier !== undefined) return done(earlier);
+    if (this.#asked.size >= askedMax) return done(refusal(errors.backlogFull({ what: 'removals', max: askedMax })));
+    const order = { node, removedBy, force };
+    const asked = { order, by, done, deadlineMs: this.#context.nowMs + demotedWithinMs, isProposed: false };
+    const error = whyNotRemove(this.#decisions.state, order);
+    if (error !== undefined) return this.#refuse(asked, error);
+    this.#asked.add(asked);
+    this.#onChanged();
+    this.#advance(asked);
+  }
+
+  tick(): void {
+    for (const asked of this.#asked) if (!asked.isProposed) this.#advance(asked);
+  }
+
+  #advance(asked: Asked): void {
+    const { leader } = this.#decisions;
+    if (!this.#decisions.mayLead()) return this.#end(asked, refusal(errors.notLeader({ leader })));
+    const obstacle = this.#prepare(asked.order.node);
+    if (obstacle === undefined) this.#propose(asked, { kind: 'memberRemove', ...asked.order });
+    else if (this.#context.nowMs >= asked.deadlineMs) this.#refuse(asked, obstacle());
+  }
+
+  /** Takes the next step towards a removal. Returns what is in its way; undefined when it can be proposed. */
+  #prepare(node: NodeId): (() => ConclaveError) | undefined {
+    const { state, raft } = this.#decisions;
+    const name = nameOf(state, node);
+    if (!raft.configuration().voters.includes(node) && !state.voters.has(node)) {
+      const reason = this.#manager.logUpgrade.raise('access', node);
+      return reason === undefined ? undefined : () => errors.commandInvalid({ reason });
+    }
+    const silent = this.#manager.voters.silentWithout(node);
+    if (silent !== undefined)
+      return () => errors.removalLosesMajority({ node: name, silent: silent.map((voter) => nameOf(state, voter)) });
+    if (node === this.#context.self) this.#fitness.stepAside('is being removed');
+    return () => errors.commandInvalid({ reason: `${name} did not lose its vote in time` });
+  }
+
+  /** The refusal goes into the log, so that a delayed copy of the request cannot remove the node later. */
+  #refuse(asked: Asked, error: ConclaveError): void {
+    this.#propose(asked, { kind: 'outcome', error: toErrorBody(error) });
+  }
+
+  #propose(asked: Asked, draft: Draft): void {
+    asked.isProposed = true;
+    this.#decisions.propose({ ...draft, by: asked.by }, (result) => {
+      const failure = result.ok ? refusal(errors.outcomeUnknown({ what: 'removal' })) : result;
+      this.#end(asked, this.#outcomeOf(asked.order.node) ?? failure);
+    });
+  }
+
+  #end(asked: Asked, outcome: Outcome<'removeNode'>): void {
+    if (this.#asked.delete(asked)) this.#onChanged();
+    asked.done(outcome);
+  }
+
+  /** A node gets no vote until its removal is decided: a configuration after that entry must not have it as a voter. */
+  #onChanged(): void {
+    this.#manager.voters.beingRemoved = new Set([...this.#asked].map(({ order }) => order.node));
+    this.#manager.touch();
+  }
+
+  #outcomeOf(node: NodeId): Outcome<'removeNode'> | undefined {
+    const removal = this.#decisions.state.admissions.removals.get(node);
+    return removal && { ok: true, result: { node, ...removal } };
+  }
+}

@@ -1,0 +1,59 @@
+import type { RemovalCommand, RemovalOrder } from '../../model/access/removal.ts';
+import { isFork, isOpen } from '../../model/branch.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import type { NodeId } from '../../wire/message.ts';
+import { type Applied, accepted, refuse } from '../applied.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { nameOf } from '../member-name.ts';
+import { hasRecoveryQuorum } from '../sealing.ts';
+
+const agentsNamedMax = 8;
+
+/** Applies the removal of a node. Deterministic, like `apply`. */
+export const removalAppliers = {
+  memberRemove(state: ClusterState, command: RemovalCommand & { atMs: number }, index: number): Applied {
+    const { node, removedBy, atMs } = command;
+    const { admissions } = state;
+    const member = state.members.get(node);
+    const name = member?.profile.name ?? admissions.grants.get(node)?.name ?? nameOf(state, node);
+    if (admissions.removals.has(node)) return refuse(`${name} is removed already`);
+    // A voter that nobody listens to would count against every majority.
+    if (state.voters.has(node)) return refuse(`${name} is still a voter`);
+    const error = whyNotRemove(state, command);
+    if (error !== undefined) return { ok: false, error };
+    const { agents, count } = agentsThatNeed(state, node);
+    admissions.remove(node, { name, removedBy, removedMs: Math.max(0, Math.floor(atMs)) });
+    if (member !== undefined) {
+      // The member stays listed as long as placements name it, like one that left.
+      state.changeMembership(member, 'left', index);
+      member.drain = undefined;
+    }
+    if (state.voterNote?.node === node) state.voterNote = undefined;
+    const loss =
+      count === 0 ? '' : `, although it had state of ${count} ${count === 1 ? 'agent' : 'agents'} that others lack`;
+    const details = { node, name, removedBy, ...(count > 0 && { neededBy: agents }) };
+    return accepted('memberRemoved', `${removedBy} removed ${name} for good${loss}`, details);
+  },
+};
+
+/** Why the removal of a node would lose acknowledged state; undefined when it would not, or the operator accepts that. */
+export function whyNotRemove(state: ClusterState, { node, force }: RemovalOrder): ConclaveError | undefined {
+  if (force === true) return undefined;
+  const { agents, count } = agentsThatNeed(state, node);
+  return count === 0 ? undefined : errors.removalLosesState({ node: nameOf(state, node), agents, count });
+}
+
+/** The agents whose state the other living members cannot recover: the first few, and their number. */
+function agentsThatNeed(state: ClusterState, node: NodeId): { agents: string[]; count: number } {
+  const stays = (other: NodeId): boolean => other !== node && state.isAlive(other);
+  // An epoch that is not active yet counts, too: its activation may follow this entry in the log.
+  const needsReplica = (agent: AgentRecord): boolean =>
+    [agent.active, agent.placement].some(
+      (active) => active?.holders.includes(node) && !hasRecoveryQuorum({ ...agent, active }, stays),
+    );
+  const needsBranch = ({ branches = [] }: AgentRecord): boolean =>
+    branches.some((one) => (isOpen(one) || isFork(one)) && one.keepers.includes(node) && !one.keepers.some(stays));
+  const needy = [...state.agents.on([node]).filter(needsReplica), ...state.agents.autonomous().filter(needsBranch)];
+  const agents = [...new Set(needy.map(({ id }) => id))].sort();
+  return { agents: agents.slice(0, agentsNamedMax), count: agents.length };
+}
