@@ -137,11 +137,13 @@ function read(node: string, text: string): Line[] {
         at_ms?: number | null;
         agent?: string;
         kind?: string;
+        reason?: string;
         msg: string;
       };
       const { time, level = 0, at_ms: happenedMs, agent, kind, msg } = entry;
       if (typeof time !== 'number') throw new TypeError('no line of a node');
       atMs = time;
+      if (msg === 'ending' && entry.reason) return [{ node, atMs, agent, text: `${msg}: ${entry.reason}` }];
       if (kind === undefined) return [{ node, atMs, agent, text: msg }];
       // The placement and the moves of an agent are left to "conclave events".
       if (agent === undefined || level < warnLevel) return [{ node, atMs, agent: undefined, text: msg }];
