@@ -25,6 +25,7 @@ const orders = {
     'metrics',
     'runner',
     'registrants',
+    'discovery',
     'agent-api',
     'json-rpc',
     'remote',

@@ -20,6 +20,7 @@ import { raftCutoff, raftFailover } from './figures/raft_failover_vs_etcd.ts';
 import { raftRestart } from './figures/raft_restart_ms.ts';
 import { raftReads64, raftWriteLatency, raftWrites64, raftWrites256 } from './figures/raft_vs_etcd.ts';
 import { rebalance } from './figures/rebalance.ts';
+import { discover } from './figures/registrants/discover_ms.ts';
 import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
 import { up5 } from './figures/up5_ms.ts';
@@ -38,6 +39,7 @@ export const figures: readonly Figure[] = [
   tracingCost,
   agentsPerGb,
   up5,
+  discover,
   install,
   idleRss,
   idleCpu,

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { AgentPrograms } from '../docker/agent-programs.ts';
 import type { Fleet, FleetNode } from '../docker/fleet.ts';
 import { freePort, isPortTaken } from '../docker/host-port.ts';
 import type { AgentJson, StatusJson } from '../node/cli/commands/status.ts';
@@ -41,8 +42,8 @@ export class Cluster {
    * Starts a cluster. Resolves when all nodes are voters and there is a leader. `close`, or the end of the run,
    * removes the cluster.
    */
-  static async open(bench: Bench, nodes: number): Promise<Cluster> {
-    const { fleet, home } = await openBenchFleet(bench, 'processes', nodes);
+  static async open(bench: Bench, nodes: number, programs?: AgentPrograms): Promise<Cluster> {
+    const { fleet, home } = await openBenchFleet(bench, 'processes', nodes, programs);
     const close = bench.scratch.defer(() => removeFleet(fleet));
     await bringUp({ fleet, home, count: nodes, signal: bench.signal });
     const cluster = new Cluster(bench, fleet, await signToken(home), close);
@@ -176,11 +177,16 @@ export interface Settled {
 }
 
 /** Creates a fleet for one figure without starting any nodes. */
-export async function openBenchFleet(bench: Bench, kind: 'docker' | 'processes', nodes: number) {
+export async function openBenchFleet(
+  bench: Bench,
+  kind: 'docker' | 'processes',
+  nodes: number,
+  programs: AgentPrograms = {},
+) {
   const name = `bench-${process.pid}-${++clusters}`;
   const { distDirectory, dockerfile, scratch } = bench;
   const portFirst = await freePortsFrom(nodes);
-  return openFleet({ name, home: join(scratch.directory, name), kind, portFirst, distDirectory, dockerfile });
+  return openFleet({ name, home: join(scratch.directory, name), kind, portFirst, distDirectory, dockerfile, programs });
 }
 
 /** Removes a fleet. The nodes get SIGKILL first, since they need no graceful shutdown. */

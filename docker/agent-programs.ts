@@ -12,6 +12,14 @@ export interface AgentPrograms {
   containers?: readonly string[] | undefined;
   /** Networks in which the nodes may call containers that register, and so run `remote` agents there. */
   registrantNetworks?: readonly string[] | undefined;
+  /** Docker networks on which the nodes look for such containers. Listing one gives the nodes access to the engine. */
+  discover?: readonly string[] | undefined;
+}
+
+/** The option for which the nodes need the engine; undefined if they do not. */
+export function engineOption({ containers = [], discover = [] }: AgentPrograms = {}): string | undefined {
+  if (containers.length > 0) return '--containers';
+  return discover.length > 0 ? '--discover' : undefined;
 }
 
 /** Path of the engine's socket in a node's container. /var/run may be a link, and the root file system is read-only. */
@@ -26,10 +34,10 @@ export interface NodeEngine {
 }
 
 /** Finds the engine's socket for nodes that run as processes of this machine. Throws `FleetError`. */
-export async function localEngineSocket(): Promise<string> {
+export async function localEngineSocket(option: string): Promise<string> {
   const refused = (reason: string): FleetError =>
     new FleetError(
-      `The nodes cannot be given the Docker engine: ${reason}. Nothing was changed. Leave "--containers" out, or use an ` +
+      `The nodes cannot be given the Docker engine: ${reason}. Nothing was changed. Leave "${option}" out, or use an ` +
         'engine of this machine, with DOCKER_HOST=unix:///var/run/docker.sock.',
     );
   const { host, source } = await findEndpoint().catch((error: Error) => {
@@ -41,13 +49,17 @@ export async function localEngineSocket(): Promise<string> {
 
 /** Returns the environment variables that tell a node which interpreters and images it may use. */
 export function programVariables(
-  { interpreters = [], containers = [], registrantNetworks = [] }: AgentPrograms,
+  { interpreters = [], containers = [], registrantNetworks = [], discover = [] }: AgentPrograms,
   socketPath = socketInNode,
 ): Record<string, string> {
   return {
     ...(interpreters.length > 0 && { CONCLAVE_INTERPRETERS: interpreters.join(',') }),
     ...(containers.length > 0 && { CONCLAVE_CONTAINERS: socketPath, CONCLAVE_CONTAINER_IMAGES: containers.join(',') }),
     ...(registrantNetworks.length > 0 && { CONCLAVE_REGISTRANT_NETWORKS: registrantNetworks.join(',') }),
+    ...(discover.length > 0 && {
+      CONCLAVE_DISCOVERY_SOCKET: socketPath,
+      CONCLAVE_DISCOVERY_NETWORKS: discover.join(','),
+    }),
   };
 }
 

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { finished } from 'node:stream/promises';
 import type { ContainerCreateOptions, NetworkCreateOptions, NetworkInspectInfo } from 'dockerode';
 import { type AdminAddress, findAdminAddress } from './admin-address.ts';
-import type { AgentPrograms, NodeEngine } from './agent-programs.ts';
+import { type AgentPrograms, engineOption, type NodeEngine } from './agent-programs.ts';
 import {
   adminNetworkOf,
   adminPort,
@@ -152,6 +152,7 @@ class ContainerFleet implements DockerFleet {
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
       let start: Starts<number>['start'] = async () => {};
       if (missing.length > 0) {
+        await this.#checkDiscovered();
         const secrets = await this.#secrets(present, undo);
         // The networks are created after the image is ready: a pull may take minutes, and an `up` that is killed
         // meanwhile leaves nothing behind.
@@ -207,13 +208,26 @@ class ContainerFleet implements DockerFleet {
     return (await this.list()).find((one) => one.number === number);
   }
 
-  /** Returns access to the engine, only for nodes that run agents in containers. */
+  /** Returns access to the engine, only for nodes that run agents in containers or look for containers. */
   async #nodeEngine(image: string, notices: Set<string>): Promise<NodeEngine | undefined> {
-    const { containers = [] } = this.#options.programs ?? {};
-    if (containers.length === 0) return undefined;
-    const { engine, notices: found } = await findNodeEngine(this.engine, image, this.name);
-    for (const notice of found) notices.add(notice);
+    const option = engineOption(this.#options.programs);
+    if (option === undefined) return undefined;
+    const { engine, notices: found } = await findNodeEngine(this.engine, image, this.name, option);
+    for (const notice of option === '--containers' ? found : []) notices.add(notice);
     return engine;
+  }
+
+  /** New nodes are attached to the networks that they watch, so these have to exist. Throws `FleetError`. */
+  async #checkDiscovered(): Promise<void> {
+    const { discover = [] } = this.#options.programs ?? {};
+    if (discover.length === 0) return;
+    const names = (await this.engine.listNetworks()).map(({ Name }) => Name);
+    const unknown = discover.find((name) => !names.includes(name));
+    if (unknown === undefined) return;
+    throw new FleetError(
+      `The Docker engine has no network ${JSON.stringify(unknown)}. Nothing was changed. "docker network ls" lists ` +
+        'its networks, and "docker network create" makes one.',
+    );
   }
 
   /** Lists what exists of this cluster, and reads the settings that its nodes share. */
@@ -367,6 +381,8 @@ class ContainerFleet implements DockerFleet {
     try {
       await this.#putSecrets(container.id, secrets);
       await this.#attach(container.id, number);
+      for (const name of new Set(programs.discover))
+        await this.engine.getNetwork(name).connect({ Container: container.id });
       await container.start();
     } catch (error) {
       // The node never ran, so no other node relies on it.

@@ -24,6 +24,7 @@ export interface KeptSettings {
 const optionOf: Readonly<Record<string, string>> = {
   CONCLAVE_INTERPRETERS: '--interpreters',
   CONCLAVE_CONTAINER_IMAGES: '--containers',
+  CONCLAVE_DISCOVERY_NETWORKS: '--discover',
   CONCLAVE_REGISTRANT_NETWORKS: '--registrant-networks',
 };
 

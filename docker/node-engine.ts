@@ -53,7 +53,12 @@ function describeLimits(info: Readonly<Record<string, unknown>>): string[] {
  * when the engine is rootless, in a virtual machine (Docker Desktop, Colima) or on another machine. Throws
  * `FleetError`.
  */
-export async function findNodeEngine(engine: Engine, image: string, cluster: string): Promise<Found> {
+export async function findNodeEngine(
+  engine: Engine,
+  image: string,
+  cluster: string,
+  option = '--containers',
+): Promise<Found> {
   const { host } = engine.endpoint;
   const own = host.startsWith('unix://') ? [host.slice('unix://'.length)] : [];
   const info = (await engine.info()) as Record<string, unknown>;
@@ -72,7 +77,7 @@ export async function findNodeEngine(engine: Engine, image: string, cluster: str
   }
   throw new FleetError(
     `The nodes cannot be given the Docker engine: no socket of it works in their containers (${problems.join('; ')}). ` +
-      'No node was started. Leave "--containers" out, or use an engine whose socket containers may have.',
+      `No node was started. Leave "${option}" out, or use an engine whose socket containers may have.`,
     69,
   );
 }

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
+import { type DiscoverySettings, placesOf } from './core/interface/discovery.ts';
 import { imagePattern } from './core/model/container-spec.ts';
 import { eventLevels } from './core/model/event-codes.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
@@ -12,6 +13,7 @@ import {
   whatIsWrongWithName,
 } from './core/primitives/name-text.ts';
 import type { Profile } from './core/wire/message.ts';
+import { readDiscovery } from './discovery-settings.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
@@ -71,6 +73,7 @@ export interface Environment {
   interpreters: Map<string, string>;
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
+  discovery: DiscoverySettings | undefined;
   webhook: WebhookSettings | undefined;
   /** The networks in which this node may call registered containers. */
   registrantNetworks: string[];
@@ -108,7 +111,7 @@ function readAddresses(name: string, parts: readonly string[], { read, problem, 
   });
 }
 
-/** Largest number of capabilities of a node, including those for interpreters and images. */
+/** Largest number of capabilities of a node, including those for interpreters, images and discovery. */
 const capabilitiesMax = 64;
 const interpretersMax = 16;
 
@@ -210,6 +213,23 @@ function readKeyFiles(variables: Variables, text: Read, needed: Read) {
   };
 }
 
+/** Reads the capabilities that the operator named, and the settings that add further ones. */
+function readCapabilities(
+  variables: Variables,
+  text: (name: string, otherwise: string) => string,
+  list: (name: string) => string[],
+): Pick<Environment, 'capabilities' | 'interpreters' | 'containers' | 'discovery'> {
+  const interpreters = readInterpreters(list('CONCLAVE_INTERPRETERS'));
+  const images = list('CONCLAVE_CONTAINER_IMAGES');
+  const containers = readContainers(variables['CONCLAVE_CONTAINERS'], images, variables['CONCLAVE_CONTAINER_OWNER']);
+  const discovery = readDiscovery(text, list);
+  const named = new Set(
+    list('CONCLAVE_CAPABILITIES').map((one) => readName('CONCLAVE_CAPABILITIES', one, 'gpu,cuda=12.4')),
+  );
+  const added = interpreters.size + images.length + (discovery ? placesOf(discovery).length : 0);
+  return { capabilities: [...named].slice(0, capabilitiesMax - added), interpreters, containers, discovery };
+}
+
 /** Reads and checks the CONCLAVE_ variables. Throws `EnvironmentError` for the first invalid one. */
 export function readEnvironment(given: Variables): Environment {
   const variables = plainValues(given);
@@ -242,13 +262,6 @@ export function readEnvironment(given: Variables): Environment {
   };
   const addresses = (name: string, otherwise: string, kind: AddressKind): string[] =>
     readAddresses(name, list(name, otherwise), kind);
-  const interpreters = readInterpreters(list('CONCLAVE_INTERPRETERS'));
-  const images = list('CONCLAVE_CONTAINER_IMAGES');
-  const owner = variables['CONCLAVE_CONTAINER_OWNER'];
-  const containers = readContainers(variables['CONCLAVE_CONTAINERS'], images, owner);
-  const capabilities = new Set(
-    list('CONCLAVE_CAPABILITIES').map((one) => readName('CONCLAVE_CAPABILITIES', one, 'gpu,cuda=12.4')),
-  );
   const adminPort = whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535);
   return {
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
@@ -266,11 +279,9 @@ export function readEnvironment(given: Variables): Environment {
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
-    capabilities: [...capabilities].slice(0, capabilitiesMax - interpreters.size - (containers?.images.length ?? 0)),
+    ...readCapabilities(variables, text, list),
     offer: readOffer(list),
     agentsMax: whole('CONCLAVE_AGENTS_MAX', 1_000, 1, 100_000),
-    interpreters,
-    containers,
     typesDirectory: variables['CONCLAVE_TYPES'],
     agentVariablesFile: variables['CONCLAVE_AGENT_ENV_FILE'] || undefined,
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,

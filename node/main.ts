@@ -9,6 +9,7 @@ import { BearerCheck } from './api/bearer.ts';
 import { reportJson } from './api/json/views.ts';
 import { createServer } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
+import { placesOf } from './core/interface/discovery.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
 import { Node } from './core/node.ts';
@@ -18,6 +19,7 @@ import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
+import { Discovery } from './runtime/discovery/discovery.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
@@ -78,6 +80,7 @@ let lastMoment: NodeJS.Timeout | undefined;
 let askedAtMs: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
+let discovery: Discovery | undefined;
 let tracing: Tracing | undefined;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
@@ -298,7 +301,8 @@ function createHost(
   const { interpreters, containers, offer } = environment;
   const programs = [...interpreters.keys()].map(interpreterCapability);
   const images = (containers?.images ?? []).map(imageCapability);
-  const capabilities = [...environment.capabilities, ...programs, ...images];
+  const places = environment.discovery ? placesOf(environment.discovery).map((place) => `discovery:${place}`) : [];
+  const capabilities = [...environment.capabilities, ...programs, ...images, ...places];
   return new LiveHost({
     transport,
     store,
@@ -353,6 +357,12 @@ function createRegistrantCalls(environment: Environment, { transport }: Parts, h
     ask: (operation) => host().ask(operation),
     dispatch: (event) => host().dispatch(event),
   });
+}
+
+function createDiscovery({ discovery: settings }: Environment, host: LiveHost): Discovery | undefined {
+  return (
+    settings && new Discovery({ settings, client: registrantCalls.client, ask: (operation) => host.ask(operation) })
+  );
 }
 
 function createWebhookSender(
@@ -428,6 +438,7 @@ function openServer(
         ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
         : host.ask(operation, ...more),
     nodeName: name,
+    discovery,
     startSpan: tracing?.startRequest,
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
@@ -485,6 +496,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, keys: parts, log });
+  discovery = createDiscovery(environment, host);
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
@@ -510,6 +522,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   watchLoad(host);
   awaitAdmission(host, () => {
     parts.admission.resolve();
+    discovery?.start();
     // Node.js itself stores it only when a process ends in order. The other nodes of this machine start faster with it.
     flushCompileCache();
     const returned = (): void => reportEvent('rejoined', 'it is a member again, as a new node', {});

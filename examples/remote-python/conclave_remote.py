@@ -289,8 +289,11 @@ def _encode(message):
 
 
 def _options():
-    parser = argparse.ArgumentParser(description="Registers with a cluster. The token is read from CONCLAVE_TOKEN.")
-    parser.add_argument("--nodes", required=True, help="addresses of the API of some nodes, with commas between them")
+    parser = argparse.ArgumentParser(
+        description="Registers with a cluster, with the token in CONCLAVE_TOKEN. Without --nodes it waits to be discovered, "
+        "and accepts calls that are signed with CONCLAVE_AGENT_SECRET."
+    )
+    parser.add_argument("--nodes", default="", help="addresses of the API of some nodes, with commas between them")
     parser.add_argument("--name", default=socket.gethostname())
     parser.add_argument("--host", default="127.0.0.1", help="address at which the nodes reach this program")
     parser.add_argument("--port", type=int, default=0)
@@ -299,7 +302,8 @@ def _options():
     parser.add_argument("--lease-ms", type=int, default=10_000)
     parser.add_argument("--websocket", action="store_true", help="be called over WebSockets, not over HTTP")
     options = parser.parse_args()
-    options.token = os.environ.get("CONCLAVE_TOKEN") or parser.error("CONCLAVE_TOKEN is not set")
+    needed = "CONCLAVE_TOKEN" if options.nodes else "CONCLAVE_AGENT_SECRET"
+    options.token = os.environ.get(needed) or parser.error(needed + " is not set")
     return options
 
 
@@ -308,8 +312,13 @@ def serve(types):
     options = _options()
     server = Server((options.host, options.port), Handler)
     server.registration = Registration(types, options, f"http://{options.host}:{server.server_port}")
+    if not options.nodes:
+        server.registration.secret = options.token
     threading.Thread(target=server.serve_forever, daemon=True).start()
     stopping = threading.Event()
     for name in (signal.SIGTERM, signal.SIGINT):
         signal.signal(name, lambda *_: stopping.set())
-    server.registration.keep(stopping)
+    if options.nodes:
+        server.registration.keep(stopping)
+    else:
+        stopping.wait()

@@ -16,6 +16,7 @@ import { servePage } from './page-files.ts';
 import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
+import { noDiscovery } from './routes/registrants/discovery-routes.ts';
 import type { Api, Route } from './routes/route.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from './streams/event-stream.ts';
 import { EventTickets } from './streams/event-tickets.ts';
@@ -38,6 +39,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   corsOrigins?: readonly string[];
   /** Directory of the built page, with a slash at its end. Without one, the server has no page. */
   pageDirectory?: URL;
+  /** Undefined unless this node looks for containers. */
+  discovery?: Api['discovery'] | undefined;
   /** Undefined while tracing is off. */
   startSpan?: StartRequestSpan | undefined;
   eventStream?: Partial<EventStreamLimits>;
@@ -108,7 +111,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
 }
 
 function servicesOf(init: ServerInit): Api {
-  const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes } = init;
+  const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, discovery = noDiscovery } = init;
   const headers = (): Record<string, string> => {
     const leader = init.leader();
     return {
@@ -121,7 +124,20 @@ function servicesOf(init: ServerInit): Api {
   const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
   const tickets = new EventTickets(init.ticketKey);
-  return { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, events, taskStreams, tickets, headers };
+  return {
+    ask,
+    nodeName,
+    isRevoked,
+    reports,
+    ready,
+    metrics,
+    builtinTypes,
+    events,
+    taskStreams,
+    tickets,
+    discovery,
+    headers,
+  };
 }
 
 /** Knows the methods of each path, for the header `Allow` (RFC 9110, section 10.2.1). */

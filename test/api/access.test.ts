@@ -57,6 +57,7 @@ const read = [
   'GET /types/:type',
   'GET /groups',
   'GET /groups/:group',
+  'GET /discovery',
   'GET /registrants',
   'GET /registrants/:registrant',
   'GET /events',
@@ -79,6 +80,7 @@ const task = [
 ];
 const operate = [
   ...task,
+  'POST /discovery/scan',
   'POST /agents/deploy',
   'DELETE /agents/:agent',
   'POST /agents/:agent/migrate',

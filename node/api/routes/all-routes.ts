@@ -16,6 +16,7 @@ import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
 import { planRoutes } from './plan-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
+import { discoveryRoutes } from './registrants/discovery-routes.ts';
 import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
 import { summaryRoutes } from './summary-routes.ts';
@@ -41,6 +42,7 @@ export const allRoutes: readonly Route[] = [
   ...typeRoutes,
   ...groupRoutes,
   ...registrantRoutes,
+  ...discoveryRoutes,
   ...eventRoutes,
   ...accountRoutes,
   ...auditRoutes,

@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
+import type { DiscoverySource } from '../../core/interface/discovery.ts';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import type { RequesterLine } from '../../core/model/access/requester.ts';
@@ -25,6 +26,7 @@ export interface Api {
   /** Name of this node. */
   nodeName: string;
   reports: ReportSource;
+  discovery: DiscoverySource;
   events: EventStream;
   taskStreams: TaskStreams;
   tickets: EventTickets;

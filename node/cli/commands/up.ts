@@ -42,6 +42,8 @@ export interface UpOptions extends ClusterOptions {
   containers?: string[] | undefined;
   /** Networks in which the nodes may call containers that register. */
   registrantNetworks?: string[] | undefined;
+  /** Docker networks on which the nodes look for containers. */
+  discover?: string[] | undefined;
   /** Time limit for the cluster to form, ms. */
   timeoutMs?: number | undefined;
 }
@@ -120,6 +122,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
       interpreters: options.interpreters,
       containers: options.containers,
       registrantNetworks: options.registrantNetworks,
+      discover: options.discover,
     },
   });
   if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);

@@ -5,7 +5,12 @@ import { getCompileCacheDir } from 'node:module';
 import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type AgentPrograms, localEngineSocket, programVariables } from '../../../docker/agent-programs.ts';
+import {
+  type AgentPrograms,
+  engineOption,
+  localEngineSocket,
+  programVariables,
+} from '../../../docker/agent-programs.ts';
 import type { HealthCheck, HostSettings, OnProgress, UpResult } from '../../../docker/fleet.ts';
 import {
   checkClusterName,
@@ -89,7 +94,8 @@ const nameOf = ({ name, hostSettings }: ProcessRecord): string => hostSettings?.
 
 /** Returns the settings of a node's last start. */
 function settingsOf({ settings = {}, programs = {} }: ProcessRecord): Record<string, string> {
-  return { ...settings, ...programVariables(programs, settings['CONCLAVE_CONTAINERS'] ?? '/var/run/docker.sock') };
+  const socket = settings['CONCLAVE_CONTAINERS'] ?? settings['CONCLAVE_DISCOVERY_SOCKET'] ?? '/var/run/docker.sock';
+  return { ...settings, ...programVariables(programs, socket) };
 }
 
 /** Returns only the programs that are set, so that the others keep their values. */
@@ -97,13 +103,14 @@ const definedIn = (programs: AgentPrograms = {}): AgentPrograms =>
   Object.fromEntries(Object.entries(programs).filter(([, value]) => value !== undefined));
 
 /**
- * Returns the socket of the engine for agents in containers: that of the Docker command line, unless the settings name
+ * Returns the socket of the engine for agents in containers, or for discovery: that of the Docker command line, unless the settings name
  * one.
  */
 async function engineSettings({ programs, settings = {} }: ProcessRecord): Promise<Record<string, string>> {
-  const { containers = [] } = programs ?? {};
-  if (containers.length === 0 || 'CONCLAVE_CONTAINERS' in { ...settings, ...settingsNow() }) return {};
-  return { CONCLAVE_CONTAINERS: await localEngineSocket() };
+  const option = engineOption(programs);
+  const variable = option === '--containers' ? 'CONCLAVE_CONTAINERS' : 'CONCLAVE_DISCOVERY_SOCKET';
+  if (option === undefined || variable in { ...settings, ...settingsNow() }) return {};
+  return { [variable]: await localEngineSocket(option) };
 }
 
 export interface ProcessFleetOptions {

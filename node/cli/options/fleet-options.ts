@@ -56,5 +56,9 @@ export function withFleetOptions(command: Command): Command {
       '--registrant-networks <cidr...>',
       'networks in which the nodes may call containers that register',
       withNetworks,
+    )
+    .option(
+      '--discover <network...>',
+      'Docker networks whose labelled containers may run agents; gives the nodes access to the engine',
     );
 }

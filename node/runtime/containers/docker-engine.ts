@@ -61,7 +61,7 @@ const listBytesMax = 64 * 1024 * 1024;
 const fieldsOf = (value: unknown): Fields => (isObject(value) ? value : {});
 
 /**
- * A client for the part of the Docker Engine API that agents need, over the engine's socket. Every request has a time
+ * A client for the part of the Docker Engine API that agents and discovery need, over the engine's socket. Every request has a time
  * limit, and every response a size limit. All methods throw `EngineError`.
  */
 export class DockerEngine {
@@ -119,12 +119,51 @@ export class DockerEngine {
   /** Lists the containers that have all of these labels, running or not. */
   async list(labels: readonly string[]): Promise<{ id: string; labels: Record<string, unknown> }[]> {
     const filters = encodeURIComponent(JSON.stringify({ label: labels }));
-    const path = `/containers/json?all=true&filters=${filters}`;
+    const listed = await this.#list(`/containers/json?all=true&filters=${filters}`);
+    return listed.map(({ Id: id, Labels: found }) => ({ id: String(id), labels: fieldsOf(found) }));
+  }
+
+  /** Lists the containers that run, or are paused, on any of these networks, as the engine describes them. */
+  async running(networks: readonly string[]): Promise<Fields[]> {
+    const path = `/containers/json?filters=${encodeURIComponent(JSON.stringify({ network: networks }))}`;
+    return this.#list(path);
+  }
+
+  async #list(path: string): Promise<Fields[]> {
     const listed = await this.#ask({ method: 'GET', path, answerBytesMax: listBytesMax });
     if (!Array.isArray(listed)) throw new EngineError('it answered with no list of containers');
-    return (listed as unknown[]).map((one) => {
-      const { Id: id, Labels: found } = fieldsOf(one);
-      return { id: String(id), labels: fieldsOf(found) };
+    return listed.map(fieldsOf);
+  }
+
+  /** Returns the engine's answer to a GET request, unchecked. */
+  read(path: string): Promise<unknown> {
+    return this.#ask({ method: 'GET', path });
+  }
+
+  /** Opens the stream of the engine's events. The time limit applies only until it is open. */
+  events(filters: Readonly<Record<string, string[]>>, signal: AbortSignal): Promise<IncomingMessage> {
+    const query = `filters=${encodeURIComponent(JSON.stringify(filters))}`;
+    return this.#inVersion((version) => this.#open(`/v${version}/events?${query}`, signal));
+  }
+
+  #open(path: string, signal: AbortSignal): Promise<IncomingMessage> {
+    const { socketPath, timeoutMs, answerBytesMax } = this.#init;
+    return new Promise((resolve, reject) => {
+      const outgoing = request({ socketPath, path, agent: false, headers: { host: 'docker' }, signal });
+      const timer = setTimeout(() => outgoing.destroy(this.#silent()), timeoutMs);
+      const fail = (error: Error): void => {
+        clearTimeout(timer);
+        reject(this.#why(error));
+      };
+      outgoing.on('error', fail);
+      outgoing.once('response', (answer) => {
+        const { statusCode: status = 0 } = answer;
+        if (status !== 200)
+          return void this.#read(answer, answerBytesMax).then((text) => fail(refusal(status, text)), fail);
+        clearTimeout(timer);
+        resolve(answer);
+      });
+      outgoing.end();
     });
   }
 

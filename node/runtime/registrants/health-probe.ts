@@ -24,18 +24,22 @@ function confirms({ id, source, protocol, metadata }: Registrant, health: Fields
   return metadata.agent_id === undefined || metadata.agent_id === health.agent_id;
 }
 
-/**
- * Asks a registrant's `/health`. Resolves with the failure, if any, and never rejects. A reason repeats nothing of the
- * answer, which may be a neighbour's.
- */
+/** Reads a program's `/health`. A reason repeats nothing of the answer, which may be a neighbour's. Throws `CallFailed`. */
+export async function askHealth(client: GuardedClient, base: string): Promise<{ health: Fields } | { reason: string }> {
+  const url = `${base}/health`;
+  const { status, body } = await client.request(url, probeLimits);
+  if (status !== 200) return { reason: `${url} answers with status ${status}` };
+  const health = objectIn(body);
+  return health === undefined ? { reason: `${url} does not answer with a JSON object` } : { health };
+}
+
+/** Asks whether a registrant is there. Resolves with the failure, if any, and never rejects. */
 export async function probe(client: GuardedClient, registrant: Registrant): Promise<ReachFailure | undefined> {
   const url = `${registrant.url}/health`;
   try {
-    const { status, body } = await client.request(url, probeLimits);
-    if (status !== 200) return { reason: `${url} answers with status ${status}` };
-    const health = objectIn(body);
-    if (health === undefined) return { reason: `${url} does not answer with a JSON object` };
-    if (confirms(registrant, health)) return undefined;
+    const answer = await askHealth(client, registrant.url);
+    if ('reason' in answer) return answer;
+    if (confirms(registrant, answer.health)) return undefined;
     const field = registrant.protocol === 'conclave' ? `the "id" ${registrant.id}` : 'the "agent_id" of the metadata';
     return { reason: `the program at ${url} does not confirm this registration: its answer lacks ${field}` };
   } catch (error) {

@@ -4,11 +4,13 @@ import { partOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { print } from '../../output/output.ts';
 import { containersTable, containerText } from './containers-text.ts';
+import { discover } from './discover.ts';
 
 const examples = `
 Examples:
   conclave containers
   conclave containers worker-1 --json
+  conclave containers --discover trading-network
   conclave containers remove worker-1`;
 
 const pathOf = (container: string): string => `/registrants/${partOf(container)}`;
@@ -20,9 +22,14 @@ export function registerContainers(program: Command, session: Session): void {
     .command('containers')
     .argument('[container]', 'name or id')
     .description('list the containers that work for the cluster, or show one')
+    .option('--discover <network>', 'show what runs on a Docker network or in a scanned subnet, and what is usable')
     .addHelpText('after', examples)
-    .action((container: string | undefined) =>
+    .action((container: string | undefined, options: { discover?: string }) =>
       session.withClient(async (client, { json }) => {
+        if (options.discover !== undefined) {
+          session.exitCode = await discover(client, options.discover, console, json);
+          return;
+        }
         if (container !== undefined) {
           const one = await client.get<RegistrantAnswer>(pathOf(container));
           return print(console, json, one, () => containerText(one));
