@@ -7,6 +7,7 @@ import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
 import { BearerCheck } from './api/bearer.ts';
 import { reportJson } from './api/json/views.ts';
+import { serveCall } from './api/routes/hub/serve-call.ts';
 import { createServer } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import { placesOf } from './core/interface/discovery.ts';
@@ -81,6 +82,7 @@ let askedAtMs: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
 let discovery: Discovery | undefined;
+let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
@@ -203,6 +205,7 @@ async function openParts(environment: Environment) {
     // Without a network key, other nodes do not accept this node's tickets.
     ticketKey: new Uint8Array(hkdfSync('sha256', networkKey ?? randomBytes(32), '', 'tickets for events', 32)),
     builtinTypes,
+    inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     agentVariables,
     receiver,
   };
@@ -326,6 +329,7 @@ function createHost(
         settings: {
           votersMax: environment.voters,
           leaseReads: environment.leaseReads,
+          inboxSource: parts.inboxSource,
           webhookLevel: environment.webhook?.level,
         },
       });
@@ -340,6 +344,7 @@ function createHost(
       logReport(report, log);
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
+    serveCall: (call, ttlMs) => serveCall(server, call, ttlMs),
     spans: tracing?.spans,
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
@@ -439,6 +444,7 @@ function openServer(
         : host.ask(operation, ...more),
     nodeName: name,
     discovery,
+    callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
@@ -504,7 +510,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     await delay(lastMessagesMs);
   };
   if (rejoin !== undefined) reportEvent('storeDamaged', rejoin.text, { reason: rejoin.reason, aside: rejoin.aside });
-  const server = await openServer(environment, parts, host, reports, log);
+  server = await openServer(environment, parts, host, reports, log);
   leave = () => {
     askedAtMs ??= performance.now();
     host.dispatch({ type: 'stop' });

@@ -118,6 +118,7 @@ function bundles() {
       outfile: 'dist/tracing.mjs',
       minifyWhitespace: true,
     },
+    { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },

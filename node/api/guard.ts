@@ -3,7 +3,7 @@ import type { Outcome } from '../core/interface/operation.ts';
 import { ConclaveError, errors } from '../core/model/errors.ts';
 import { validate } from '../core/requests/operation-table.ts';
 import type { BearerCheck } from './bearer.ts';
-import { type Caller, checkRole, checkScope, hasScope } from './routes/access.ts';
+import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope } from './routes/access.ts';
 import type { Api, Route } from './routes/route.ts';
 
 /** The type of an agent; undefined when there is none of that name. Throws when the cluster cannot tell. */
@@ -19,16 +19,17 @@ async function typeOf(api: Api, agent: string): Promise<string | undefined> {
 
 /** Returns the hook that refuses a request unless its token, or its ticket, allows the route. */
 export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHookHandler {
-  const checkCaller = (caller: Caller): void => {
+  const checkCaller = (caller: Caller, { params }: FastifyRequest): void => {
     if (caller.id !== undefined && api.isRevoked(caller.id)) throw errors.tokenInvalid({ reason: 'it was revoked' });
     checkRole(caller, route);
+    checkInboxAccess(caller, route, params as object);
   };
   const check = async (request: FastifyRequest): Promise<void> => {
     const { authorization } = request.headers;
     const { ticket } = request.query as { ticket?: string };
     if (route.takesTicket && authorization === undefined && ticket !== undefined) return api.tickets.check(ticket);
     const caller = bearer.known(authorization) ?? (await bearer.check(authorization));
-    checkCaller(caller);
+    checkCaller(caller, request);
     if (hasScope(caller) && !route.isForAnyScope)
       await checkScope(caller, request.params as object, (agent) => typeOf(api, agent));
     request.caller = caller;
@@ -41,7 +42,7 @@ export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHoo
     const caller = bearer.known(request.headers.authorization);
     if (caller === undefined || hasScope(caller)) return void admit(request, done);
     // Known tokens, which most are, need no asynchronous check.
-    checkCaller(caller);
+    checkCaller(caller, request);
     request.caller = caller;
     done();
   };

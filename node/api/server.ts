@@ -15,6 +15,8 @@ import { buildLazyValidator } from './lazy-validation.ts';
 import { servePage } from './page-files.ts';
 import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
+import { type CallContainer, createHub } from './routes/hub/hub.ts';
+import { proxyBase, proxyRoutes } from './routes/hub/proxy-routes.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
 import { noDiscovery } from './routes/registrants/discovery-routes.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -43,6 +45,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   discovery?: Api['discovery'] | undefined;
   /** Undefined while tracing is off. */
   startSpan?: StartRequestSpan | undefined;
+  /** The guarded client, through which the proxy calls containers. */
+  callContainer: CallContainer;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
 }
@@ -99,13 +103,13 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     }
     send(reply, problem);
   });
-  for (const route of allRoutes) register(server, route, api, bearer);
+  for (const route of allRoutes) if (!proxyRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
-    // Values are raw bytes, whatever their content type is.
+    // Values and proxied bodies are raw bytes, whatever their content type is.
     raw.removeAllContentTypeParsers();
     raw.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
-    for (const route of kvRoutes) register(raw, route, api, bearer);
+    for (const route of [...kvRoutes, ...proxyRoutes]) register(raw, route, api, bearer);
   });
   return server;
 }
@@ -125,6 +129,7 @@ function servicesOf(init: ServerInit): Api {
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
   const tickets = new EventTickets(init.ticketKey);
   return {
+    hub: createHub(init.self, init.callContainer),
     ask,
     nodeName,
     isRevoked,
@@ -224,10 +229,10 @@ function send(reply: FastifyReply, problem: Problem): void {
   else void reply.type(json).send(body);
 }
 
-/** Removes a trailing slash, which many clients add. Keys keep theirs: `a/` must not mean `a`. */
+/** Removes a trailing slash, which many clients add. Keys and proxied paths keep theirs: `a/` must not mean `a`. */
 function withoutLastSlash(url: string): string {
   const path = pathOf(url);
-  const isOver = path.endsWith('/') && path !== '/' && !path.startsWith('/api/v1/kv/');
+  const isOver = path.endsWith('/') && path !== '/' && !path.startsWith('/api/v1/kv/') && !path.startsWith(proxyBase);
   return isOver ? path.slice(0, -1) + url.slice(path.length) : url;
 }
 

@@ -15,6 +15,7 @@ import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
+import { registerHub } from './commands/hub/hub.ts';
 import { kill } from './commands/kill.ts';
 import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
@@ -82,7 +83,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   ],
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
-  Tasks: ['task', 'publish', 'tasks'],
+  Tasks: ['task', 'publish', 'tasks', 'hub'],
   'Keys and values': ['kv'],
   Failures: ['recover-agent', 'recover', 'sim'],
 };
@@ -136,6 +137,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerDrain(program, session);
   registerPlan(program, session);
   registerLead(program, session);
+  registerHub(program, session);
   registerRebalance(program, session);
   registerKvCommands(program, session);
   registerApiCommand(program, session);

@@ -32,6 +32,7 @@ import { withValidTrace } from './model/trace-context.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
+import { HubParts } from './requests/hub/parts.ts';
 import { isUrgent, validate } from './requests/operation-table.ts';
 import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
@@ -153,6 +154,7 @@ export class Node {
   readonly #operator: Operator;
   readonly #views: Views;
   readonly #requests: Requests;
+  readonly #hub: HubParts;
   readonly #membership: Membership;
   readonly #removed: RemovedNodes;
   readonly #reportedEvents: ReportedEvents;
@@ -219,16 +221,9 @@ export class Node {
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
     this.#operator = operator;
-    this.#requests = new Requests({
-      context,
-      decisions,
-      peers,
-      hosting,
-      views,
-      operator,
-      autonomy,
-      events: this.#taskEvents,
-    });
+    this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
+    const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub };
+    this.#requests = new Requests({ ...parts, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     this.#removed = new RemovedNodes(context, state, peers, (removal) => this.#requests.onOwnRemoval(removal));
@@ -338,6 +333,7 @@ export class Node {
     this.#hosting.tick();
     this.#autonomy.tick();
     this.#requests.tick();
+    this.#hub.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
     this.#probes.tick();
@@ -430,6 +426,7 @@ export class Node {
         );
       }
     },
+    callServed: ({ request, outcome }) => this.#hub.nodeCalls.onServed(request, outcome),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
     registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
@@ -559,7 +556,10 @@ export class Node {
     report: (body) => this.#sendToLeader({ type: 'holdersReport', body }),
     ready: (host, body) => this.#sendToHost(host, body),
     lastIndex: () => this.#decisions.raft.lastIndex,
-    answer: ({ origin }, body) => this.#sendTo(origin, { type: 'taskAnswer', body }),
+    answer: ({ origin }, body) => {
+      this.#sendTo(origin, { type: 'taskAnswer', body });
+      this.#hub.stepWaits.look(body.agent);
+    },
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,

@@ -171,7 +171,7 @@ export class DeskMessages {
     if (isTopic(to)) return;
     const all = owners.filter((each) => this.#did(each, id));
     if (all.length > 1) throw new Violation(name, `${all.join(' and ')} counted ${id}, which is for one of them`);
-    if (typeof to === 'string' || to.key === undefined) return;
+    if (typeof to === 'string' || !('key' in to) || to.key === undefined) return;
     const key = `${to.type} ${to.key}`;
     const other = keys.get(key) ?? agent;
     if (other !== agent) throw new Violation(name, `${other} and ${agent} got what was sent by the key ${key}`);
@@ -224,7 +224,8 @@ export class DeskMessages {
 
   #targetsOf(to: Address): readonly string[] {
     if (typeof to === 'string') return [to];
-    return ('topic' in to ? this.#desks.topics.get(to.topic) : this.#desks.types.get(to.type)) ?? [];
+    if ('topic' in to) return this.#desks.topics.get(to.topic) ?? [];
+    return ('type' in to ? this.#desks.types.get(to.type) : undefined) ?? [];
   }
 
   #did(agent: string, id: string): boolean {

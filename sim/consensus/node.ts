@@ -122,6 +122,7 @@ export class ConsensusNode implements SimNode {
     agentFailed: () => {},
     seen: () => {},
     networksAllowed: () => {},
+    callServed: () => {},
     registrantProbed: () => {},
     agentPrepared: () => {},
     agentPrinted: () => {},

@@ -123,6 +123,7 @@ export class Trace {
     },
     seen: ({ report }) => this.#mixText(report.text),
     networksAllowed: ({ networks }) => this.#mixText(networks.join()),
+    callServed: ({ request }) => this.#mixText(request),
     registrantProbed: ({ registrant, failure }) => this.#mixText(`${registrant} ${failure?.reason ?? ''}`),
   };
 
@@ -144,6 +145,7 @@ export class Trace {
     prepareAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     releaseAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     keepThreads: ({ threads }) => this.#mixWord(threads),
+    serveCall: ({ request }) => this.#mixText(request),
     probeRegistrant: ({ registrant }) => this.#mixWord(registrant.since),
     runTask: (effect: EffectOf<'runTask'>) => {
       this.#mixText(effect.task);

@@ -254,6 +254,12 @@ export class Host {
     this.#later(afterMs, () => this.feed({ type: 'registrantProbed', registrant: registrant.id, failure }));
   }
 
+  /** A simulated node has no HTTP API, so it answers another node's call with the call's own body. */
+  #echo({ request, call: { headers, body } }: EffectOf<'serveCall'>): void {
+    const result = { status: 200, headers, body };
+    this.#later(0, () => this.feed({ type: 'callServed', request, outcome: { ok: true, result } }));
+  }
+
   /** Asks the process to stop, as a signal would. */
   stop(): void {
     this.#later(0, () => this.feed({ type: 'stop' }));
@@ -402,6 +408,7 @@ export class Host {
         this.#dismiss(effect.node);
       },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
+      serveCall: (effect) => this.#echo(effect),
       progress: nothing,
       startSpan: nothing,
       endSpan: nothing,

@@ -66,6 +66,14 @@ const read = [
   'GET /api/v1/kv/*',
   'POST /events/ticket',
   'POST /plan',
+  'GET /hub/stats',
+  'GET /hub/breakers',
+  'GET /proxy/containers/:container/*',
+  // The target checks the caller's role itself.
+  'GET /proxy/nodes/:node/*',
+  'POST /proxy/nodes/:node/*',
+  'PUT /proxy/nodes/:node/*',
+  'DELETE /proxy/nodes/:node/*',
   'POST /types/:type/compare',
 ];
 const task = [
@@ -77,6 +85,14 @@ const task = [
   'POST /registrants',
   'POST /registrants/:registrant/heartbeat',
   'DELETE /registrants/:registrant',
+  'POST /hub/messages',
+  'GET /hub/messages/:message',
+  'GET /hub/inboxes/:container',
+  'POST /hub/inboxes/:container/messages/:receipt',
+  'DELETE /hub/inboxes/:container/messages/:receipt',
+  'PUT /hub/inboxes/:container/topics',
+  'PUT /hub/inboxes/:container/key',
+  'GET /hub/inboxes/:container/key',
 ];
 const operate = [
   ...task,
@@ -96,6 +112,9 @@ const operate = [
   'POST /plan/apply',
   'PUT /rebalance',
   'POST /rebalance',
+  'POST /proxy/containers/:container/*',
+  'PUT /proxy/containers/:container/*',
+  'DELETE /proxy/containers/:container/*',
   'PUT /api/v1/kv/*',
   'DELETE /api/v1/kv/*',
 ];

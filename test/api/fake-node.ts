@@ -392,6 +392,9 @@ const defaults: Required<Answers> = {
     return { agent, fork, number, base: bytes, state: bytes, ...wanted, branch: branchEntry(fork, number) };
   },
   forkDelete: ({ agent, fork }) => ({ agent, fork }),
+  inboxes: () => ({ inboxes: [], subscribers: [] }),
+  nextStep: ({ agent }) => ({ agent }),
+  nodeCall: () => ({ status: 200, headers: {}, body: toBytes('[]') }),
   kvPut: ({ key }) => ({ key, index: 43 }),
   kvDelete: ({ key }) => ({ key, index: 44, deleted: true }),
   kvGet: ({ key }) => ({ key, value: new TextEncoder().encode('blue'), index: 43 }),
@@ -426,6 +429,7 @@ export class FakeNode {
           if (said !== undefined) progress?.(i + 1, new TextEncoder().encode(said));
         return this.#answer(operation);
       },
+      callContainer: async () => ({ status: 200, headers: {}, body: new Uint8Array(0) }),
       isRevoked: (id) => id === 'revoked',
       reports: this.reports,
       ready: () => this.readiness,

@@ -17,18 +17,19 @@ const read = async (): Promise<Document> => (await served.server.inject('/openap
 function registered(): string[] {
   const parents: string[] = [];
   return served.server
-    .printRoutes({ commonPrefix: false })
+    .printRoutes()
     .split('\n')
     .flatMap((line) => {
-      const [, indent = '', part = '', methods = ''] = /^(.*)[├└]── (\S+) \((.+)\)$/.exec(line) ?? [];
+      const [, indent = '', part = '', methods = ''] = /^(.*)[├└]── (\S+)(?: \((.+)\))?$/.exec(line) ?? [];
       if (part === '') return [];
       const depth = indent.length / 4;
       parents.splice(depth, parents.length, part);
       const path = parents
         .join('')
         .replaceAll(/:(\w+)/g, '{$1}')
-        .replace('*', '/{key}');
-      return methods.split(', ').flatMap((method) => (method === 'HEAD' ? [] : [`${method} ${path}`]));
+        .replace(/(?<=\/proxy\/.*)\*/, '{path}')
+        .replace('*', '{key}');
+      return methods.split(', ').flatMap((method) => (method === 'HEAD' || method === '' ? [] : [`${method} ${path}`]));
     });
 }
 

@@ -1,4 +1,5 @@
 import { type Static, Type } from 'typebox';
+import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../core/interface/operation.ts';
 import { taskPattern } from '../../core/interface/operation-check.ts';
 import { accountNamePattern } from '../../core/model/access/account.ts';
@@ -12,7 +13,7 @@ import { StrategyBody } from './strategy-text.ts';
 /** Names of agents, types, tasks and nodes. */
 export const idPattern = '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$';
 const idsPattern = `^${idPattern.slice(1, -1)}(,${idPattern.slice(1, -1)}){0,99}$`;
-const numberPattern = '^[0-9]{1,15}$';
+export const numberPattern = '^[0-9]{1,15}$';
 export const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 
 const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
@@ -23,6 +24,7 @@ export const patternWords: ReadonlyMap<string, string> = new Map([
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
   [idsPattern, '1 to 100 names of agents, separated by commas'],
   [accountNamePattern.source, '1 to 128 letters, digits and "._@+-", beginning with a letter or digit'],
+  [messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ]);

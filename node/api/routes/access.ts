@@ -1,3 +1,4 @@
+import { isInbox } from '../../core/hub/inbox-name.ts';
 import { errors } from '../../core/model/errors.ts';
 import { type Role, roles } from '../../core/model/listed-token.ts';
 
@@ -28,6 +29,16 @@ export const roleOf = ({ method, role }: AccessRules): Role => role ?? (method =
 export function checkRole({ name, role }: Caller, route: AccessRules): void {
   const needed = roleOf(route);
   if (roles.indexOf(role) < roles.indexOf(needed)) throw errors.roleForbids({ name, role, needed });
+}
+
+/**
+ * Throws `roleForbids` unless an admin asks, if the path names an inbox of the hub or their type: its state and tasks are
+ * the messages of one owner. Every reader may see where it runs.
+ */
+export function checkInboxAccess(caller: Caller, route: AccessRules & { url: string }, path: object): void {
+  const { agent, type } = path as { agent?: string; type?: string };
+  if (!isInbox(agent ?? type ?? '') || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
+  checkRole(caller, { ...route, role: 'admin' });
 }
 
 export const hasScope = ({ agent, type }: Caller): boolean => agent !== undefined || type !== undefined;

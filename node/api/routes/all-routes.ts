@@ -9,6 +9,9 @@ import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
+import { messageRoutes } from './hub/message-routes.ts';
+import { proxyRoutes } from './hub/proxy-routes.ts';
+import { statisticsRoutes } from './hub/statistics-routes.ts';
 import { inspectionRoutes } from './inspection-routes.ts';
 import { kvRoutes } from './kv-routes.ts';
 import { metricsRoutes } from './metrics-routes.ts';
@@ -24,7 +27,7 @@ import { taskRoutes } from './task-routes.ts';
 import { tokenRoutes } from './token-routes.ts';
 import { typeRoutes } from './type-routes.ts';
 
-/** Every route with JSON bodies. The values of keys are raw bytes and have routes of their own (`kvRoutes`). */
+/** Every route but those for the values of keys (`kvRoutes`). */
 export const allRoutes: readonly Route[] = [
   ...healthRoutes,
   ...metricsRoutes,
@@ -43,6 +46,9 @@ export const allRoutes: readonly Route[] = [
   ...groupRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,
+  ...messageRoutes,
+  ...statisticsRoutes,
+  ...proxyRoutes,
   ...eventRoutes,
   ...accountRoutes,
   ...auditRoutes,

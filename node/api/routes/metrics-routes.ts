@@ -1,6 +1,7 @@
 import type { Metric } from '../../core/interface/metric.ts';
 import { clusterMetrics } from '../metrics/cluster-metrics.ts';
 import { expositionOf, expositionType } from '../metrics/exposition.ts';
+import { hubMetrics } from './hub/statistics.ts';
 import { perform, type Route } from './route.ts';
 
 /** The route that Prometheus scrapes. */
@@ -19,7 +20,12 @@ export const metricsRoutes: readonly Route[] = [
       };
       const counts = await perform(api, { type: 'counts' });
       reply.type(expositionType);
-      return expositionOf([...clusterMetrics(counts, api.ready().ready), events, ...api.metrics()]);
+      return expositionOf([
+        ...clusterMetrics(counts, api.ready().ready),
+        events,
+        ...api.metrics(),
+        ...(await hubMetrics(api)),
+      ]);
     },
   },
 ];

@@ -23,14 +23,15 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Types', /\/cluster\/types/],
   ['Groups', /\/cluster\/groups/],
   ['Containers', /\/cluster\/registrants/],
+  ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],
   ['Keys and values', /\/kv/],
 ];
 
 const tagOf = (url: string): string => tags.find(([, path]) => path.test(url))?.[0] ?? '';
 
-/** The path as OpenAPI writes it: `:agent` becomes `{agent}`, and the rest of a path with slashes is a key. */
-const pathOf = (url: string): string => url.replaceAll(/:(\w+)/g, '{$1}').replace('*', '{key}');
+/** The path as OpenAPI writes it: `:agent` becomes `{agent}`, and the rest of a path with slashes is a parameter. */
+const pathOf = (url: string): string => url.replaceAll(/:(\w+)/g, '{$1}').replace('*', `{${restOf(url).name}}`);
 
 /** A name for generated clients, such as `postAgentsByAgentTasks`. */
 function operationId({ method, url }: Described): string {
@@ -89,6 +90,11 @@ const keyInPath = {
   schema: { type: 'string' },
 };
 
+const proxiedPath = { ...keyInPath, name: 'path', description: 'the path at the target; its slashes are not encoded' };
+
+/** The parameter for the rest of a path. */
+const restOf = (url: string) => (url.includes('/proxy/') ? proxiedPath : keyInPath);
+
 /** The answers of a route: success, the errors of its own, and all others. */
 function responsesOf({ answer, answerType, status = 200, streams, errors = [] }: Described, schemas: Schemas) {
   const refusal = {
@@ -124,7 +130,7 @@ function operationOf(route: Described, schemas: Schemas) {
     ...(takesTicket && { security: [{ token: [] }, { ticket: [] }] }),
     parameters: [
       ...parametersIn('path', params),
-      ...(url.includes('*') ? [keyInPath] : []),
+      ...(url.includes('*') ? [restOf(url)] : []),
       ...parametersIn('query', querystring),
       ...(takesKey || keyNamesTask ? [idempotencyKey] : []),
     ],

@@ -13,6 +13,7 @@ import type { EventTickets } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
+import type { Hub } from './hub/hub.ts';
 
 /** The services that the routes use. */
 export interface Api {
@@ -30,6 +31,7 @@ export interface Api {
   events: EventStream;
   taskStreams: TaskStreams;
   tickets: EventTickets;
+  hub: Hub;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean;
   ready(): { ready: boolean; reason: string };

@@ -1,6 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
+import { isInbox } from '../../core/hub/inbox-name.ts';
+import type { Post } from '../../core/hub/message.ts';
 import type { AgentView, TaskOperation } from '../../core/interface/operation.ts';
 import { type ErrorCode, errors } from '../../core/model/errors.ts';
 import { limits } from '../../core/model/settings.ts';
@@ -12,6 +14,7 @@ import { flag, list, number, text } from '../json/fields.ts';
 import { problemOf } from '../json/problem.ts';
 import { AgentParams, RetryBody, TaskBody, TaskParams, TopicParams } from '../json/schemas.ts';
 import { agentTasksJson, taskText, toSafeJson } from '../json/views.ts';
+import type { Caller } from './access.ts';
 import { type Api, agentOf, base, idempotencyKey, perform, type Route, rawHeaders, refuseAbove } from './route.ts';
 
 const url = `${base}/agents/:agent/tasks`;
@@ -45,6 +48,16 @@ async function answerOf(api: Api, operation: TaskOperation): Promise<string> {
   } catch (error) {
     return toSafeJson({ ok: false, agent: operation.agent, task: operation.task, ...problemOf(error).body });
   }
+}
+
+/** The task for a subscriber of a topic. A container's inbox gets it with its sender and its end. */
+function toSubscriber(request: FastifyRequest, operation: TaskOperation, agent: string): TaskOperation {
+  if (!isInbox(agent)) return { ...operation, agent };
+  const { payload: task, priority, ttl_ms: ttlMs } = request.body as TaskBody;
+  const { topic } = request.params as TopicParams;
+  const from = { token: (request.caller as Caller).name };
+  const post: Post = { from, task, priority, expiresMs: Date.now() + ttlMs, topic };
+  return { ...operation, agent, payload: new TextEncoder().encode(JSON.stringify(post)) };
 }
 
 /** Errors after which this node's own list of agents is used in place of the leader's. */
@@ -181,7 +194,7 @@ export const taskRoutes: readonly Route[] = [
       const { topic } = request.params as TopicParams;
       const operation = toTask(request, '');
       const agents = (await everyAgent(api)).filter(({ topics }) => topics.includes(topic));
-      const answers = await Promise.all(agents.map(({ id }) => answerOf(api, { ...operation, agent: id })));
+      const answers = await Promise.all(agents.map(({ id }) => answerOf(api, toSubscriber(request, operation, id))));
       const head = `"topic":${JSON.stringify(topic)},"task":${JSON.stringify(operation.task)},"count":${answers.length}`;
       return `{${head},"agents":[${answers.join(',')}]}`;
     },

@@ -1,3 +1,4 @@
+import type { CallRequest } from '../hub/operations.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
@@ -112,6 +113,8 @@ export type Effect =
   | { type: 'report'; report: Report }
   /** Asks a registrant whether it is there. The host answers with `registrantProbed`, in any case. */
   | { type: 'probeRegistrant'; registrant: Registrant }
+  /** Gives another node's request to this node's HTTP API. The host feeds `callServed` within `ttlMs`. */
+  | { type: 'serveCall'; request: string; call: CallRequest; ttlMs: number }
   /** Traced work begins. A host that records no traces ignores this effect and the next one. */
   | { type: 'startSpan'; span: SpanNumber; parent: SpanParent; work: SpanWork }
   /** `error`: an error code, or `interrupted`; undefined if the work succeeded. */
@@ -137,6 +140,7 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'cancelTask',
   'progress',
   'probeRegistrant',
+  'serveCall',
   'startSpan',
   'endSpan',
 ]);

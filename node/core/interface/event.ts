@@ -4,7 +4,7 @@ import type { StateUpdate } from '../model/state-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
 import type { Report } from './effect.ts';
-import type { Operation } from './operation.ts';
+import type { Operation, Outcome } from './operation.ts';
 
 /** Load that the host measured on itself, for gossip and for the node's own health report. */
 export interface LoadSample {
@@ -46,6 +46,7 @@ export type Event =
       trace?: TraceContext | undefined;
       requester?: RequesterLine | undefined;
     }
+  | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }
   | { type: 'load'; sample: LoadSample }
   /** All networks in which the host may call registrants from now on; none before the first such event. */
   | { type: 'networksAllowed'; networks: readonly string[] }

@@ -1,4 +1,5 @@
 import { isCapability } from '../../../strategies/capability.ts';
+import { inboxType, isInbox } from '../hub/inbox-name.ts';
 import { auditLimits } from '../model/access/audit.ts';
 import { invitationLimits } from '../model/access/invitation.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
@@ -101,6 +102,8 @@ function whatIsWrongWithCode(f: Fields): string | undefined {
 
 /** Checks the requirements and options of agents, which deployments and groups have in common. */
 function whatIsWrongWithNeeds(f: Fields): string | undefined {
+  const isReserved = [f.agentType, f.name, f.group].some((name) => typeof name === 'string' && isInbox(name));
+  if (isReserved) return `name: those that begin with "${inboxType}" belong to the hub`;
   if (!isText(f.strategy, 128)) return 'strategy';
   if (!isCount(f.holders, limits.holdersMax)) return `holders: 1 to ${limits.holdersMax}`;
   if (f.topics !== undefined && !isTopics(f.topics)) return `topics: at most ${limits.topicsOfAgentMax} names`;

@@ -1,6 +1,7 @@
 import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import type { HubOperation, HubResults } from '../hub/operations.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
@@ -132,6 +133,7 @@ export type Operation =
   | PlanOperation
   | RegistrantOperation
   | TaskOperation
+  | HubOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
   | { type: 'tasks'; agent: string; ttlMs: number }
   /** Cancels a task without an effect: a waiting or dead-lettered one, or a running one if its code allows that. */
@@ -404,7 +406,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends RegistrantResults {
+export interface Results extends HubResults, RegistrantResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];

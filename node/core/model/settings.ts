@@ -110,6 +110,8 @@ export interface Settings {
   leaseReads: boolean;
   /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
   webhookLevel?: EventLevel | undefined;
+  /** The code of the hub's inboxes; without it, this node creates none when it leads. */
+  inboxSource?: string | undefined;
   /**
    * The log is compacted into a snapshot when it has grown by this many entries, or by this many bytes; later if the
    * state is much larger.

@@ -1,3 +1,4 @@
+import { inboxOf } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
@@ -8,6 +9,7 @@ import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.t
 import { topicsChanged } from '../state-machine/topics.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
+import { isOrphan } from './hub/inboxes.ts';
 
 const changing: ReadonlySet<string> = new Set([agentAdopted, 'agentsCreated', 'agentDeleted', topicsChanged]);
 
@@ -84,13 +86,22 @@ export class Addressing {
     if (typeof to === 'string') return [to];
     if ('topic' in to) {
       this.#byTopic ??= this.#grouped(({ topics }) => topics ?? []);
-      return this.#byTopic.get(to.topic) ?? [];
+      return (this.#byTopic.get(to.topic) ?? []).filter((agent) => !isOrphan(this.#state, agent));
     }
+    if (!('type' in to)) return this.#containersAt(to).map(({ id }) => inboxOf(id));
     this.#byType ??= this.#grouped(({ type }) => [type]);
     const agents = this.#byType.get(to.type) ?? [];
     const { key } = to;
     const chosen = key === undefined ? this.#leastBusy(to.type, agents, unsent) : chosenBy(key, agents);
     return chosen === undefined ? [] : [chosen];
+  }
+
+  /** A name that several containers have means none of them. */
+  #containersAt(to: { container: string } | { broadcast: true }): { id: string }[] {
+    const { registrants } = this.#state;
+    if ('broadcast' in to) return [...registrants.values()].filter(({ state }) => state === 'active');
+    const named = registrants.named(to.container);
+    return named.length === 1 ? named : [];
   }
 
   #grouped(groupsOf: (agent: AgentRecord) => readonly string[]): Map<string, string[]> {

@@ -29,6 +29,8 @@ import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvit
 import { changeAccounts } from './accounts.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
+import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
+import type { HubParts } from './hub/parts.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
 import { listToken, revokeToken } from './tokens.ts';
@@ -52,6 +54,7 @@ export interface Parts {
   views: Views;
   operator: Operator;
   hostAsks: HostAsks;
+  hub: HubParts;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
@@ -175,7 +178,9 @@ const ifThere =
   <T extends OperationType>(handle: Kind<T>['handle']): Kind<T>['handle'] =>
   (operation, at, info, done) => {
     const { agent } = operation as unknown as { agent: string };
-    if (isThere(agent, at)) handle(operation, at, info, done);
+    if (isThere(agent, at)) return handle(operation, at, info, done);
+    const notYet = at.hub.inboxes.create(agent);
+    if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
   };
 
@@ -376,6 +381,25 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     target: hostOf,
     does: 'changesAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.cancelTask(operation, done)),
+  },
+  inboxes: {
+    ...query<'inboxes'>(checkInboxes, 'self', ({ topic }, { hub }) => ({ ok: true, result: hub.inboxes.list(topic) })),
+    // A scrape of the metrics asks this, too.
+    isUrgent: true,
+  },
+  nextStep: {
+    check: checkNextStep,
+    target: hostOf,
+    does: 'readsAgent',
+    isUrgent: true,
+    handle: ifThere((operation, { hub }, { request }, done) => hub.stepWaits.add(request, operation, done)),
+  },
+  nodeCall: {
+    check: checkNodeCall,
+    target: ({ node }) => node,
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { hub }, { request }, done) => hub.nodeCalls.serve(request, operation, done),
   },
   doorTasks: {
     check: check.checkWaitingTasks,

@@ -275,6 +275,7 @@ export class Requests {
   #dispatch(pending: PendingOperation): void {
     const { nowMs, self } = this.#context;
     const { operation, trace, requester } = pending;
+    if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;
@@ -302,6 +303,11 @@ export class Requests {
       ...(requester !== undefined && { requester }),
     };
     this.#context.out.sendUrgent(target, { type: 'forward', body });
+  }
+
+  /** A call to another node's API is never sent again, because nothing there would recognise it after a restart. */
+  #endIfLost(pending: PendingOperation): void {
+    if (pending.sentTo === undefined) this.#end(pending, refusal(errors.outcomeUnknown({ what: 'proxied request' })));
   }
 
   /** Called before the operation is sent, since this node itself may answer at once. */

@@ -5,8 +5,9 @@ import { type Fields, isObject, whyNotJson } from '../primitives/plain-json.ts';
 import { fromBytes } from '../primitives/text.ts';
 
 /**
- * The receiver of a message: an agent by its name, one agent of a type, or all agents with a topic. The sender's host
- * resolves it when the message is sent, and may miss agents that were added a moment ago.
+ * The receiver of a message: an agent by its name, one agent of a type, all agents and containers with a topic, one
+ * container, or all containers. The sender's host resolves it when the message is sent, and may miss receivers that
+ * were added a moment ago.
  */
 export type Address =
   | string
@@ -15,7 +16,11 @@ export type Address =
    * it, the agent with the fewest queued tasks.
    */
   | { type: string; key?: string }
-  | { topic: string };
+  | { topic: string }
+  /** A registered container, by its id or its name. */
+  | { container: string }
+  /** Every active container. */
+  | { broadcast: true };
 
 /** A message to another agent, as an agent's code gives it. */
 export interface Sending {
@@ -118,7 +123,11 @@ function whatIsWrongWithSending(value: unknown): string | undefined {
   const { to, task, priority, key, ttlMs } = value;
   const isType = isObject(to) && isId(to['type']) && maybe(to['key'], (k) => typeof k === 'string');
   const isTopic = isObject(to) && isId(to['topic']) && to['type'] === undefined;
-  if (!isId(to) && !isType && !isTopic) return '"to" is neither a name, nor { type, key }, nor { topic }';
+  const isContainers =
+    isObject(to) && Object.keys(to).length === 1 && (isId(to['container']) || to['broadcast'] === true);
+  if (!isId(to) && !isType && !isTopic && !isContainers) {
+    return '"to" is neither a name, nor { type, key }, nor { topic }, nor { container }, nor { broadcast: true }';
+  }
   if (task === undefined) return 'it has no "task"';
   if (!maybe(priority, (p) => isMs(p, 0) && Number(p) <= limits.taskPriorityMax)) {
     return `"priority" is not 0 to ${limits.taskPriorityMax}`;

@@ -1,3 +1,5 @@
+import { isCommandTask, isInbox } from '../hub/inbox-name.ts';
+import { hubLimits, type Post } from '../hub/message.ts';
 import type { Context } from '../interface/context.ts';
 import type { Outcome, TaskOperation } from '../interface/operation.ts';
 import { errorCodeOf } from '../interface/span.ts';
@@ -187,7 +189,7 @@ export class Mail {
         letters: after.letters.slice(left.letters.length),
         timers: after.timers.filter((_, at) => isOwn[at]),
       };
-      return whyNoRoom({ left: before, own, after, isClients: !over.startsWith('~') });
+      return whyNoRoom({ left: before, own, after, isClients: !over.startsWith('~') || isCommandTask(over) });
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
     const whyTraced = judge(left, traced);
@@ -276,8 +278,15 @@ export class Mail {
    * A message without `reply` is settled by any step once its outcome is known. A message with `reply` is settled by
    * the step of the task that brought the answer.
    */
-  #isSettledBy({ id, reply }: AgentMessage, over: string): boolean {
-    return reply === undefined ? this.#answers.has(id) : over === replyIdOf(id);
+  #isSettledBy(message: AgentMessage, over: string): boolean {
+    return this.#bringsReply(message) ? over === replyIdOf(message.id) : this.#answers.has(message.id);
+  }
+
+  /** Whether the outcome comes back as a task. An inbox that has accepted a message sends its container's answer later. */
+  #bringsReply({ id, to, reply }: AgentMessage): boolean {
+    if (reply === undefined) return false;
+    const answer = this.#answers.get(id);
+    return answer === undefined || !isInbox(to) || !(answer.ok || answer.error.code === 'resultDropped');
   }
 
   #nextOf(timer: Timer): Timer[] {
@@ -332,11 +341,19 @@ export class Mail {
     const found = this.#carrier.resolve(to, unsent);
     // A message without receivers gets an error reply as well.
     const targets = found.length === 0 && reply !== undefined ? [''] : found;
+    const post = (): Post => ({
+      from: { agent: this.#agent },
+      task,
+      priority,
+      expiresMs: Math.round(this.#context.wallMs + (ttlMs ?? hubLimits.ttlMsDefault)),
+      ...(typeof to === 'object' && 'topic' in to && { topic: to.topic }),
+      ...(reply !== undefined && { reply }),
+    });
     return targets.map((target, i) => ({
       id: messageId(this.#sender, sequence, place, i),
       sequence,
       to: target,
-      task,
+      task: isInbox(target) ? post() : task,
       priority,
       key: key ?? this.#agent,
       ...this.#timeOf(ttlMs, sendersMs),
@@ -383,7 +400,8 @@ export class Mail {
       if (!this.#answers.has(message.id)) lanes.add(lane);
     }
     for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
-    if (letters.some(({ id, reply }) => reply === undefined && this.#answers.has(id))) this.#instance.settle();
+    if (letters.some((message) => this.#answers.has(message.id) && !this.#bringsReply(message)))
+      this.#instance.settle();
     this.#forget(letters, timers);
   }
 
@@ -416,7 +434,7 @@ export class Mail {
     const { nowMs } = this.#context;
     const answer = this.#answers.get(id);
     if (answer !== undefined) {
-      if (reply !== undefined) this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace);
+      if (this.#bringsReply(message)) this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace);
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });

@@ -61,5 +61,6 @@ export class MessageDrops {
 function nameOf(to: Address): string {
   if (typeof to === 'string') return to;
   if ('topic' in to) return `topic ${to.topic}`;
+  if (!('type' in to)) return 'container' in to ? `container ${to.container}` : 'all containers';
   return to.key === undefined ? `type ${to.type}` : `type ${to.type}, key ${to.key}`;
 }

@@ -214,7 +214,8 @@ function tasksText(tasks: AgentTasksJson): string {
   return lines.join('\n');
 }
 
-function parseTask(text: string): unknown {
+/** Reads the JSON of a task or a message. Throws `UsageError`. */
+export function parseTask(text: string): unknown {
   try {
     // The text of a file that Windows saved may begin with a byte-order mark.
     return parseExactly(text.replace(/^\ufeff/, ''));

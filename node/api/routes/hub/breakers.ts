@@ -1,0 +1,86 @@
+import type { CircuitBreakerPolicy } from 'cockatiel';
+import type { CallAnswer } from '../../../core/hub/operations.ts';
+import { ConclaveError, errors } from '../../../core/model/errors.ts';
+
+export interface BreakerLimits {
+  /** Number of failures in a row that open a breaker. */
+  failuresMax: number;
+  /** Time after which an open breaker lets one request through. */
+  halfOpenAfterMs: number;
+  breakersMax: number;
+}
+
+export const breakerLimits: BreakerLimits = { failuresMax: 5, halfOpenAfterMs: 10_000, breakersMax: 1_024 };
+
+export interface BreakerView {
+  target: string;
+  state: 'closed' | 'open' | 'half_open';
+  /** Requests that were answered, that failed, and that the open breaker refused. */
+  answered: number;
+  failed: number;
+  refused: number;
+}
+
+interface Breaker {
+  policy: CircuitBreakerPolicy;
+  view: BreakerView;
+  openedMs: number;
+}
+
+/** The target is unavailable, as opposed to refusing this request: no client's mistakes shut out the others. */
+const isUnavailable = (error: unknown): boolean => error instanceof ConclaveError && error.code === 'proxyFailed';
+
+/** The circuit breakers of one node, one for each target of the proxy. */
+export class Breakers {
+  readonly #limits: BreakerLimits;
+  /** The least recently used one comes first, and is dropped when there are too many. */
+  readonly #breakers = new Map<string, Breaker>();
+
+  constructor(limits: BreakerLimits) {
+    this.#limits = limits;
+  }
+
+  /** Makes a call unless the target's breaker is open. `isFailure`: whether an answer counts against the target. */
+  async run(
+    target: string,
+    call: () => Promise<CallAnswer>,
+    isFailure: (answer: CallAnswer) => boolean,
+  ): Promise<CallAnswer> {
+    const cockatiel = await import('cockatiel');
+    const breaker = this.#breakers.get(target) ?? this.#create(cockatiel, target, isFailure);
+    this.#breakers.delete(target);
+    const [[oldest] = ['']] = this.#breakers.set(target, breaker);
+    if (this.#breakers.size > this.#limits.breakersMax) this.#breakers.delete(oldest);
+    try {
+      return await breaker.policy.execute(call);
+    } catch (error) {
+      if (!cockatiel.isBrokenCircuitError(error)) throw error;
+      breaker.view.refused += 1;
+      const retryAfterMs = Math.max(1, Math.ceil(breaker.openedMs + this.#limits.halfOpenAfterMs - performance.now()));
+      throw errors.circuitOpen({ target, retryAfterMs });
+    }
+  }
+
+  #create(cockatiel: typeof import('cockatiel'), target: string, isFailure: (answer: CallAnswer) => boolean): Breaker {
+    const failures = cockatiel.handleWhen(isUnavailable).orWhenResult((answer) => isFailure(answer as CallAnswer));
+    const policy = cockatiel.circuitBreaker(failures, {
+      halfOpenAfter: this.#limits.halfOpenAfterMs,
+      breaker: new cockatiel.ConsecutiveBreaker(this.#limits.failuresMax),
+    });
+    const view: BreakerView = { target, state: 'closed', answered: 0, failed: 0, refused: 0 };
+    const breaker = { policy, view, openedMs: 0 };
+    policy.onSuccess(() => void (view.answered += 1));
+    policy.onFailure(({ handled }) => void (view[handled ? 'failed' : 'answered'] += 1));
+    policy.onHalfOpen(() => void (view.state = 'half_open'));
+    policy.onReset(() => void (view.state = 'closed'));
+    policy.onBreak(() => {
+      view.state = 'open';
+      breaker.openedMs = performance.now();
+    });
+    return breaker;
+  }
+
+  views(): BreakerView[] {
+    return [...this.#breakers.values()].map(({ view }) => view).sort((a, b) => (a.target < b.target ? -1 : 1));
+  }
+}

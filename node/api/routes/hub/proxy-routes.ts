@@ -1,0 +1,156 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Type } from 'typebox';
+import { type CallAnswer, type CallRequest, callLimits } from '../../../core/hub/operations.ts';
+import type { NodeView } from '../../../core/interface/operation.ts';
+import { ConclaveError, errors } from '../../../core/model/errors.ts';
+import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
+import { noBytes } from '../../../core/primitives/bytes.ts';
+import { NodeParams } from '../../json/schemas.ts';
+import type { Caller } from '../access.ts';
+import { findNode } from '../find-node.ts';
+import { type Api, base, perform, type Route } from '../route.ts';
+import { findContainer } from './inbox.ts';
+import { ContainerName } from './schemas.ts';
+import { headersIn, proxiedHeader, tooLarge } from './serve-call.ts';
+
+export const proxyBase = `${base}/proxy`;
+const nodeCallMs = 30_000;
+/** Shorter than a call to a node, which may have to include it. */
+const containerCallMs = 25_000;
+const proxiedMax = 256;
+const methods = ['GET', 'POST', 'PUT', 'DELETE'] as const;
+
+const forContainers = /^(accept|content-type|idempotency-key|if-match|if-none-match|x-request-id|trace(parent|state))$/;
+const fromContainers = /^(content-type|allow|retry-after|etag)$/;
+/** Media types that no browser runs as a page or a script. */
+const inertType = /^(application\/([\w.-]+\+)?json|text\/plain)(; ?[\w.=; -]*)?$/i;
+const unavailable = [502, 503, 504];
+
+/** The request for the target: the part of the path behind the target's name, as the client wrote it. */
+function callOf(request: FastifyRequest, method: CallRequest['method']): CallRequest {
+  const [, url] = /\/proxy\/\w+\/[^/]+(\/.*)$/.exec(request.url) ?? [];
+  if (url === undefined) throw errors.bodyMalformed({ reason: 'the path before the target has encoded letters' });
+  const headers = { ...headersIn(request.headers, forContainers), authorization: request.headers.authorization ?? '' };
+  return { method, url, headers, body: (request.body ?? noBytes) as Uint8Array, address: request.ip };
+}
+
+/** Has a node answer a request. Throws `proxyFailed` if the node is silent. */
+export async function callNode(api: Api, node: NodeView, call: CallRequest, ttlMs = nodeCallMs): Promise<CallAnswer> {
+  const failed = (reason: string) => errors.proxyFailed({ target: `node ${node.name}`, reason });
+  if (node.membership !== 'alive' || !node.reachable) throw failed('this node does not reach it');
+  try {
+    return await perform(api, { type: 'nodeCall', node: node.id, call, ttlMs });
+  } catch (error) {
+    if (!(error instanceof ConclaveError) || ['proxyRefused', 'backlogFull', 'nodeTooOld'].includes(error.code))
+      throw error;
+    throw failed('its connection broke, or it did not answer in time');
+  }
+}
+
+async function toNode(api: Api, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
+  if (proxiedHeader in request.headers) throw errors.proxyLoop({});
+  const node = findNode(await perform(api, { type: 'nodes' }), (request.params as NodeParams).node);
+  return api.hub.breakers.run(
+    `node ${node.name}`,
+    () => callNode(api, node, call),
+    () => false,
+  );
+}
+
+/** Calls a container beside this node. It learns who asks, and never gets the token. */
+async function callContainer(api: Api, container: RegistrantView, caller: Caller, call: CallRequest) {
+  const { method, body } = call;
+  const headers = {
+    ...headersIn(call.headers, forContainers),
+    [proxiedHeader]: '1',
+    'conclave-caller': encodeURIComponent(caller.name.toWellFormed()),
+    'conclave-role': caller.role,
+  };
+  const limits = { timeoutMs: containerCallMs, bytesMax: callLimits.answerBytesMax };
+  try {
+    const sent = { method, headers, ...limits, ...(method !== 'GET' && { body }) };
+    const answer = await api.hub.callContainer(`${container.url}${call.url}`, sent);
+    return { ...answer, headers: headersIn(answer.headers, fromContainers) };
+  } catch (error) {
+    const { kind, message } = error as Error & { kind?: string };
+    if (kind === 'forbidden' || kind === 'outside') throw errors.proxyRefused({ reason: message });
+    throw kind === 'tooLarge'
+      ? tooLarge()
+      : errors.proxyFailed({ target: `container ${container.id}`, reason: message });
+  }
+}
+
+async function toContainer(api: Api, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
+  const container = await findContainer(api, (request.params as { container: string }).container);
+  const { id, url, via, state } = container;
+  // Another container may be served under another path of the same host.
+  if (URL.parse(`${url}${call.url}`)?.href.startsWith(new URL(`${url}/`).href) !== true) {
+    throw errors.bodyMalformed({ reason: "the path leads out of the container's address" });
+  }
+  const isBeside = via.includes(api.hub.self);
+  if (!isBeside && proxiedHeader in request.headers) throw errors.proxyLoop({});
+  const target = `container ${id}`;
+  const send = async (): Promise<CallAnswer> => {
+    if (isBeside) return callContainer(api, container, request.caller as Caller, call);
+    const beside = (await perform(api, { type: 'nodes' })).find((node) => via.includes(node.id) && node.reachable);
+    if (beside === undefined) throw errors.proxyFailed({ target, reason: `it is ${state}, and no node reaches it` });
+    return callNode(api, beside, { ...call, url: `${proxyBase}/containers/${id}${call.url}` });
+  };
+  return api.hub.breakers.run(target, send, ({ status }) => unavailable.includes(status));
+}
+
+/** Passes an answer on in a form that no browser runs with the rights of this node's page. */
+function passOn(reply: FastifyReply, { status, headers, body }: CallAnswer): Buffer {
+  const type = headers['content-type'] ?? '';
+  reply
+    .code(status >= 200 && status <= 599 ? status : 502)
+    .headers({ ...headers, 'content-security-policy': "sandbox; default-src 'none'" })
+    .type(inertType.test(type) ? type : 'application/octet-stream');
+  return Buffer.from(body.buffer, body.byteOffset, body.byteLength);
+}
+
+const handlerOf =
+  (method: CallRequest['method'], send: typeof toNode): Route['handle'] =>
+  async (api, request, reply) => {
+    const { open } = api.hub;
+    if (open.proxied >= proxiedMax)
+      throw errors.backlogFull({ what: 'proxied requests at this node', max: proxiedMax });
+    open.proxied += 1;
+    try {
+      return passOn(reply, await send(api, request, callOf(request, method)));
+    } finally {
+      open.proxied -= 1;
+    }
+  };
+
+const proxyErrors = ['proxyFailed', 'proxyRefused', 'proxyLoop', 'circuitOpen', 'backlogFull'] as const;
+const limitsText =
+  'The request is sent once. It may have 1 MiB, its answer 2 MiB; streams are not passed on. Answers that are neither JSON ' +
+  'nor plain text come as `application/octet-stream`.';
+
+/** The routes of the proxy. Their bodies are raw bytes, which the server must not parse. */
+export const proxyRoutes: readonly Route[] = methods.flatMap((method): Route[] => [
+  {
+    method,
+    url: `${proxyBase}/nodes/:node/*`,
+    role: 'read',
+    summary: `Passes a ${method} to the API of a node`,
+    description: `The target checks the caller's token as for any request, and has 27 s. ${limitsText}`,
+    errors: ['nodeUnknown', ...proxyErrors],
+    params: NodeParams,
+    takesBytes: method === 'POST' || method === 'PUT',
+    handle: handlerOf(method, toNode),
+  },
+  {
+    method,
+    url: `${proxyBase}/containers/:container/*`,
+    summary: `Passes a ${method} to a registered container`,
+    description:
+      'The container gets the headers `Conclave-Caller` (percent-encoded) and `Conclave-Role` in place of the token, and has ' +
+      `25 s. ${limitsText}`,
+    errors: ['registrantUnknown', 'registrantAmbiguous', ...proxyErrors],
+    params: Type.Object({ container: ContainerName }),
+    takesBytes: method === 'POST' || method === 'PUT',
+    handle: handlerOf(method, toContainer),
+  },
+]);

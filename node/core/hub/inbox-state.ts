@@ -1,0 +1,65 @@
+import type { Content, Message } from './message.ts';
+
+/** The names of what an inbox counts. Each copy of a message for several receivers counts, except in `sent`. */
+export const countNames = ['sent', 'routed', 'received', 'failed', 'expired'] as const;
+export type Counts = Record<(typeof countNames)[number], number>;
+
+/** A public key for X25519, as a JWK. */
+export interface PublicKey {
+  kty: 'OKP';
+  crv: 'X25519';
+  x: string;
+}
+
+/** A message that waits for the container. */
+export interface Waiting {
+  /** The number by which the container acknowledges or answers the message. */
+  receipt: number;
+  message: Message;
+  /** The agent or inbox that waits for the answer, and what it wants back with it. */
+  asker?: { agent: string; reply: unknown };
+  bytes: number;
+}
+
+export type Answer = { ok: true; content: Content } | { ok: false; error: { code: string; message: string } };
+
+/** A message that the container has sent. */
+export interface Sent {
+  id: string;
+  /** Name of the token that sent the message. */
+  by: string;
+  /** Tells a repetition from another message with the same id. */
+  digest: string;
+  expiresMs: number;
+  /** `to`: the name of an agent or an inbox. */
+  receivers: { to: string; answer?: Answer }[];
+  bytes: number;
+}
+
+export interface InboxState {
+  key?: PublicKey;
+  /** Ordered by the time in their ids. */
+  sent: Sent[];
+  /** In the order of their arrival. */
+  waiting: Waiting[];
+  /** Messages whose ids have this time or an earlier one may have been forgotten, ms since 1970. */
+  horizonMs: number;
+  receipts: number;
+  counts: Counts;
+}
+
+/** What the API asks of an inbox. The API has checked the caller's rights. */
+export type InboxCommand =
+  | {
+      kind: 'send';
+      message: Omit<Message, 'content'>;
+      by: string;
+      digest: string;
+      /** An encrypted message has other content for each receiver. */
+      copies: { to: string; content: Content }[];
+    }
+  | { kind: 'answer'; receipt: number; content: Content }
+  | { kind: 'publishKey'; key: PublicKey };
+
+/** `repeated`: the same message was accepted before. After any status but `done`, nothing was changed. */
+export type InboxStatus = 'done' | 'repeated' | 'idReused' | 'tooOld' | 'tooNew' | 'unknown';

@@ -1,0 +1,59 @@
+import { isCommandTask, isInbox } from '../../core/hub/inbox-name.ts';
+import type { InboxCommand, InboxState, InboxStatus } from '../../core/hub/inbox-state.ts';
+import { hubLimits, type Message, madeMsOf, type Post, priorityOf } from '../../core/hub/message.ts';
+import { answeredLateBy, isReplyTask } from '../../core/model/message-id.ts';
+import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
+import { defineAgent } from '../agent-api/agent.ts';
+import { answer, expire, receive } from './receiving.ts';
+import { forget, onAnswer, onReply, type Reply, send } from './sending.ts';
+import type { Step } from './step.ts';
+
+/** The timer repeats, in case its task is refused because the inbox has too many messages under way. */
+const sweepRetryMs = 5_000;
+
+function obey(step: Step, command: InboxCommand): InboxStatus {
+  if (command.kind === 'send') return send(step, command);
+  if (command.kind === 'answer') return answer(step, command.receipt, command.content);
+  step.state.key = command.key;
+  return 'done';
+}
+
+function onPost(step: Step, { from, task, priority, expiresMs, topic, reply }: Post, id: string): void {
+  const agent = 'agent' in from ? from.agent : '';
+  const asker = reply === undefined ? undefined : { agent, reply };
+  if (!isInbox(agent)) {
+    // The sender has no inbox that would count the message.
+    step.state.counts.sent += 1;
+    receive(step, { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } }, asker);
+  } else if (asker === undefined) onAnswer(step, task as Reply);
+  else receive(step, task as Message, asker);
+}
+
+/** The timer for the next message that expires or is to be forgotten. */
+function sweepTimer({ waiting, sent: [oldest] }: InboxState): TimerSetting {
+  const forgottenMs = oldest === undefined ? Number.POSITIVE_INFINITY : madeMsOf(oldest.id) + hubLimits.rememberedMs;
+  const atMs = Math.min(forgottenMs, ...waiting.map(({ message }) => message.expiresMs));
+  if (atMs === Number.POSITIVE_INFINITY) return { name: 'sweep', cancel: true };
+  return { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null };
+}
+
+/** An inbox tells its tasks apart by their ids, which no sender can forge, and never by their content. */
+export default defineAgent<InboxState, unknown, InboxStatus>({
+  init: () => ({
+    sent: [],
+    waiting: [],
+    horizonMs: 0,
+    receipts: 0,
+    counts: { sent: 0, routed: 0, received: 0, failed: 0, expired: 0 },
+  }),
+  handle(state, task, { agent, taskId }) {
+    const step: Step = { agent, state, nowMs: Date.now(), send: [] };
+    let result: InboxStatus = 'done';
+    if (isCommandTask(taskId)) result = obey(step, task as InboxCommand);
+    else if (isReplyTask(taskId) || answeredLateBy(taskId) !== undefined) onReply(step, task as Reply);
+    else if (taskId.startsWith('~t:')) expire(step);
+    else onPost(step, task as Post, taskId);
+    forget(step);
+    return { state, result, send: step.send, timers: [sweepTimer(state)] };
+  },
+});

@@ -1,0 +1,88 @@
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { commandTaskId, inboxOf } from '../../../node/core/hub/inbox-name.ts';
+import type { InboxCommand, InboxState } from '../../../node/core/hub/inbox-state.ts';
+import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
+import { limits } from '../../../node/core/model/settings.ts';
+import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
+import inbox from '../../../node/runtime/hub/inbox-agent.ts';
+
+const startMs = 1_800_000_000_000;
+const context = { agent: inboxOf('anna-1'), type: 'conclave.inbox', epoch: 1 };
+let state: InboxState;
+
+beforeEach(async () => {
+  vi.useFakeTimers({ now: startMs });
+  state = await inbox.init(context);
+});
+afterEach(() => vi.useRealTimers());
+
+const handle = async (taskId: string, task: unknown) =>
+  inbox.handle(state, task, { ...context, taskId } as TaskContext);
+const obey = (command: InboxCommand) => handle(commandTaskId('1'), command);
+const sweep = () => handle('~t:anna:1-1-0', null);
+
+async function send(id: string, digest = 'same') {
+  const message = { id, from: { container: 'anna-1' }, priority: 'normal', expiresMs: Date.now() + 1_000 } as const;
+  return obey({ kind: 'send', message, by: 'anna', digest, copies: [{ to: 'clerk', content: { payload: 1 } }] });
+}
+
+function post(task: unknown, more: Partial<Post> = {}) {
+  return handle('~m:clerk:1-1-0-0', {
+    from: { agent: 'clerk' },
+    task,
+    priority: 5,
+    expiresMs: Date.now() + 1_000,
+    ...more,
+  });
+}
+
+describe('replay protection', () => {
+  test('a repeated id sends nothing, and other content under it is refused', async () => {
+    expect(await send(`${startMs}-a`)).toMatchObject({ result: 'done', send: [{ to: 'clerk', task: 1 }] });
+    expect(await send(`${startMs}-a`)).toMatchObject({ result: 'repeated', send: [] });
+    expect(await send(`${startMs}-a`, 'other')).toMatchObject({ result: 'idReused', send: [] });
+  });
+
+  test('a forgotten id stays refused when the clock is set back', async () => {
+    const { timers } = await send(`${startMs}-a`);
+    expect(timers).toMatchObject([{ atMs: startMs + hubLimits.rememberedMs }]);
+    vi.setSystemTime(startMs + hubLimits.rememberedMs);
+    expect(await sweep()).toMatchObject({ state: { sent: [] }, timers: [{ cancel: true }] });
+    vi.setSystemTime(startMs);
+    expect((await send(`${startMs}-a`)).result).toBe('tooOld');
+  });
+
+  test('an id that newer ones have displaced is refused', async () => {
+    for (let at = hubLimits.sentMax; at >= 0; at--) await send(`${startMs - at}-a`);
+    expect((await send(`${startMs - hubLimits.sentMax}-a`)).result).toBe('tooOld');
+    expect((await send(`${startMs - hubLimits.sentMax + 1}-a`)).result).toBe('repeated');
+  });
+
+  test('an id from the future is refused, as it would move the horizon there', async () => {
+    expect((await send(`${startMs + hubLimits.aheadMsMax + 1}-a`)).result).toBe('tooNew');
+  });
+});
+
+describe('limits of an inbox', () => {
+  test('a full inbox refuses messages, drops old answers before ids, and can still be read in one answer', async () => {
+    const large = 'ä'.repeat(30_000);
+    for (let at = 0; at < 20; at++) {
+      const id = `${startMs}-${at}`;
+      await send(id);
+      await handle('~m:anna:1-1-0-0-r', { reply: { id, to: 'clerk' }, ok: true, result: large });
+    }
+    for (let at = 0; at < 7; at++) await post(large);
+    await expect(post(large)).rejects.toThrow('the inbox is full');
+    const answers = state.sent.map(({ receivers }) => receivers[0]?.answer?.ok);
+    expect([answers.length, answers[0], answers.at(-1)]).toEqual([20, false, true]);
+    expect(Buffer.byteLength(JSON.stringify(state))).toBeLessThan(limits.readStateBytesMax);
+  });
+
+  test('an expired message cannot be answered, and many expire in steps that an agent may take', async () => {
+    for (let at = 0; at < 300; at++) await post(at, { reply: at });
+    vi.setSystemTime(startMs + 1_000);
+    expect((await obey({ kind: 'answer', receipt: 1, content: { payload: 1 } })).result).toBe('unknown');
+    while (state.waiting.length > 0) expect((await sweep()).send?.length).toBeLessThanOrEqual(limits.messagesMax);
+    expect(state.counts).toEqual({ sent: 300, routed: 300, received: 0, failed: 0, expired: 300 });
+  });
+});

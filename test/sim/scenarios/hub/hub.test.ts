@@ -1,0 +1,172 @@
+import { buildSync } from 'esbuild';
+import { expect, test } from 'vitest';
+import { commandTaskId, inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
+import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
+import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
+import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Cluster, settleWithinMs } from '../../cluster.ts';
+
+const { outputFiles } = buildSync({
+  entryPoints: ['node/runtime/hub/inbox-agent.ts'],
+  bundle: true,
+  write: false,
+  format: 'iife',
+  globalName: agentGlobalName,
+});
+const inboxSource = outputFiles[0]?.text ?? '';
+const lossy = { lossChance: 0.03, reorderChance: 0.03, strayChance: 0.1, strayMsMax: 300 };
+const startMs = Date.UTC(2026, 0, 1);
+
+/** A cluster with the production code of inboxes, and the requests that the API makes of them. */
+class Hub {
+  readonly cluster: Cluster;
+  #requests = 0;
+
+  constructor(seed: string, parts: Partial<Plan>) {
+    const plan = { nodes: 4, clockOffsetMsMax: 0, settings: { inboxSource }, ...parts };
+    const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
+    this.cluster = new Cluster(seed, plan, { agents: 1 }, programs).begin();
+    this.cluster.workload.stop();
+    const access = { networks: ['10.0.0.0/8'], probe: () => ({ afterMs: 1 }) };
+    for (const node of this.cluster.world.nodes) this.cluster.world.host(node).allowRegistrants(access);
+  }
+
+  /** Asks one running node after the other until one succeeds. */
+  ask<T extends Operation['type']>(operation: Extract<Operation, { type: T }>): Results[T] {
+    const { world } = this.cluster;
+    let outcome: Outcome | undefined;
+    for (let tries = 0; tries < 20 && outcome?.ok !== true; tries++) {
+      const running = world.nodes.filter((node) => world.host(node).state === 'running');
+      outcome = this.cluster.ask(running[this.#requests++ % running.length] ?? '', operation);
+      if (!outcome.ok) world.runFor(200);
+    }
+    if (outcome?.ok !== true) throw world.failure(JSON.stringify(outcome));
+    return outcome.result as Results[T];
+  }
+
+  register(name: string): string {
+    const url = `http://10.0.0.7/${name}`;
+    const said = { name, url, capabilities: [], resources: {}, metadata: {}, leaseMs: 600_000 };
+    const registration = { ...said, protocol: 'conclave', source: 'registered' } as const;
+    return this.ask({ type: 'register', registration, owner: name }).id;
+  }
+
+  command(container: string, command: InboxCommand): unknown {
+    const task = { agent: inboxOf(container), task: commandTaskId(`${this.#requests}`), ttlMs: 10_000 };
+    return JSON.parse(fromBytes(this.ask({ type: 'task', ...task, payload: toBytes(JSON.stringify(command)) }).value));
+  }
+
+  send(from: string, to: string, payload: number): unknown {
+    const id = `${startMs}-${payload}`;
+    const message = { id, from: { container: from }, priority: 'normal', expiresMs: startMs + 600_000 } as const;
+    const copies = [{ to: inboxOf(to), content: { payload } }];
+    return this.command(from, { kind: 'send', message, by: from, digest: '', copies });
+  }
+
+  read(container: string): InboxState & { sequence: number } {
+    const { state, sequence } = this.ask({ type: 'state', agent: inboxOf(container), ttlMs: 10_000 });
+    return { ...(JSON.parse(fromBytes(state)) as InboxState), sequence };
+  }
+
+  /** Reads an inbox after each of its steps, as the API does, until the condition holds. */
+  watch(container: string, isEnough: (state: InboxState) => boolean): InboxState {
+    for (;;) {
+      const state = this.read(container);
+      if (isEnough(state)) return state;
+      this.ask({ type: 'nextStep', agent: inboxOf(container), sequence: state.sequence, ttlMs: 10_000 });
+    }
+  }
+}
+
+test.each([1, 2])('each message and answer arrives once and in order while hosts die, seed %i', (seed) => {
+  const hub = new Hub(`hub ${seed}`, { network: lossy });
+  const { cluster } = hub;
+  const [anna, bert] = [hub.register('anna'), hub.register('bert')];
+  const numbers = [0, 1, 2, 3, 4, 5];
+  const failing = (container: string, work: () => void): void => {
+    hub.read(container);
+    const host = hub.ask({ type: 'agent', agent: inboxOf(container), consistency: 'leader' }).host ?? '';
+    work();
+    cluster.world.crash(host);
+    work();
+    cluster.world.restart(host);
+    awaitSettled(cluster.world, [...cluster.agents, inboxOf(anna), inboxOf(bert)], settleWithinMs);
+  };
+  // Each message is sent before and after the crash.
+  for (const number of numbers) failing(number % 2 === 0 ? anna : bert, () => void hub.send(anna, bert, number));
+  const { waiting } = hub.watch(bert, (state) => state.waiting.length >= numbers.length);
+  expect(waiting.map(({ message }) => message.content)).toEqual(numbers.map((payload) => ({ payload })));
+
+  failing(bert, () => {
+    for (const { receipt, message } of waiting)
+      hub.command(bert, { kind: 'answer', receipt, content: message.content });
+  });
+  const { sent } = hub.watch(anna, (state) => state.sent.every(({ receivers }) => receivers[0]?.answer !== undefined));
+  expect(sent.map(({ receivers }) => receivers[0]?.answer)).toEqual(
+    numbers.map((payload) => ({ ok: true, content: { payload } })),
+  );
+
+  for (const node of cluster.world.nodes) cluster.world.crash(node);
+  for (const node of cluster.world.nodes) cluster.world.restart(node);
+  expect(hub.send(anna, bert, 0)).toBe('repeated');
+  expect(hub.read(bert)).toMatchObject({ waiting: [], counts: { routed: 6, received: 6 } });
+});
+
+test('a reader that waits is answered at the next step of the inbox, also on its next host', () => {
+  const hub = new Hub('hub waits', {});
+  const { world } = hub.cluster;
+  const [anna, bert] = [hub.register('anna'), hub.register('bert')];
+  const { sequence } = hub.read(bert);
+  const host = hub.cluster.hostOf(inboxOf(bert));
+  const entry = world.nodes.find((node) => node !== host) ?? '';
+  const wait = world.request(entry, { type: 'nextStep', agent: inboxOf(bert), sequence, ttlMs: 60_000 });
+  world.runFor(5_000);
+  expect([wait.state, hub.read(bert).sequence]).toEqual(['waiting', sequence]);
+  world.crash(host);
+  hub.send(anna, bert, 1);
+  world.runUntil(() => wait.outcome?.ok === true, 10_000, 'the end of the wait');
+});
+
+test('an inbox outlives its container by the longest TTL, and none is made for an unknown container', () => {
+  const hub = new Hub('hub orphans', { nodes: 1 });
+  const { world } = hub.cluster;
+  const [anna, bert] = [hub.register('anna'), hub.register('bert')];
+  const inboxes = () => hub.ask({ type: 'inboxes' }).inboxes.map(({ agent }) => agent);
+  hub.send(anna, bert, 1);
+  hub.ask({ type: 'deregister', registrant: anna, owner: 'anna' });
+  world.runFor(orphanKeptMs - 1_000);
+  expect(inboxes()).toEqual([inboxOf(anna), inboxOf(bert)]);
+  world.runFor(62_000);
+  expect(inboxes()).toEqual([inboxOf(bert)]);
+  const outcome = hub.cluster.ask(world.nodes[0] ?? '', { type: 'state', agent: inboxOf(anna), ttlMs: 10_000 });
+  expect(outcome).toMatchObject({ error: { code: 'agentUnknown' } });
+});
+
+test('a call to a node is served at most once, although messages are lost or doubled and the node restarts', () => {
+  const { cluster } = new Hub('hub calls', { network: { ...lossy, lossChance: 0.1, strayChance: 0.3 } });
+  const { world } = cluster;
+  const [entry = '', target = ''] = world.nodes;
+  const served: string[] = [];
+  world.watch({ did: (_node, effect) => void (effect.type === 'serveCall' && served.push(effect.call.url)) });
+  const ask = (number: number) => {
+    const call = { method: 'POST', url: `/${number}`, headers: {}, body: toBytes(`${number}`), address: '' } as const;
+    return world.request(entry, { type: 'nodeCall', node: target, call, ttlMs: 5_000 });
+  };
+  const asked = Array.from({ length: 60 }, (_, number) => ask(number));
+  world.runFor(1_000);
+  const cutShort = ask(60);
+  world.runUntil(() => served.includes('/60') || cutShort.state !== 'waiting', 10_000, 'the last call');
+  world.crash(target);
+  world.restart(target);
+  world.runFor(6_000);
+  expect(new Set(served).size).toBe(served.length);
+  expect(cutShort.outcome).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  const answers = asked.map(({ outcome }) => outcome as Outcome<'nodeCall'>);
+  for (const [number, answer] of answers.entries())
+    if (answer.ok) expect(fromBytes(answer.result.body)).toBe(`${number}`);
+  expect(new Set(answers.map(({ ok }) => ok))).toEqual(new Set([true, false]));
+});
