@@ -17,7 +17,7 @@ import { readDiscovery } from './discovery-settings.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
-import { toAnnouncedAddress, toJoinAddress, toListenAddress } from './peer-address.ts';
+import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from './peer-address.ts';
 import { readRegistrantNetworks } from './registrant-settings.ts';
 import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
@@ -44,6 +44,8 @@ export interface Environment {
   listen: string[];
   announce: string[];
   join: string[];
+  /** The DNS servers that resolve the names of nodes; empty: the system's resolver. */
+  dnsServers: string[];
   expect: number;
   /** Number of voters that the cluster should have. */
   voters: number;
@@ -84,7 +86,7 @@ export interface Environment {
 }
 
 interface AddressKind {
-  /** Converts the address to a multiaddr; undefined when it is not of this kind. */
+  /** Converts the address to the form that the node uses; undefined when it is not of this kind. */
   read(text: string): string | undefined;
   problem: string;
   example: string;
@@ -98,8 +100,13 @@ const listened: AddressKind = {
 const announced: AddressKind = { ...listened, read: toAnnouncedAddress, example: '/ip4/10.0.0.7/tcp/7000' };
 const joined: AddressKind = {
   read: toJoinAddress,
-  problem: 'neither host:port nor a multiaddr of a host and a TCP port',
+  problem: 'neither host:port nor a multiaddr of a host and a TCP port, nor srv:<name>',
   example: 'node-1:7000',
+};
+const dnsServer: AddressKind = {
+  read: toDnsServer,
+  problem: 'not an IP address, with or without a port',
+  example: '127.0.0.1:8600',
 };
 
 /** Converts addresses to multiaddrs. Throws `EnvironmentError`. */
@@ -269,6 +276,7 @@ export function readEnvironment(given: Variables): Environment {
     listen: addresses('CONCLAVE_LISTEN', '/ip4/0.0.0.0/tcp/7000', listened),
     announce: addresses('CONCLAVE_ANNOUNCE', '', announced).slice(0, 8),
     join: addresses('CONCLAVE_JOIN', '', joined),
+    dnsServers: addresses('CONCLAVE_DNS_SERVERS', '', dnsServer),
     expect: whole('CONCLAVE_EXPECT', 0, 0, 1_000),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',

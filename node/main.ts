@@ -29,7 +29,9 @@ import { LoadProbe } from './runtime/load-probe.ts';
 import { LogLines } from './runtime/log-lines.ts';
 import { MemoryReturn } from './runtime/memory-return.ts';
 import { checkNoOriginalRuns, OriginalRuns } from './runtime/network/copied-directory.ts';
+import { namesAt } from './runtime/network/dns-servers.ts';
 import { IdentityDamaged, identityFileName, loadIdentity } from './runtime/network/identity.ts';
+import { attemptText } from './runtime/network/join-attempt.ts';
 import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-message.ts';
 import { checkNetworkKey } from './runtime/network/network-key.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
@@ -48,6 +50,7 @@ import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { loadStrategies } from './strategy-modules.ts';
+import { WaitLog } from './wait-log.ts';
 import { readWebhookKeys } from './webhook-settings.ts';
 
 const loadSampleMs = 1_000;
@@ -191,7 +194,15 @@ async function openParts(environment: Environment) {
   await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey });
   const records = await store.load();
   const sponsor = new Sponsor();
-  const transport = await createTransport({ identity, listen, announce, networkKey, onJoin: sponsor.serve });
+  const transport = await createTransport({
+    identity,
+    listen,
+    announce,
+    networkKey,
+    onJoin: sponsor.serve,
+    names: namesAt(environment.dnsServers),
+    onJoinAttempt: (attempt) => waitLog.onJoinAttempt(attempt.address, attemptText(attempt)),
+  });
   return {
     sponsor,
     currentKeys: () => ({ networkKey, tokenPublicKeysPem: tokenKey.toString('utf8') }),
@@ -403,7 +414,7 @@ function warnOfEvenVoters({ voters }: Environment, log: Logger): void {
   );
 }
 
-/** Measures each second what the node uses, for the node itself and for V8. */
+/** Measures each second what the node uses, for the node itself and for V8. The same timer serves the log of waits. */
 function watchLoad(host: LiveHost): void {
   const probe = new LoadProbe();
   const memory = new MemoryReturn();
@@ -411,6 +422,7 @@ function watchLoad(host: LiveHost): void {
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
     memory.sample(probe.ownCpu);
+    waitLog.look(performance.now(), host.node?.waitsFor());
   }, loadSampleMs);
 }
 
@@ -574,7 +586,11 @@ async function announceUnstarted(environment: Environment, code: number, reason:
   await access(join(dataDirectory, identityFileName));
   const networkKey = networkKeyFile === undefined ? undefined : await readFile(networkKeyFile);
   const identity = await loadIdentity(dataDirectory);
-  await announceWithoutNode({ identity, networkKey, join: addresses }, code, reason);
+  await announceWithoutNode(
+    { identity, networkKey, join: addresses, names: namesAt(environment.dnsServers) },
+    code,
+    reason,
+  );
 }
 
 /** Returns the reason for the other nodes, without paths of this machine and without advice for its operator. */
@@ -589,6 +605,7 @@ function shortReason(error: unknown, text: string): string {
 const lines = new LogLines(process.stdout.fd, process.env['CONCLAVE_LOG_FILE']);
 process.on('exit', () => lines.flushSync());
 const log = pino({ base: null }, lines);
+const waitLog = new WaitLog((text) => log.warn(text));
 process.on('unhandledRejection', (error) => fail(error, log));
 try {
   const environment = readEnvironment(process.env);

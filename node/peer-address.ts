@@ -1,3 +1,4 @@
+import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 
@@ -5,6 +6,8 @@ const hosts = '(ip6zone/)?(ip4|ip6|dns|dns4|dns6|dnsaddr)';
 const listenForm = new RegExp(`^${hosts}/tcp$`);
 const dialForm = new RegExp(`^${hosts}/tcp(/p2p)?$`);
 const defaultPort = '7000';
+/** `srv:` and a DNS name, or a name in the form of RFC 2782 alone. `srv:7000` is a host with its port. */
+const serviceForm = /^(?:srv:(?!\d+$)|(?=_[\w-]+\._tcp\.))(\w[\w.-]{0,252})$/;
 
 /** Returns an address to listen on unchanged; undefined when it is not a multiaddr of a host and a TCP port. */
 export function toListenAddress(text: string): string | undefined {
@@ -20,13 +23,22 @@ export function toAnnouncedAddress(text: string): string | undefined {
 }
 
 /**
- * Converts a multiaddr, `host:port` or a host to a multiaddr to dial, which may contain a node's id; undefined for
- * others.
+ * Converts a multiaddr, `host:port` or a host to a multiaddr to dial, which may contain a node's id, and the name of
+ * SRV records to `srv:<name>`; undefined for others.
  */
 export function toJoinAddress(text: string): string | undefined {
+  const [, service] = serviceForm.exec(text) ?? [];
+  if (service !== undefined) return `srv:${service}`;
   const long = text.startsWith('/') ? text : fromHostAndPort(text);
   const address = long === undefined ? undefined : read(long, dialForm);
   return address === undefined || portOf(address) === 0 ? undefined : long;
+}
+
+/** Returns the address of a DNS server, `ip`, `ip:port` or `[ip]:port`, unchanged; undefined for others. */
+export function toDnsServer(text: string): string | undefined {
+  if (isIP(text) !== 0) return text;
+  const [, v6 = '', v4 = '', port] = /^(?:\[(.+)\]|([\d.]+)):([1-9]\d{0,4})$/.exec(text) ?? [];
+  return (isIPv6(v6) || isIPv4(v4)) && Number(port) <= 65_535 ? text : undefined;
 }
 
 function read(text: string, form: RegExp): Multiaddr | undefined {

@@ -58,6 +58,9 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_LABELS', `disk=${'s'.repeat(63)}`, /not a name of up to 63 letters .* a value of the same kind/],
   ['CONCLAVE_JOIN', 'host:notaport', /has "host:notaport", neither host:port nor a multiaddr/],
   ['CONCLAVE_JOIN', 'node-1,a:b:c', /has "a:b:c"/],
+  ['CONCLAVE_JOIN', 'srv:', /has "srv:"/],
+  ['CONCLAVE_DNS_SERVERS', 'consul:8600', /has "consul:8600", not an IP address/],
+  ['CONCLAVE_DNS_SERVERS', '127.0.0.1:0', /not an IP address/],
   ['CONCLAVE_JOIN', 'host:', /has "host:"/],
   ['CONCLAVE_JOIN', 'host:0', /has "host:0"/],
   ['CONCLAVE_JOIN', 'host:70000', /has "host:70000"/],
@@ -99,6 +102,14 @@ describe('the environment of a node', () => {
     };
     const read = readEnvironment({ ...needed, CONCLAVE_CAPABILITIES: capabilities, ...runs });
     expect(read.capabilities).toHaveLength(61);
+  });
+
+  test('names of SRV records are told from hosts', () => {
+    const { join } = readEnvironment({
+      ...needed,
+      CONCLAVE_JOIN: 'srv:a.service.consul,_peer._tcp.a.example,srv:7001',
+    });
+    expect(join).toEqual(['srv:a.service.consul', 'srv:_peer._tcp.a.example', '/dns/srv/tcp/7001']);
   });
 
   test('equal words have one form, however they were written', () => {

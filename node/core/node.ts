@@ -252,6 +252,11 @@ export class Node {
     return { ready: reason === '', reason };
   }
 
+  /** What this node waits for before it can serve users; undefined when it waits for nothing. */
+  waitsFor(): string | undefined {
+    return this.#cluster === '' ? this.#founding.waitsFor() : this.#membership.awaited();
+  }
+
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean {
     return this.#decisions.state.tokens.get(id)?.revokedMs !== undefined;

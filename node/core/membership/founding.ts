@@ -64,6 +64,19 @@ export class Founding {
     return this.#pledge === '' || this.#pledge === member || cluster.endsWith(founderMark(this.#pledge));
   }
 
+  /** What this node lacks for a cluster, for its log. */
+  waitsFor(): string {
+    const { self } = this.#context;
+    if (this.#expect === 0) return 'a member of a cluster (CONCLAVE_EXPECT is 0, so it founds none)';
+    if (this.#pledge !== '' && this.#pledge !== self)
+      return `${this.#peers.nameOf(this.#pledge)}, which began to found the cluster`;
+    const met = this.#unfounded();
+    const lacks = this.#expect - 1 - met.length;
+    if (lacks <= 0) return 'the other founders to agree (all need the same CONCLAVE_EXPECT)';
+    const names = met.length === 0 ? 'none' : this.#peers.namesOf(met);
+    return `${lacks} more of the ${this.#expect} founders (CONCLAVE_EXPECT), or a member of a cluster; it has met ${names}`;
+  }
+
   tick(): void {
     if (this.#founds) return;
     const { nowMs, self, settings, out } = this.#context;

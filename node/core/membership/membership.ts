@@ -6,6 +6,7 @@ import { limits, logVersion } from '../model/settings.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { joinsIn } from '../state-machine/command.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
@@ -206,6 +207,17 @@ export class Membership {
     if (!this.isMember()) return 'the cluster has not admitted it yet';
     if (this.isLeaving) return 'it was asked to stop';
     return this.#decisions.hearsQuorum() ? undefined : 'it hears no leader with a majority';
+  }
+
+  /** What a node that knows its cluster lacks to serve users, for its log; undefined when it is ready or stops. */
+  awaited(): string | undefined {
+    if (this.isLeaving) return undefined;
+    if (this.#decisions.hearsQuorum()) return this.isMember() ? undefined : 'the leader to admit it';
+    const { state, raft } = this.#decisions;
+    const isAway = (node: NodeId): boolean => node !== this.#context.self && !this.#peers.isConnected(node);
+    const away = raft.configuration().voters.filter(isAway);
+    const names = away.map((node) => nameOf(state, node)).sort();
+    return `a leader with a majority${names.length === 0 ? '' : `; it has no connection to the voters ${names.join(', ')}`}`;
   }
 
   /** Whether this node was asked to stop and no operator has undone that. */

@@ -8,6 +8,7 @@ import { Overlay } from './overlay.ts';
 
 const strangerKeptMs = 60_000;
 const contactsSentMax = 256;
+const namesToldMax = 8;
 /**
  * With this many connections a node learns of the others through its peers. It then dials join addresses less often,
  * only to find nodes that no peer has met.
@@ -227,6 +228,12 @@ export class Peers {
   /** The name of a node for people; the end of its id when it never sent a `hello` to this node. */
   nameOf(node: NodeId): string {
     return this.#knownPeers.get(node)?.name || node.slice(-8);
+  }
+
+  /** The names of the first few of these nodes. */
+  namesOf(nodes: readonly NodeId[]): string {
+    const names = nodes.slice(0, namesToldMax).map((node) => this.nameOf(node));
+    return names.sort().join(', ') + (nodes.length > namesToldMax ? ` and ${nodes.length - namesToldMax} more` : '');
   }
 
   /** Connected nodes that have introduced themselves. */

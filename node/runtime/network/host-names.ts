@@ -1,4 +1,5 @@
-import { type LookupAddress, lookup } from 'node:dns';
+import { type LookupAddress, lookup, type SrvRecord } from 'node:dns';
+import { resolveSrv } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 
 type Resolve = (
@@ -28,11 +29,14 @@ interface Name {
  */
 export class HostNames {
   readonly #resolve: Resolve;
+  /** Returns the SRV records of a name. Rejects if there are none. */
+  readonly findService: (name: string) => Promise<SrvRecord[]>;
   readonly #names = new Map<string, Name>();
   /** Settles when all queued lookups of slow names are done. */
   #slow: Promise<void> = Promise.resolve();
 
-  constructor(resolve: Resolve = lookup) {
+  constructor(resolve: Resolve = lookup, findService: HostNames['findService'] = resolveSrv) {
+    this.findService = findService;
     this.#resolve = resolve;
   }
 

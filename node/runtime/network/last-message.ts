@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { encode } from '../../core/interface/codec.ts';
 import { exitReasonLengthMax } from '../../core/model/exit-reason.ts';
+import type { HostNames } from './host-names.ts';
 import { createTransport } from './transport.ts';
 
 /**
@@ -16,6 +17,7 @@ interface Unstarted {
   networkKey: Uint8Array | undefined;
   /** Addresses of other nodes. */
   join: readonly string[];
+  names: HostNames;
 }
 
 /**
@@ -23,11 +25,11 @@ interface Unstarted {
  * not listen, and it gives up after a short time.
  */
 export async function announceWithoutNode(
-  { identity, networkKey, join }: Unstarted,
+  { identity, networkKey, join, names }: Unstarted,
   code: number,
   reason: string,
 ): Promise<void> {
-  const transport = await createTransport({ identity, listen: [], announce: [], networkKey });
+  const transport = await createTransport({ identity, listen: [], announce: [], networkKey, names });
   const shortReason = reason.slice(0, exitReasonLengthMax);
   const body = { node: transport.self, start: '', code, reason: shortReason, endedMs: Date.now() };
   const message = encode('', { type: 'ended', body });

@@ -6,12 +6,12 @@ import { tcp } from '@libp2p/tcp';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { frameBytesMax } from '../../core/interface/codec.ts';
-import type { DialFailure } from '../../core/interface/event.ts';
 import type { NodeId, Topic } from '../../core/wire/message.ts';
 import type { Transport, TransportEvents } from '../runner/ports.ts';
 import { encodeFrames, FrameReader } from './frame.ts';
 import { HostNames } from './host-names.ts';
 import { hasName, placesOf, withoutUnknownNames } from './host-places.ts';
+import type { DialResult, JoinAttempt } from './join-attempt.ts';
 import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { knownProtocols } from './known-protocols.ts';
 import { directProtocol, Link } from './link.ts';
@@ -37,6 +37,7 @@ export interface TransportInit {
   answerMsMax?: number;
   /** Default: the system's resolver. */
   names?: HostNames;
+  onJoinAttempt?: (attempt: JoinAttempt) => void;
 }
 
 /** The configured addresses cannot be listened on. */
@@ -104,8 +105,6 @@ interface Dial {
 }
 
 type Libp2p = Awaited<ReturnType<typeof create>>;
-/** The result of dialling an address; undefined if an earlier dial of it is still in progress or the queue is full. */
-type DialResult = 'reached' | DialFailure | undefined;
 
 const keyOfGossip = (from: Uint8Array | undefined, sequence: Uint8Array | undefined): string =>
   Buffer.concat([from ?? new Uint8Array(), sequence ?? new Uint8Array()]).toString('latin1');
@@ -181,6 +180,7 @@ class Libp2pTransport implements Transport {
   readonly self: NodeId;
   readonly #libp2p: Libp2p;
   readonly #names: HostNames;
+  readonly #onJoinAttempt: TransportInit['onJoinAttempt'];
   readonly #announce: readonly string[];
   readonly #answerMsMax: number | undefined;
   readonly #links = new Map<NodeId, Link>();
@@ -207,10 +207,16 @@ class Libp2pTransport implements Transport {
   #lookTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
-  constructor(libp2p: Libp2p, names: HostNames, shutOut: ShutOut, { announce, answerMsMax }: TransportInit) {
+  constructor(
+    libp2p: Libp2p,
+    names: HostNames,
+    shutOut: ShutOut,
+    { announce, answerMsMax, onJoinAttempt }: TransportInit,
+  ) {
     this.#libp2p = libp2p;
     this.#names = names;
     this.#shutOut = shutOut;
+    this.#onJoinAttempt = onJoinAttempt;
     this.#announce = announce;
     this.#answerMsMax = answerMsMax;
     this.self = libp2p.peerId.toString();
@@ -381,7 +387,10 @@ class Libp2pTransport implements Transport {
     if (!hasName(address)) void this.#dialPlaces(address, [address]);
     else {
       this.#queueDial(address, async () => {
-        void this.#dialPlaces(address, await placesOf(address, this.#names));
+        await placesOf(address, this.#names).then(
+          (places) => void this.#dialPlaces(address, places),
+          (error: Error) => void this.#dialPlaces(address, [], error),
+        );
         return false;
       });
     }
@@ -391,9 +400,12 @@ class Libp2pTransport implements Transport {
    * Dials the IP addresses of a join address, except those of connected nodes. Reports `dialFailed` if none leads to
    * another node.
    */
-  async #dialPlaces(address: string, places: readonly string[]): Promise<void> {
+  async #dialPlaces(address: string, places: readonly string[], lookupError?: Error): Promise<void> {
     const missing = places.filter((place) => !this.#homes.has(place) && !this.#reachedPlaces.has(place));
     const results = await Promise.all(missing.slice(0, placesAtOnceMax).map((place) => this.#dialPlace(place)));
+    const resultOf = (place: string): DialResult =>
+      missing.includes(place) ? results[missing.indexOf(place)] : 'reached';
+    this.#onJoinAttempt?.({ address, places: new Map(places.map((place) => [place, resultOf(place)])), lookupError });
     if (missing.length < places.length || results.includes('reached') || results.includes(undefined)) return;
     const found = results.includes('unreachable') ? 'unreachable' : 'self';
     this.#events?.dialFailed(address, places.length === 0 ? 'unresolved' : found);
