@@ -15,6 +15,8 @@ export const labels = {
   portFirst: 'conclave.port-first',
   /** Host under which the node's admin port is reached; 127.0.0.1 when the label is missing. */
   adminHost: 'conclave.admin-host',
+  /** `https` if the node's API uses it. */
+  adminScheme: 'conclave.admin-scheme',
   /** State directory of the cluster on the host, which contains the secrets. */
   home: 'conclave.home',
   /** The `HostSettings` that the container was created with, as JSON; none when the label is missing. */
@@ -32,6 +34,8 @@ export const adminPort = 8000;
 const stopTimeoutS = 15;
 const secretsDirectory = 'secrets';
 const agentVariablesFile = 'agents.env';
+const certificateFile = 'api-certificate.pem';
+const certificateKeyFile = 'api-key.pem';
 const otlpHeadersFile = 'otlp-headers';
 const webhookSecretFile = 'webhook.secret';
 const invitationFile = 'invitation';
@@ -61,6 +65,7 @@ export interface NodePlan {
   /** Whether they include headers for the collector of traces. */
   hasOtlpHeaders?: boolean;
   hasWebhookSecret: boolean;
+  hasCertificate?: boolean;
   /** Access to the engine, only where nodes may run agents in containers. */
   engine: NodeEngine | undefined;
 }
@@ -118,7 +123,12 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
     CONCLAVE_JOIN: join.map((other) => addressOf(cluster, other)).join(','),
     CONCLAVE_EXPECT: String(expect),
-    CONCLAVE_ADMIN_URL: `http://${address.host}:${hostPort}`,
+    CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
+    CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,
+    ...(plan.hasCertificate && {
+      CONCLAVE_TLS_CERT_FILE: `/data/${secretsDirectory}/${certificateFile}`,
+      CONCLAVE_TLS_KEY_FILE: `/data/${secretsDirectory}/${certificateKeyFile}`,
+    }),
     CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
     ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
@@ -138,6 +148,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
       [labels.expect]: String(expect),
       [labels.portFirst]: String(portFirst),
       [labels.adminHost]: address.host,
+      ...(plan.hasCertificate && { [labels.adminScheme]: 'https' }),
       [labels.agentCapable]: 'true',
       ...(hostSettings.joinAddress && { [labels.hostSettings]: JSON.stringify(hostSettings) }),
     },
@@ -177,6 +188,8 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
     'network.key': secrets.networkKey,
     'token-public.pem': secrets.tokenPublicKey,
     [invitationFile]: secrets.invitation,
+    [certificateFile]: secrets.apiCertificate?.cert,
+    [certificateKeyFile]: secrets.apiCertificate?.key,
     [agentVariablesFile]: secrets.agentVariables,
     [otlpHeadersFile]: secrets.otlpHeaders,
     [webhookSecretFile]: secrets.webhookSecret,
@@ -204,7 +217,7 @@ export function readContainer(info: ContainerInfo): FleetNode | undefined {
     ...(hostSettings.joinAddress && { joinAddress: hostSettings.joinAddress }),
     state: states[info.State] ?? 'exited',
     exitCode: exitCode === undefined ? undefined : Number(exitCode),
-    admin: `http://${info.Labels[labels.adminHost] ?? ownAddress.host}:${portFirst + number - 1}`,
+    admin: `${info.Labels[labels.adminScheme] ?? 'http'}://${info.Labels[labels.adminHost] ?? ownAddress.host}:${portFirst + number - 1}`,
     handle: info.Id,
     connected: networkOf(info.Labels[labels.cluster] ?? '') in (info.NetworkSettings?.Networks ?? {}),
   };

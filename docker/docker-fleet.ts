@@ -52,8 +52,8 @@ const exitCodeSettings = 64;
 
 /** Time limit for a connection to an admin port. */
 const reachWithinMs = 2_000;
-/** Script that runs in a node's container and exits with 0 when the node answers there. */
-const askOwnPort = `require('node:http').get('http://127.0.0.1:${adminPort}/health/live', () => process.exit(0))
+/** Script that runs in a node's container and exits with 0 when the node listens there, with or without TLS. */
+const askOwnPort = `require('node:net').connect(${adminPort}, '127.0.0.1', () => process.exit(0))
   .on('error', () => process.exit(1))`;
 
 export interface DockerFleetOptions extends Omit<ImageSource, 'name'> {
@@ -370,6 +370,7 @@ class ContainerFleet implements DockerFleet {
       hasAgentVariables,
       hasOtlpHeaders,
       hasWebhookSecret,
+      hasCertificate: secrets.apiCertificate !== undefined,
     });
     const { container, warnings } = await this.#makeContainer(options);
     for (const warning of warnings) notices.add(`The Docker engine warns: ${warning}`);

@@ -107,6 +107,8 @@ export interface NodeSecrets {
   tokenPublicKey?: Uint8Array;
   /** In place of the keys, for a node that gets them from the cluster. */
   invitation?: Uint8Array | undefined;
+  /** Certificate and key (PEM) with which the nodes serve HTTPS. */
+  apiCertificate?: { cert: string; key: string } | undefined;
   /** Environment variables for agents, one `NAME=value` per line. */
   agentVariables?: Uint8Array | undefined;
   /** Headers for the collector of traces. */
@@ -115,7 +117,8 @@ export interface NodeSecrets {
   webhookSecret?: Uint8Array | undefined;
 }
 
-export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>>;
+export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>> &
+  Pick<NodeSecrets, 'apiCertificate'>;
 
 /** The address at which other hosts reach the first node of a fleet. */
 export interface JoinAddress {

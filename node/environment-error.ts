@@ -1,8 +1,12 @@
 /** Thrown for an invalid setting, before anything is started or written. */
 export class EnvironmentError extends Error {
+  /** The variable and what is wrong with it, for a node that runs already. */
+  readonly problem: string;
+
   constructor(name: string, problem: string, example: string) {
     super(`${name} ${problem}. Nothing was started. Set it, for example: ${name}=${example}`);
     this.name = 'EnvironmentError';
+    this.problem = `${name} ${problem}`;
   }
 }
 

@@ -15,6 +15,7 @@ import {
 import type { Profile } from './core/wire/message.ts';
 import { readDiscovery } from './discovery-settings.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
+import { type AdminSettings, readAdmin } from './https-settings.ts';
 import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from './peer-address.ts';
@@ -38,7 +39,7 @@ function machineName(): string {
 }
 
 /** The settings of this node, read from the environment and checked. */
-export interface Environment {
+export interface Environment extends AdminSettings {
   dataDirectory: string;
   name: string;
   listen: string[];
@@ -51,9 +52,6 @@ export interface Environment {
   voters: number;
   /** Whether leaders answer reads under a lease, without asking a majority each time. Leases rely on clocks. */
   leaseReads: boolean;
-  adminHost: string;
-  adminPort: number;
-  adminUrl: string;
   /** Origins whose pages may use the HTTP API from a browser. */
   corsOrigins: string[];
   networkKeyFile: string | undefined;
@@ -269,7 +267,6 @@ export function readEnvironment(given: Variables): Environment {
   };
   const addresses = (name: string, otherwise: string, kind: AddressKind): string[] =>
     readAddresses(name, list(name, otherwise), kind);
-  const adminPort = whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535);
   return {
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
     name: checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname()))),
@@ -280,9 +277,7 @@ export function readEnvironment(given: Variables): Environment {
     expect: whole('CONCLAVE_EXPECT', 0, 0, 1_000),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
-    adminHost: text('CONCLAVE_ADMIN_HOST', '127.0.0.1'),
-    adminPort,
-    adminUrl: text('CONCLAVE_ADMIN_URL', `http://127.0.0.1:${adminPort}`),
+    ...readAdmin(text, whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535)),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),

@@ -8,8 +8,10 @@ import { readAgentVariables } from './agent-variables.ts';
 import { BearerCheck } from './api/bearer.ts';
 import { reportJson } from './api/json/views.ts';
 import { serveCall } from './api/routes/hub/serve-call.ts';
+import type { makeSelfSigned } from './api/self-signed.ts';
 import { createServer } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
+import { openCertificate } from './api-certificate.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
@@ -170,6 +172,13 @@ async function redeemInvitation(environment: Environment, log: Logger): Promise<
     log: (level, text) => log[level]({ step: 'join' }, text),
   });
 }
+/** Loads the bundle with the library for certificates, which a node needs only to make one. */
+const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
+  const bundle: { makeSelfSigned: typeof makeSelfSigned } = await import(
+    new URL('./self-signed.mjs', import.meta.url).href
+  );
+  return bundle.makeSelfSigned(...request);
+};
 
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
@@ -182,6 +191,7 @@ async function openParts(environment: Environment) {
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
   await claimDataDirectory(dataDirectory, networkKey);
+  const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
   const rejoins = onDamage === 'rejoin';
   const invitedIn = environment.invitation?.files.directory;
   const { identity, store, rejoin } = await openDisk({
@@ -215,6 +225,7 @@ async function openParts(environment: Environment) {
     tokenPublicKeyPem: tokenKey.toString('utf8'),
     // Without a network key, other nodes do not accept this node's tickets.
     ticketKey: new Uint8Array(hkdfSync('sha256', networkKey ?? randomBytes(32), '', 'tickets for events', 32)),
+    certificate,
     builtinTypes,
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     agentVariables,
@@ -329,7 +340,17 @@ function createHost(
       return new Node({
         id: transport.self,
         start: randomUUID(),
-        profile: { name, addresses: reachable.slice(0, 8), site, machine, capabilities, admin, agentsMax, offer },
+        profile: {
+          name,
+          addresses: reachable.slice(0, 8),
+          site,
+          machine,
+          capabilities,
+          admin,
+          agentsMax,
+          offer,
+          ...(environment.isPlainExposed && { plainApi: true }),
+        },
         records,
         batch: store.batch,
         join: addresses,
@@ -444,7 +465,7 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
 /** Creates the HTTP server of the node. */
 function openServer(
   { name, corsOrigins }: Environment,
-  { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes }: Parts,
+  { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes, certificate }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
@@ -470,6 +491,7 @@ function openServer(
     self: transport.self,
     tokenPublicKeyPem,
     ticketKey,
+    credentials: certificate && (() => certificate.current()),
     corsOrigins,
     builtinTypes,
     pageDirectory: new URL('./web/', import.meta.url),

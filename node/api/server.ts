@@ -23,6 +23,7 @@ import type { Api, Route } from './routes/route.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from './streams/event-stream.ts';
 import { EventTickets } from './streams/event-tickets.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
+import { type Credentials, followRenewals, tlsOptions } from './tls.ts';
 
 export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
   /** Id of this node, which every response names. */
@@ -43,6 +44,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   pageDirectory?: URL;
   /** Undefined unless this node looks for containers. */
   discovery?: Api['discovery'] | undefined;
+  /** Undefined for plain HTTP. */
+  credentials?: Credentials | undefined;
   /** Undefined while tracing is off. */
   startSpan?: StartRequestSpan | undefined;
   /** The guarded client, through which the proxy calls containers. */
@@ -64,6 +67,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
   const api = servicesOf(init);
   const { events, taskStreams, headers } = api;
   const server = Fastify({
+    ...tlsOptions(init.credentials),
     logger: false,
     bodyLimit: bodyBytesMax,
     requestTimeout: receiveTimeoutMs,
@@ -80,6 +84,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
       send(reply.headers(headers()) as unknown as FastifyReply, problemOf(error));
     },
   });
+  if (init.credentials !== undefined) followRenewals(server, init.credentials);
   server.decorateRequest('contentHash', 0);
   server.decorateRequest('caller', null);
   server.removeContentTypeParser('text/plain');

@@ -33,6 +33,7 @@ import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
 import { joinAddressOf, upTimeoutS, withFleetOptions } from './options/fleet-options.ts';
+import { addTrustOptions } from './options/trust-options.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
@@ -50,8 +51,8 @@ Examples:
 
 Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 the cluster cannot be
 reached, 4 states would be deleted, and --yes was not given.
-The variables CONCLAVE_ADMIN and CONCLAVE_TOKEN are the defaults of --admin and
---token.`;
+The variables CONCLAVE_ADMIN, CONCLAVE_TOKEN, CONCLAVE_TLS_FINGERPRINT and
+CONCLAVE_TLS_CA are the defaults of the options with these names.`;
 
 const upExamples = `
 Examples:
@@ -122,6 +123,7 @@ export function createProgram(console: Console): { program: Command; session: Se
     })
     .configureHelp({ showGlobalOptions: true })
     .addHelpText('after', examples);
+  addTrustOptions(program);
   registerFleetCommands(program, session);
   registerInvite(program, session);
   registerJoin(program, session);

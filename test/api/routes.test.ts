@@ -25,6 +25,7 @@ describe('the routes', () => {
     expect(body.nodes[0]).toEqual({
       id: nodeView(1).id,
       name: 'node-1',
+      plain_api: false,
       admin: 'http://127.0.0.1:1',
       addresses: ['/ip4/127.0.0.1/tcp/7000'],
       site: 'default',

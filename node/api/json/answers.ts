@@ -36,6 +36,7 @@ export const NodeAnswer = Type.Object(
     id: text(),
     name: text(),
     admin: text('address of its HTTP API'),
+    plain_api: flag('its API is bound to more than the loopback interface, without HTTPS'),
     addresses: list(text(), 'where other nodes reach it'),
     site: text(),
     machine: text(),

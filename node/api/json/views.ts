@@ -78,6 +78,7 @@ export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
     id: node.id,
     name: node.name,
     admin: node.admin,
+    plain_api: node.plainApi === true,
     addresses: node.addresses,
     site: node.site,
     machine: node.machine,

@@ -1,3 +1,4 @@
+import { isTrustGiven } from '../local-cluster/trust.ts';
 import { UsageError } from '../output/command-error.ts';
 
 /** Matches an address without a scheme, such as `127.0.0.1:8000`. The port tells it from a mistyped URL. */
@@ -14,7 +15,12 @@ export function readAddresses(text: string): string[] {
 }
 
 function readAddress(given: string): string {
-  const whole = bareAddress.test(given) ? `http://${given}` : given;
+  const whole = bareAddress.test(given) ? `${isTrustGiven() ? 'https' : 'http'}://${given}` : given;
+  if (isTrustGiven() && /^http:/i.test(whole)) {
+    throw new UsageError(
+      `${given} has no certificate to check with --tls-fingerprint or --tls-ca. No request was sent. Use https://.`,
+    );
+  }
   if (/^https?:\/\//i.test(whole) && URL.canParse(whole)) {
     const address = whole.replace(/^\w+/, (scheme) => scheme.toLowerCase());
     return address.replace(/[?#].*$/, '').replace(/\/+$/, '');

@@ -5,6 +5,7 @@ import type { ErrorBody } from '../../core/model/errors.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { openFleet } from '../local-cluster/fleet.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
+import { trustHome } from '../local-cluster/home-certificate.ts';
 import {
   type HttpRequest,
   openRequest,
@@ -14,6 +15,7 @@ import {
   readText,
 } from '../local-cluster/http-request.ts';
 import { signer } from '../local-cluster/token.ts';
+import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { readAddresses, readToken } from './access.ts';
 
@@ -128,6 +130,7 @@ export class Client {
     const givenToken = token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
     const bearer = givenToken === undefined ? await signer(openHome(homeDirectory(name))) : readToken(givenToken);
     const times = timeout === undefined ? {} : { giveUpAfterMs: timeout * 1_000 };
+    await trustHome(homeDirectory(name));
     if (addresses !== undefined) return new Client(addresses, bearer, times, checkAddresses);
     const { fleet } = await openFleet({ name });
     const nodes = await fleet.list();
@@ -253,6 +256,7 @@ export class Client {
     /** Whether a try that may have reached a node got no answer. */
     let lost = false;
     let refused: CallRefused | undefined;
+    const untrusted = new Set<string>();
     for (;;) {
       const admin = await this.#choose();
       let failure: Error;
@@ -270,8 +274,9 @@ export class Client {
         if (!retriedCode(failure)) throw failure;
         refused = failure;
       } else lost ||= !wasNeverSent(failure);
+      if (failure instanceof CertificateRefused) untrusted.add(admin);
       // After the deadline, a node's earlier refusal says more than the time-out of the last try.
-      if (performance.now() >= deadlineMs) {
+      if (performance.now() >= deadlineMs || untrusted.size === this.#admins.length) {
         const last = wasCutShort(failure) ? (refused ?? failure) : failure;
         throw this.#inTheEnd(last, lost && call.method !== 'GET');
       }
@@ -357,14 +362,19 @@ export class Client {
 
   #inTheEnd(failure: Error, isUnsure = false): Error {
     if (failure instanceof CallRefused) return isUnsure ? uncertain(failure) : failure;
+    const effect = isUnsure ? 'It is not known whether the request took effect' : 'Nothing was changed';
+    if (failure instanceof CertificateRefused)
+      return new ClusterUnreachable(`The connection is not trusted: ${failure.message}. ${effect}. ${trustAdvice}`);
     const code = codeOf(failure);
     const cause = wasCutShort(failure)
       ? 'the time limit was reached; --timeout allows more'
       : (code ?? failure.message);
-    const why = code === 'EPROTO' ? 'no TLS there: try http://' : cause;
-    return new ClusterUnreachable(
-      `No node answers at ${this.#admins.join(', ')} (${why}). ${isUnsure ? 'It is not known whether the request took effect' : 'Nothing was changed'}. ${this.#advice}`,
-    );
+    const mayNeedTls = code === 'ECONNRESET' && this.#admins.some((admin) => admin.startsWith('http:'));
+    const why =
+      code === 'EPROTO'
+        ? 'no TLS there: try http://'
+        : `${cause}${mayNeedTls ? '; if the node has HTTPS, use https://' : ''}`;
+    return new ClusterUnreachable(`No node answers at ${this.#admins.join(', ')} (${why}). ${effect}. ${this.#advice}`);
   }
 }
 
@@ -372,7 +382,7 @@ const codeOf = (failure: Error): string | undefined => (failure as NodeJS.ErrnoE
 
 /** Whether the request cannot have reached a server. */
 const wasNeverSent = (failure: Error): boolean =>
-  ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT'].includes(
+  ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT', 'ECERTIFICATE'].includes(
     codeOf(failure) ?? '',
   );
 

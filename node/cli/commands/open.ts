@@ -4,6 +4,7 @@ import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
+import { presentedCertificate } from '../local-cluster/http-request.ts';
 import { signToken } from '../local-cluster/token.ts';
 import { duration } from '../options/duration.ts';
 import { showInBrowser } from '../output/browser.ts';
@@ -38,6 +39,12 @@ async function tokenFor({ name, token }: Globals, { role, expires }: OpenOptions
   );
 }
 
+/** A browser knows neither `--tls-fingerprint` nor `--tls-ca`, so its user compares what this command has checked. */
+async function certificateText(page: string): Promise<string> {
+  const { fingerprint256 } = await presentedCertificate(`${page}health/live`);
+  return `If the browser warns of the certificate, go on only if its SHA-256 fingerprint is\n${fingerprint256}`;
+}
+
 /** Registers `conclave open`, which shows the page of a node that answers. */
 export function registerOpen(program: Command, session: Session): void {
   program
@@ -59,6 +66,7 @@ export function registerOpen(program: Command, session: Session): void {
         const terms = `the role ${role} until ${new Date(expiresMs).toLocaleString('sv').slice(0, 16)}`;
         if (!isShown && !globals.json)
           session.console.err.write(`Open this address in a browser. It gives ${terms}.\n`);
+        if (page.startsWith('https:') && !globals.json) session.console.err.write(`${await certificateText(page)}\n`);
         print(session.console, globals.json, { url, role, expires_ms: expiresMs }, () =>
           isShown ? `Opened ${page} with ${terms}. If no page appears, add --print.` : url,
         );

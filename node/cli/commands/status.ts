@@ -1,5 +1,5 @@
 import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
-import { roleOf, shortId } from '../output/cluster-table.ts';
+import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
 import { stuckText } from '../output/stuck-text.ts';
@@ -198,6 +198,7 @@ export function statusText(status: StatusJson): string {
   const side = status.autonomy === null ? [] : [sideText(status.autonomy, status.nodes)];
   return [
     `cluster ${status.cluster}   ${leader}   mode ${mode}`,
+    ...plainApiLines(status.nodes).map(colors.yellow),
     ...side,
     nodesTable(status.nodes),
     agentsTable(status.agents),

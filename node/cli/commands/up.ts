@@ -5,11 +5,12 @@ import type { InvitationContent } from '../../core/primitives/invitation-text.ts
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
 import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster/fleet.ts';
 import { joinCluster } from '../local-cluster/join-cluster.ts';
-import { afterJoin, afterUp, clusterTable, roleOf } from '../output/cluster-table.ts';
+import { afterJoin, afterUp, clusterTable, plainApiLines, roleOf } from '../output/cluster-table.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { type Console, guarded, print, standardConsole } from '../output/output.ts';
 import { printableLines } from '../output/printable.ts';
 import { type ProgressView, plainProgress, terminalProgress } from '../output/progress-view.ts';
+import { httpsOf, httpsText, withHttps } from './access/https.ts';
 
 /** Options that `up`, `down` and `kill` share. */
 export interface ClusterOptions {
@@ -32,6 +33,8 @@ export interface UpOptions extends ClusterOptions {
   port?: number | undefined;
   /** Where other hosts reach the first node; the other nodes get the ports that follow. */
   joinAddress?: JoinAddress | undefined;
+  /** Whether the nodes of a new cluster serve HTTPS. */
+  https?: boolean | undefined;
   /** Docker only: base image of the nodes' own image. */
   base?: string | undefined;
   /** Docker only: whether images that the engine lacks may be pulled. */
@@ -75,12 +78,14 @@ export async function up(count: number, options: UpOptions = {}, console = stand
     const result = await showing(chosen, options, console, '"conclave up" with the same number', (shared) =>
       bringUp({ ...shared, count }),
     );
+    const https = await httpsOf(chosen);
+    result.notices.push(...plainApiLines(result.status.nodes));
     for (const notice of result.notices) console.err.write(`${notice}\n`);
     const elapsedMs = Math.round(performance.now() - startedMs);
-    if (options.json) console.out.write(`${JSON.stringify(asJson(result, chosen, elapsedMs))}\n`);
+    if (options.json) console.out.write(`${JSON.stringify({ ...asJson(result, chosen, elapsedMs), https })}\n`);
     else {
       console.out.write(`${clusterTable(result.status)}\n`);
-      console.out.write(`${afterUp(result.status, result.nodes, chosen.fleet.name)}\n`);
+      console.out.write(`${httpsText(https)}${afterUp(result.status, result.nodes, chosen.fleet.name)}\n`);
     }
   });
 }
@@ -109,7 +114,13 @@ async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: 
   const joinAddress = node.joinAddress && joinAddressText(node.joinAddress);
   const answer = { ok: true, name, kind, home: chosen.home.directory, node: node.name, admin: node.admin, notices };
   const elapsedMs = Math.round(performance.now() - startedMs);
-  print(console, json, { ...answer, join_address: joinAddress, elapsed_ms: elapsedMs }, () => afterJoin(node, name));
+  const https = await httpsOf(chosen);
+  print(
+    console,
+    json,
+    { ...answer, join_address: joinAddress, https, elapsed_ms: elapsedMs },
+    () => httpsText(https) + afterJoin(node, name),
+  );
 }
 
 async function chooseFleet(options: UpOptions, console: Console): Promise<ChosenFleet> {
@@ -131,26 +142,29 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
 
 /** Shows the progress of `work`. `again`: the command that continues after an interruption. */
 async function showing<T>(
-  { fleet, home }: ChosenFleet,
-  { json, timeoutMs, joinAddress }: UpOptions,
+  chosen: ChosenFleet,
+  { json, timeoutMs, joinAddress, https = false }: UpOptions,
   console: Console,
   again: string,
   work: (shared: Omit<BringUpOptions, 'count'>) => Promise<T>,
 ): Promise<T> {
+  const { fleet, home } = chosen;
   const live = console.out.isTTY === true && console.out === process.stdout && !json;
   const view: ProgressView = live ? terminalProgress() : plainProgress(console.err);
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
-    const result = await work({
-      fleet,
-      home,
-      joinAddress,
-      onProgress: (progress) => view.report(progress),
-      signal,
-      ...(timeoutMs === undefined ? {} : { timeoutMs }),
-    });
+    const result = await withHttps(chosen, https, () =>
+      work({
+        fleet,
+        home,
+        joinAddress,
+        onProgress: (progress) => view.report(progress),
+        signal,
+        ...(timeoutMs === undefined ? {} : { timeoutMs }),
+      }),
+    );
     await view.end();
     return result;
   } catch (error) {

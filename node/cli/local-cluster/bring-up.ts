@@ -27,7 +27,7 @@ const logLinesShown = 15;
 
 /** The fields of `GET /api/v1/cluster/status` that are needed here. */
 export type StatusNode = Pick<StatusView['nodes'][number], 'id' | 'name' | 'admin' | 'status' | 'membership'> &
-  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents'>;
+  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents'> & { plain_api?: boolean };
 export interface Status {
   cluster: string;
   mode: StatusView['mode'];

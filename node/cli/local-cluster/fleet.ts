@@ -7,6 +7,7 @@ import { type EngineChoice, findEngineChoice } from '../../../docker/endpoint.ts
 import { connectEngine, EngineUnreachable } from '../../../docker/engine.ts';
 import { type Fleet, FleetError } from '../../../docker/fleet.ts';
 import { type Home, type HomeNote, homeDirectory, openHome } from './home.ts';
+import { trustHome } from './home-certificate.ts';
 import { packageDirectory } from './package-directory.ts';
 import { createProcessFleet } from './process-fleet.ts';
 
@@ -63,6 +64,7 @@ export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
   // A command that was killed leaves no note, but processes leave their records.
   const leftOver = existsSync(join(home.directory, 'nodes')) ? 'processes' : undefined;
   const note = await home.note();
+  await trustHome(home.directory);
   const used = note?.kind ?? leftOver;
   if (used !== undefined && kind !== undefined && used !== kind) {
     throw new FleetError(

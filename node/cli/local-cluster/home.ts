@@ -13,6 +13,7 @@ import {
   type NodeSecrets,
 } from '../../../docker/fleet.ts';
 import { accessHome } from './home-access.ts';
+import { forgetCertificate, readCertificate } from './home-certificate.ts';
 
 /** Length of a libp2p pre-shared key file: two header lines and 32 bytes in base 16. */
 const networkKeyBytes = '/key/swarm/psk/1.0.0/\n/base16/\n'.length + 64;
@@ -116,12 +117,13 @@ class DirectoryHome implements Home {
   }
 
   async secrets(): Promise<NodeSecrets | undefined> {
+    const apiCertificate = await readCertificate(this.directory);
     // A joined node has its keys in its data directory, and needs the invitation only once.
     if ((await this.hostSettings()).nodeName !== undefined)
-      return { invitation: await this.#read(invitationFileOf(this)) };
+      return { invitation: await this.#read(invitationFileOf(this)), apiCertificate };
     const networkKey = await this.#read(this.#secret(files.networkKey));
     const tokenPublicKey = await this.#read(this.#secret(files.tokenPublicKey));
-    if (networkKey !== undefined && tokenPublicKey !== undefined) return { networkKey, tokenPublicKey };
+    if (networkKey !== undefined && tokenPublicKey !== undefined) return { networkKey, tokenPublicKey, apiCertificate };
     await this.checkKeys();
     return undefined;
   }
@@ -154,7 +156,11 @@ class DirectoryHome implements Home {
     await this.#write(this.#secret(files.tokenPrivateKey), privateKey);
     await this.#write(this.#secret(files.tokenPublicKey), publicKey);
     await this.#write(this.#secret(files.networkKey), networkKey);
-    return { networkKey, tokenPublicKey: Buffer.from(publicKey) };
+    return {
+      networkKey,
+      tokenPublicKey: Buffer.from(publicKey),
+      apiCertificate: await readCertificate(this.directory),
+    };
   }
 
   async tokenPrivateKey(): Promise<string | undefined> {
@@ -209,6 +215,7 @@ class DirectoryHome implements Home {
     ];
     // A command that was killed may have left the temporary file of a write.
     for (const path of own.flatMap((one) => [one, `${one}.new`])) await rm(path, { recursive: true, force: true });
+    await forgetCertificate(this.directory);
     // CONCLAVE_HOME may name a directory that contains other files as well.
     for (const directory of [this.#secret(''), nodes]) await removeIfEmpty(directory);
     await this.tidy();

@@ -1,6 +1,9 @@
+import type { X509Certificate } from 'node:crypto';
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
+import type { TLSSocket } from 'node:tls';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
+import { certificateOf, connectionOptions, whyUntrusted } from './trust.ts';
 
 /** Time limit for a connection. A running node on this machine or network accepts one in milliseconds. */
 const connectTimeoutMs = 1_000;
@@ -13,27 +16,42 @@ export interface HttpRequest {
   signal?: AbortSignal;
 }
 
+/** OpenSSL has several codes for a server that answers a handshake in plain text. */
+function withOneCodeForNoTls(error: NodeJS.ErrnoException): Error {
+  const isPlain = error.code === 'ERR_SSL_WRONG_VERSION_NUMBER' || error.code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG';
+  return isPlain ? Object.assign(error, { code: 'EPROTO' }) : error;
+}
+
 /**
  * Sends a request and resolves with the head of the answer. Rejects with the code `ETIMEDOUT` when there is no
- * connection within a second.
+ * connection within a second, and with `CertificateRefused`.
  */
 export function openRequest(url: string, { method = 'GET', headers = {}, body, signal }: HttpRequest = {}) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     const secure = url.startsWith('https:');
     // The connection is not kept for other requests, so that it does not keep the command running.
     const options = { method, headers, agent: false, ...(signal && { signal }) } as const;
-    const request = (secure ? requestHttps : requestHttp)(url, options);
+    const request = secure ? requestHttps(url, { ...options, ...connectionOptions() }) : requestHttp(url, options);
     const timer = setTimeout(
       () =>
         request.destroy(Object.assign(new Error(`no connection within ${connectTimeoutMs} ms`), { code: 'ETIMEDOUT' })),
       connectTimeoutMs,
     );
     const connected = (): void => clearTimeout(timer);
-    request.once('socket', (socket) => socket.once(secure ? 'secureConnect' : 'connect', connected));
+    // Nothing is written before `end`, so the token goes only to a server whose certificate is accepted.
+    const sendIfTrusted = (socket: TLSSocket): void => {
+      const refusal = whyUntrusted(socket, new URL(url).origin);
+      if (refusal === undefined) request.end(body);
+      else request.destroy(refusal);
+    };
+    request.once('socket', (socket) => {
+      socket.once(secure ? 'secureConnect' : 'connect', connected);
+      if (secure) socket.once('secureConnect', () => sendIfTrusted(socket as TLSSocket));
+    });
     request.once('response', resolve);
     request.once('close', connected);
-    request.once('error', reject);
-    request.end(body);
+    request.once('error', (error) => reject(withOneCodeForNoTls(error)));
+    if (!secure) request.end(body);
   });
 }
 
@@ -61,6 +79,14 @@ export async function readServerEvents(
   const parser = createParser({ onEvent });
   const decoder = new TextDecoder();
   for await (const chunk of answer as AsyncIterable<Buffer>) parser.feed(decoder.decode(chunk, { stream: true }));
+}
+
+/** Returns the accepted certificate of the server at an https URL. */
+export async function presentedCertificate(url: string): Promise<X509Certificate> {
+  const answer = await openRequest(url);
+  const certificate = certificateOf(answer.socket as TLSSocket) as X509Certificate;
+  answer.resume();
+  return certificate;
 }
 
 /** Returns the status of `GET url`; throws when there is no answer within `timeoutMs`. */

@@ -44,6 +44,7 @@ import {
 import { readProgram } from '../../../docker/program.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
 import { type Home, invitationFileOf } from './home.ts';
+import { certificateFiles, hasCertificate } from './home-certificate.ts';
 import { lookAtProcess, signalProcess, stateOfProcess } from './process-identity.ts';
 import { type ProcessRecord, ProcessRecords } from './process-record.ts';
 
@@ -57,6 +58,7 @@ const exitCodeSettings = 64;
 const nodeFlags = ['--max-semi-space-size=8', '--no-parallel-scavenge'];
 const imageVariables = { NODE_ENV: 'production', MALLOC_ARENA_MAX: '2' };
 const addressOf = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`;
+const adminOf = ({ https, adminPort }: ProcessRecord): string => `${https ? 'https' : 'http'}://127.0.0.1:${adminPort}`;
 const logTailBytesMax = 4 * 1024 * 1024;
 
 /** Variables that name something on this machine, which a node in a container does not see. */
@@ -255,6 +257,7 @@ class ProcessFleet implements Fleet {
   ): Promise<ProcessRecord[]> {
     const planned: ProcessRecord[] = [];
     const hostSettings = await this.#options.home.hostSettings();
+    const https = hasCertificate(this.#options.home.directory) && { https: true };
     const adminPorts = numbers.map((number) => portFirst + number - 1);
     const peerPorts = new Set(present.map((record) => record.peerPort));
     const isTaken = (port: number): boolean => adminPorts.includes(port) || peerPorts.has(port);
@@ -264,7 +267,16 @@ class ProcessFleet implements Fleet {
       peerPorts.add(peerPort);
       const expect = number <= founders ? founders : 0;
       const adminPort = portFirst + number - 1;
-      planned.push({ name: `node-${number}`, number, adminPort, peerPort, expect, hostSettings, process: undefined });
+      planned.push({
+        name: `node-${number}`,
+        number,
+        adminPort,
+        peerPort,
+        expect,
+        hostSettings,
+        ...https,
+        process: undefined,
+      });
     }
     for (const record of planned) await this.#records.write(record);
     return planned;
@@ -327,6 +339,7 @@ class ProcessFleet implements Fleet {
 
   #environment(record: ProcessRecord, directory: string): NodeJS.ProcessEnv {
     const { home, distDirectory } = this.#options;
+    const { cert, key } = certificateFiles(home.directory);
     return {
       ...given(['PATH', 'HOME', 'LANG', 'TZ', 'TMPDIR']),
       ...settingsOf(record),
@@ -337,7 +350,8 @@ class ProcessFleet implements Fleet {
       CONCLAVE_NAME: record.name,
       CONCLAVE_ADMIN_HOST: '127.0.0.1',
       CONCLAVE_ADMIN_PORT: String(record.adminPort),
-      CONCLAVE_ADMIN_URL: `http://127.0.0.1:${record.adminPort}`,
+      CONCLAVE_ADMIN_URL: adminOf(record),
+      ...(record.https && { CONCLAVE_TLS_CERT_FILE: cert, CONCLAVE_TLS_KEY_FILE: key }),
       CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
       CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
       CONCLAVE_TYPES: join(distDirectory, 'agents'),
@@ -371,7 +385,7 @@ class ProcessFleet implements Fleet {
       ...(joinAddress && { joinAddress }),
       state: state ?? 'exited',
       exitCode: state === undefined ? await this.#exitCodeOf(record.name) : undefined,
-      admin: `http://127.0.0.1:${record.adminPort}`,
+      admin: adminOf(record),
       handle: String(record.process?.pid ?? ''),
       connected: true,
     };

@@ -10,6 +10,8 @@ export interface ProcessRecord {
   name: string;
   number: number;
   adminPort: number;
+  /** Whether the node serves HTTPS, with the certificate in the state directory. */
+  https?: boolean;
   peerPort: number;
   /** Number of founding members that the node expects; 0 for a node that only joins. */
   expect: number;

@@ -34,6 +34,7 @@ export function joinAddressOf(text: string): JoinAddress {
 /** Adds the options that say what nodes run in, which `up` and `join` share. */
 export function withFleetOptions(command: Command): Command {
   return command
+    .option('--https', 'serve the API of new nodes over HTTPS, with a certificate that is made for them')
     .option('--processes', 'run the nodes as local processes, not in containers')
     .option('--docker', 'run the nodes in containers, or fail')
     .option('--base <image>', 'in Docker: base image of the nodes, with Node and the programs that agents need')

@@ -2,6 +2,8 @@ import type { FleetNode } from '../../../docker/fleet.ts';
 import type { Status, StatusNode } from '../local-cluster/bring-up.ts';
 import { colors, tableOf } from './output.ts';
 
+const namesToldMax = 5;
+
 /** Returns the end of a peer id, because all ids begin alike. */
 export function shortId(id: string): string {
   return id.slice(-8);
@@ -31,6 +33,17 @@ export function clusterTable(status: Status): string {
 
 function inOrder(nodes: readonly StatusNode[]): StatusNode[] {
   return [...nodes].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+}
+
+/** Warns of nodes whose API other machines may reach without TLS; no line if there are none. */
+export function plainApiLines(nodes: readonly Pick<StatusNode, 'name' | 'membership' | 'plain_api'>[]): string[] {
+  const names = nodes.filter((node) => node.plain_api && node.membership === 'alive').map(({ name }) => name);
+  if (names.length === 0) return [];
+  const more = names.length > namesToldMax ? ` and ${names.length - namesToldMax} more` : '';
+  return [
+    `Warning: the API of ${names.slice(0, namesToldMax).join(', ')}${more} is open to the network without HTTPS, so tokens ` +
+      'travel in clear text. Use "conclave up --https" for a new cluster, or CONCLAVE_HTTPS=on for a node.',
+  ];
 }
 
 /** Returns the text below the table: the leader, an address, and commands to try. */

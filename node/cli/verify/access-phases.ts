@@ -2,6 +2,7 @@ import { Client, givenAddresses } from '../client/client.ts';
 import { greet } from '../client/greeting.ts';
 import { type FleetNode, openFleet } from '../local-cluster/fleet.ts';
 import { othersText } from '../local-cluster/home.ts';
+import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { clientOf, commandOf, failed, ok, type Phase, plural, skipped, someOf, type Trial } from './phase.ts';
 
@@ -64,7 +65,7 @@ const causes: Record<string, readonly [string, string]> = {
   EPROTO: ['does not speak TLS', 'Use http://, or the address of the proxy that adds TLS.'],
   ENOTNODE: foreign,
   HPE_INVALID_CONSTANT: foreign,
-  ECONNRESET: ['closes the connection without an answer', foreign[1]],
+  ECONNRESET: ['closes the connection without an answer', `If the node has HTTPS, use https://. ${foreign[1]}`],
 };
 
 async function faultOf(address: string, { signal }: Trial): Promise<readonly [string, string] | undefined> {
@@ -73,6 +74,7 @@ async function faultOf(address: string, { signal }: Trial): Promise<readonly [st
     return undefined;
   } catch (error) {
     signal.throwIfAborted();
+    if (error instanceof CertificateRefused) return [`is not trusted: ${error.message}`, trustAdvice];
     const { code = '', message } = error as NodeJS.ErrnoException;
     return causes[code] ?? [`fails (${message})`, 'Check the address, and the certificate if it has one.'];
   }

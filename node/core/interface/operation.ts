@@ -216,6 +216,8 @@ export interface NodeView {
   id: NodeId;
   name: string;
   admin: string;
+  /** Whether other machines may reach the API without TLS. */
+  plainApi?: boolean | undefined;
   addresses: string[];
   site: string;
   machine: string;

@@ -199,6 +199,7 @@ export class Views {
       id: node,
       name: profile.name,
       admin: profile.admin,
+      plainApi: profile.plainApi,
       addresses: profile.addresses,
       site: profile.site,
       machine: profile.machine ?? '',

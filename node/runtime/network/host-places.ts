@@ -21,7 +21,8 @@ const nameMsMax = 300;
 export async function withoutUnknownNames(addresses: readonly string[], names: HostNames): Promise<readonly string[]> {
   if (addresses.length < 2 || !addresses.some(hasName)) return addresses;
   const late = delay(nameMsMax, [], { ref: false });
-  const resolve = (address: string) => (hasName(address) ? Promise.race([placesOf(address, names), late]) : [address]);
+  const resolve = (address: string) =>
+    hasName(address) ? Promise.race([placesOf(address, names).catch(() => []), late]) : [address];
   const places = await Promise.all(addresses.map(resolve));
   const known = addresses.filter((_, at) => places[at]?.length !== 0);
   return known.length > 0 ? known : addresses;

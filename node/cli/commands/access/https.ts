@@ -1,0 +1,60 @@
+import { hostname } from 'node:os';
+import { findAdminAddress } from '../../../../docker/admin-address.ts';
+import { FleetError } from '../../../../docker/fleet.ts';
+import type * as SelfSigned from '../../../api/self-signed.ts';
+import type { ChosenFleet } from '../../local-cluster/fleet.ts';
+import {
+  certificateFiles,
+  forgetCertificate,
+  hasCertificate,
+  trustHome,
+  writeCertificate,
+} from '../../local-cluster/home-certificate.ts';
+import { fingerprintOf } from '../../local-cluster/trust.ts';
+import { loadBundle } from '../load-bundle.ts';
+
+/**
+ * Runs `start`, which starts nodes. With `isWanted`, a new cluster gets a certificate first, which is removed again if no
+ * node comes of it. Throws `FleetError` for an existing cluster without HTTPS.
+ */
+export async function withHttps<T>(
+  { fleet, home }: ChosenFleet,
+  isWanted: boolean,
+  start: () => Promise<T>,
+): Promise<T> {
+  if (!isWanted) return start();
+  if ((await fleet.list()).some(({ admin }) => admin.startsWith('http:'))) {
+    throw new FleetError(
+      `Cluster "${fleet.name}" has nodes without HTTPS, which keep the settings that they were created with. Nothing was ` +
+        `changed. Leave "--https" out, or "conclave down --name ${fleet.name}" first, which removes its data.`,
+    );
+  }
+  if (hasCertificate(home.directory)) return start();
+  const { makeSelfSigned } = await loadBundle<typeof SelfSigned>('self-signed.mjs');
+  const published = 'engine' in fleet ? [(await findAdminAddress(fleet.engine)).host] : [];
+  await writeCertificate(home.directory, await makeSelfSigned([hostname(), ...published]));
+  await trustHome(home.directory);
+  try {
+    return await start();
+  } catch (error) {
+    if ((await fleet.list().catch(() => undefined))?.length !== 0) throw error;
+    await forgetCertificate(home.directory);
+    await home.tidy();
+    throw error;
+  }
+}
+
+/** What a client needs to check the nodes: the fingerprint, and the path of the certificate. */
+interface HttpsFacts {
+  fingerprint: string;
+  certificate: string;
+}
+
+export const httpsText = (facts: HttpsFacts | undefined): string =>
+  facts === undefined ? '' : `Fingerprint of the API: ${facts.fingerprint}\nIts certificate: ${facts.certificate}\n`;
+
+/** Undefined without HTTPS. */
+export async function httpsOf({ home }: ChosenFleet): Promise<HttpsFacts | undefined> {
+  const certificate = await trustHome(home.directory);
+  return certificate && { fingerprint: fingerprintOf(certificate), certificate: certificateFiles(home.directory).cert };
+}

@@ -1,0 +1,82 @@
+import { createHash, X509Certificate } from 'node:crypto';
+import type { ConnectionOptions, TLSSocket } from 'node:tls';
+
+/** What the user gave to check the certificates of nodes. */
+export interface GivenTrust {
+  /** SHA-256 in hex, each of a public key or of a whole certificate. If there are any, nothing else is accepted. */
+  fingerprints: readonly string[];
+  /** Certificates (PEM) in place of the system's authorities. */
+  ca?: string | undefined;
+}
+
+/** Thrown when the certificate of a node is not accepted. No request was sent. */
+export class CertificateRefused extends Error {
+  readonly code = 'ECERTIFICATE';
+}
+
+// Trust is a setting of the whole process, like the system's authorities: no connection of a command may go without it.
+let given: GivenTrust = { fingerprints: [] };
+/** The keys of the clusters that `up` made here. */
+const ownKeys = new Set<string>();
+
+const keyHashOf = ({ publicKey }: X509Certificate): Buffer =>
+  createHash('sha256')
+    .update(publicKey.export({ type: 'spki', format: 'der' }))
+    .digest();
+
+/** The hash of a certificate's public key, as `curl --pinnedpubkey` takes it. */
+export const fingerprintOf = (certificate: X509Certificate): string =>
+  `sha256//${keyHashOf(certificate).toString('base64')}`;
+
+export function trustGiven(trust: GivenTrust): void {
+  given = trust;
+}
+
+export const isTrustGiven = (): boolean => given.fingerprints.length > 0 || given.ca !== undefined;
+
+export function trustOwn(certificate: X509Certificate): void {
+  ownKeys.add(fingerprintOf(certificate));
+}
+
+/** Options for a connection, which `whyUntrusted` has to judge before anything is sent on it. */
+export const connectionOptions = (): ConnectionOptions => ({
+  rejectUnauthorized: false,
+  ...(given.ca !== undefined && { ca: given.ca }),
+});
+
+const problems: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'has expired',
+  CERT_NOT_YET_VALID: "is not valid yet by this machine's clock",
+  ERR_TLS_CERT_ALTNAME_INVALID: 'is not made for that host name or address',
+};
+
+/** `getPeerX509Certificate` would answer only once for a connection. */
+export function certificateOf(socket: TLSSocket): X509Certificate | undefined {
+  const { raw } = socket.getPeerCertificate();
+  return raw === undefined ? undefined : new X509Certificate(raw);
+}
+
+/** Judges the certificate of a connection after its handshake. Undefined when it is accepted. */
+export function whyUntrusted(socket: TLSSocket, origin: string): CertificateRefused | undefined {
+  const certificate = certificateOf(socket);
+  if (certificate === undefined) return new CertificateRefused(`${origin} shows no certificate`);
+  const fingerprint = fingerprintOf(certificate);
+  const refusal = (problem: string): CertificateRefused =>
+    new CertificateRefused(`the certificate of ${origin}, with the fingerprint ${fingerprint}, ${problem}`);
+  if (given.fingerprints.length > 0) {
+    const hashes = [
+      keyHashOf(certificate).toString('hex'),
+      certificate.fingerprint256.replaceAll(':', '').toLowerCase(),
+    ];
+    return hashes.some((hash) => given.fingerprints.includes(hash)) ? undefined : refusal('is not the expected one');
+  }
+  if (socket.authorized) return undefined;
+  const isExempt = ownKeys.has(fingerprint) || process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0';
+  if (isExempt && given.ca === undefined) return undefined;
+  const code = String(socket.authorizationError);
+  return refusal(problems[code] ?? `is not signed by a trusted authority (${code})`);
+}
+
+export const trustAdvice =
+  'Compare the fingerprint with the one that "conclave up" or the log of the node shows, and give it as ' +
+  '--tls-fingerprint; or give the certificate of the authority as --tls-ca.';

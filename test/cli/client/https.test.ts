@@ -1,0 +1,76 @@
+import { X509Certificate } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeEach, expect, test } from 'vitest';
+import { makeSelfSigned } from '../../../node/api/self-signed.ts';
+import { fingerprintOf, trustGiven } from '../../../node/cli/local-cluster/trust.ts';
+import { nodeView } from '../../api/fake-node.ts';
+import { run, type Served, serve } from '../run.ts';
+
+const [one, other] = await Promise.all([makeSelfSigned([]), makeSelfSigned([])]);
+const pinOf = ({ cert }: typeof one): string => fingerprintOf(new X509Certificate(cert));
+const directory = await mkdtemp(join(tmpdir(), 'conclave-trust-'));
+const [oneFile, otherFile] = [join(directory, 'one.pem'), join(directory, 'other.pem')];
+await Promise.all([writeFile(oneFile, one.cert), writeFile(otherFile, other.cert)]);
+afterAll(() => rm(directory, { recursive: true }));
+
+let served: Served;
+let pair = one;
+let address = '';
+let requests = 0;
+beforeEach(async () => {
+  [pair, requests] = [one, 0];
+  served = await serve({ credentials: () => pair });
+  served.server.server.on('request', () => (requests += 1));
+  address = served.url.replace('http://', '');
+});
+afterEach(async () => {
+  trustGiven({ fingerprints: [] });
+  await served.server.close();
+});
+
+test.each([
+  ['the fingerprint of its key', '--tls-fingerprint', `${pinOf(other)},${pinOf(one)}`],
+  ['the fingerprint that a browser shows', '--tls-fingerprint', new X509Certificate(one.cert).fingerprint256],
+  ['a file', '--tls-ca', oneFile],
+])('a command accepts a certificate by %s', async (_way, ...options) => {
+  expect(await run([address], 'nodes', ...options)).toMatchObject({ code: 0, err: '' });
+});
+
+test.each([
+  [[], /not signed by a trusted authority/],
+  [['--tls-fingerprint', pinOf(other)], /is not the expected one/],
+  [['--tls-ca', otherFile], /not signed by a trusted authority/],
+])('with the options %j no request reaches the server, and the error shows its fingerprint', async (options, cause) => {
+  const { code, err } = await run([`https://${address}`], 'delete', 'a', ...options);
+  expect([code, requests]).toEqual([3, 0]);
+  expect(err).toMatch(cause);
+  expect(err).toContain(`${pinOf(one)}, `);
+  expect(err).toContain('Nothing was changed');
+});
+
+test('a new connection gets a renewed certificate', async () => {
+  pair = other;
+  expect((await run([address], 'nodes', '--tls-fingerprint', pinOf(other))).code).toBe(0);
+});
+
+test('open shows the fingerprint that the browser will show', async () => {
+  const { out, err } = await run([address], 'open', '--print', '--tls-ca', oneFile);
+  expect(out).toContain(`https://${address}/#token=`);
+  expect(err).toContain(new X509Certificate(one.cert).fingerprint256);
+});
+
+test('plain HTTP gets a hint at a node with HTTPS, and is refused beside a fingerprint', async () => {
+  expect((await run([address], 'delete', 'a', '--timeout', '1')).err).toContain('use https://');
+  expect((await run([served.url], 'nodes', '--tls-fingerprint', pinOf(one))).code).toBe(2);
+  expect((await run([address], 'nodes', '--tls-fingerprint', 'sha256//short')).code).toBe(2);
+});
+
+test('status warns of the nodes whose API is open without HTTPS', async () => {
+  const nodes = [nodeView(1), nodeView(2, { plainApi: true })];
+  const status = { cluster: 'c', mode: 'quorum' as const, self: '', leader: undefined, agents: [], index: 1 };
+  served.node.answers.status = () => ({ ...status, nodes });
+  const { out } = await run([address], 'status', '--tls-ca', oneFile);
+  expect(out).toContain('Warning: the API of node-2 is open to the network without HTTPS');
+});
