@@ -30,6 +30,7 @@ import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { RecalledFirst } from './anytime/recalled-first.ts';
+import { Leased } from './anytime/registrants/leased.ts';
 import { SameLog } from './anytime/same-log.ts';
 import { SameState } from './anytime/same-state.ts';
 import { SealedHolder } from './anytime/sealed-holder.ts';
@@ -108,6 +109,7 @@ export function checkersOf({
     new MessagesInOrder(),
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
+    ...(plan.registrants ? [new Leased({ nowMs: () => world.nowMs, proposedMs: (index) => proposals.of(index) })] : []),
     linearizable,
   ];
 }

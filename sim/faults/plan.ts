@@ -4,6 +4,7 @@ import { offersOf } from '../agents/picky.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
+import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
 import type { WorkloadSettings } from '../clients/workload.ts';
 import type { DiskSettings } from '../engine/disk.ts';
@@ -79,6 +80,8 @@ export interface Plan {
   tallies?: TallySettings;
   /** Agents that send by type, by key and by topic; none when omitted. */
   desks?: DeskSettings;
+  /** Programs that register and hold leases; none when omitted. */
+  registrants?: RegistrantSettings;
   strikes: Strike[];
 }
 
@@ -187,6 +190,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const workload = { ...drawWorkload(random.fork('workload')), sharedIdChance, ...few, ...wishes.workload };
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
+  const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -228,6 +232,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(wishes.guests && { guests: wishes.guests }),
     tallies,
     ...(desks && { desks }),
+    ...(registrants && { registrants }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,

@@ -20,6 +20,7 @@ import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
+import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { Tallies } from '../clients/tallies.ts';
 import { Workload } from '../clients/workload.ts';
 import type { Checker, Observer } from '../engine/checker.ts';
@@ -65,6 +66,7 @@ export class Simulation {
   readonly guests: Guests | undefined;
   readonly tallies: Tallies | undefined;
   readonly desks: Desks | undefined;
+  readonly registrants: RegistrantPrograms | undefined;
   readonly operators: Operators;
   readonly notes: Notes;
   readonly director: Director;
@@ -117,6 +119,7 @@ export class Simulation {
     const branches = new BranchAcknowledged((node) => world.clockMs(node), this.losses);
     this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
+    this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
@@ -162,6 +165,7 @@ export class Simulation {
     world.act('phase', 'world', 'faults begin');
     director.begin(plan.strikes);
     this.notes.begin(world.nowMs + plan.faultsMs);
+    this.registrants?.begin(world.nowMs + plan.faultsMs);
   }
 
   get #isDeployed(): boolean {
@@ -438,6 +442,7 @@ export class Simulation {
   judge(): void {
     const { world, workload, tallies, desks } = this;
     this.#drainOne();
+    this.registrants?.judge(settleWithinMs);
     for (const [i, agent] of workload.agents.entries()) workload.poke([agent], world.nodes[i % world.nodes.length]);
     const all = [workload, ...this.#invited];
     for (const each of all) each.stop();

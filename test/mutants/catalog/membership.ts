@@ -26,6 +26,24 @@ export const membership: readonly Mutant[] = [
     foundAfter: 60,
   },
   {
+    name: 'heartbeat-renews-nothing',
+    area,
+    what: 'A heartbeat is confirmed and its load is kept, but the lease runs on from the registration.',
+    file: 'node/core/controllers/lease-controller.ts',
+    edits: [
+      { from: '{ ...this.#leases.get(id), renewedMs: nowMs,', to: '{ renewedMs: nowMs, ...this.#leases.get(id),' },
+    ],
+    foundAfter: 1,
+  },
+  {
+    name: 'leases-outlive-leadership',
+    area,
+    what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
+    file: 'node/core/controllers/lease-controller.ts',
+    edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
+    foundAfter: 1,
+  },
+  {
     name: 'dead-node-not-readmitted',
     area,
     what: 'A node that was declared dead while it was cut off is not admitted again before it restarts.',

@@ -1,0 +1,68 @@
+import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import type { RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
+
+const beatsPerLease = 4;
+
+/** A program that registers, and renews its lease through any node for as long as it is up. */
+export class RegistrantProgram {
+  readonly registration: Registration;
+  /** The id that the program was given, and confirms. */
+  id: string | undefined;
+  /** A program that is down sends no heartbeats and answers no probes. */
+  isUp = true;
+  /** The program as the cluster last described it. */
+  view: RegistrantView | undefined;
+  readonly #world: World;
+  readonly #random: Random;
+  #isEnded = false;
+
+  constructor(world: World, registration: Registration) {
+    this.#world = world;
+    this.#random = world.random.fork(`registrant ${registration.name}`);
+    this.registration = registration;
+  }
+
+  begin(): void {
+    if (this.#isEnded) return;
+    const { id: registrant, registration } = this;
+    const owner = registration.name;
+    if (this.isUp && registrant === undefined) this.#ask({ type: 'register', registration, owner });
+    else if (this.isUp && registrant !== undefined) {
+      const load = { cpu_usage_percent: this.#random.below(100) };
+      this.#ask({ type: 'heartbeat', registrant, score: 100, load, owner });
+    }
+    const pauseMs = (registration.leaseMs / beatsPerLease) * this.#random.between(0.8, 1.2);
+    this.#world.timeline.after(pauseMs, () => this.begin());
+  }
+
+  /** Deregisters and goes down; the program registers anew when it is up again. */
+  leave(): void {
+    const { id: registrant, registration } = this;
+    if (registrant !== undefined) this.#ask({ type: 'deregister', registrant, owner: registration.name });
+    this.isUp = false;
+    this.id = undefined;
+  }
+
+  /** Goes down for good, without telling the cluster. */
+  end(): void {
+    this.isUp = false;
+    this.#isEnded = true;
+  }
+
+  #ask(operation: Operation): void {
+    const { running } = this.#world;
+    if (running.length === 0) return;
+    this.#world.request(this.#random.pick(running), operation, ({ outcome }) => this.#onOutcome(operation, outcome));
+  }
+
+  #onOutcome(operation: Operation, outcome: Outcome | undefined): void {
+    if (outcome === undefined || operation.type === 'deregister') return;
+    if (operation.type === 'heartbeat' && operation.registrant !== this.id) return;
+    if (outcome.ok) {
+      this.view = outcome.result as RegistrantView;
+      this.id = this.view.id;
+    } else if (outcome.error.code === 'registrantUnknown') this.id = undefined;
+  }
+}

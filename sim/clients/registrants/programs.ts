@@ -1,0 +1,135 @@
+import { type Registrant, registrantLimits } from '../../../node/core/model/registrants/registrant.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { addressIndexOf } from '../../engine/addresses.ts';
+import type { Random } from '../../engine/random.ts';
+import type { RegistrantAccess } from '../../world/host.ts';
+import type { World } from '../../world/world.ts';
+import { RegistrantProgram } from './program.ts';
+
+export interface RegistrantSettings {
+  programs: number;
+  leaseMs: number;
+  /** Which machines reach the programs: all, or every second one, as the others are not allowed to or have no route. */
+  reach: 'all' | 'someAllowed' | 'someRouted';
+  /** Whether programs fall silent and deregister while faults strike. */
+  areFickle: boolean;
+}
+
+const networks = ['10.99.0.0/24'];
+const probeTimeoutMs = 2_000;
+const lookEveryMs = 500;
+
+/** Draws the registrants, which only some of the runs have, since they raise the version of the log. */
+export function drawRegistrants(random: Random): RegistrantSettings | undefined {
+  if (!random.chance(0.3)) return undefined;
+  return {
+    programs: random.pick([1, 2, 3]),
+    leaseMs: random.pick([1_000, 2_000, 4_000]),
+    reach: random.pick(['all', 'someAllowed', 'someRouted'] as const),
+    areFickle: true,
+  };
+}
+
+/** The registrants of a run, and what nodes find when they probe them. */
+export class RegistrantPrograms {
+  readonly programs: readonly RegistrantProgram[];
+  readonly #world: World;
+  readonly #settings: RegistrantSettings;
+  readonly #random: Random;
+
+  constructor(world: World, settings: RegistrantSettings) {
+    this.#world = world;
+    this.#settings = settings;
+    this.#random = world.random.fork('registrants');
+    const said = { protocol: 'conclave', source: 'registered', capabilities: [], resources: {}, metadata: {} } as const;
+    this.programs = Array.from({ length: settings.programs }, (_, i) => {
+      const own = { name: `program-${i + 1}`, url: `http://10.99.0.${i + 1}:8001`, leaseMs: settings.leaseMs };
+      return new RegistrantProgram(world, { ...said, ...own });
+    });
+  }
+
+  /** Starts the programs; fickle ones go down now and then until `untilMs`. */
+  begin(untilMs: number): void {
+    const world = this.#world;
+    for (const node of world.nodes) this.#allow(node);
+    world.watch({ started: (node) => this.#allow(node) });
+    for (const program of this.programs) {
+      program.begin();
+      if (this.#settings.areFickle) this.#interrupt(program, untilMs);
+    }
+  }
+
+  reaches(node: NodeId): boolean {
+    return this.#settings.reach === 'all' || addressIndexOf(this.#world.host(node).profile) % 2 === 0;
+  }
+
+  #allow(node: NodeId): void {
+    if (this.#settings.reach === 'someAllowed' && !this.reaches(node)) return;
+    this.#world.host(node).allowRegistrants({ networks, probe: (registrant) => this.#probe(node, registrant) });
+  }
+
+  #probe(node: NodeId, { id, url }: Registrant): ReturnType<RegistrantAccess['probe']> {
+    if (!this.reaches(node)) return { afterMs: probeTimeoutMs, failure: { reason: `${url} did not answer in time` } };
+    const program = this.programs.find(({ registration }) => registration.url === url);
+    const afterMs = this.#random.between(1, 20);
+    if (program?.isUp !== true) return { afterMs, failure: { reason: `${url} does not answer` } };
+    return program.id === id
+      ? { afterMs }
+      : { afterMs, failure: { reason: `${url} does not confirm the registration` } };
+  }
+
+  /** Silences last from a fraction of the lease, which must not matter, to several leases. */
+  #interrupt(program: RegistrantProgram, untilMs: number): void {
+    const world = this.#world;
+    const random = this.#random;
+    const { name, leaseMs } = program.registration;
+    world.timeline.after(random.between(0.5, 3) * leaseMs, () => {
+      if (world.nowMs >= untilMs) return;
+      const leaves = random.chance(0.25);
+      world.act('fault', 'world', `${name} ${leaves ? 'deregisters' : 'falls silent'}`);
+      if (leaves) program.leave();
+      else program.isUp = false;
+      world.timeline.after(random.between(0.2, 2.5) * leaseMs, () => {
+        world.act('mend', 'world', `${name} is back`);
+        program.isUp = true;
+        this.#interrupt(program, untilMs);
+      });
+    });
+  }
+
+  /** Whether the program is active, with as many of the nodes that reach it as `via` holds, and no others. */
+  #isServed({ id, view }: RegistrantProgram): boolean {
+    const reaching = this.#world.running.filter((node) => this.reaches(node));
+    if (view === undefined || view.id !== id || !view.via.every((node) => reaching.includes(node))) return false;
+    return view.state === 'active' && view.via.length === Math.min(reaching.length, registrantLimits.viaMax);
+  }
+
+  awaitActive(withinMs: number): void {
+    const what = 'that every program is active, through the nodes that reach it';
+    const areServed = (): boolean => this.programs.every((program) => this.#isServed(program));
+    this.#world.runUntil(areServed, withinMs, what, 'eventually-registered');
+  }
+
+  /**
+   * In a healthy cluster all programs must be active. Then they end without a word, perhaps just before another node
+   * leads, and `anytime-leased` judges when their leases expire.
+   */
+  judge(withinMs: number): void {
+    const world = this.#world;
+    const random = this.#random;
+    this.awaitActive(withinMs);
+    for (const program of this.programs) program.end();
+    const lead = (): unknown =>
+      world.request(random.pick(world.running), { type: 'lead', node: random.pick(world.running) });
+    if (random.chance(0.5)) world.timeline.after(random.between(0, 0.9) * this.#settings.leaseMs, lead);
+    let areExpired = false;
+    const look = (): void =>
+      void world.request(random.pick(world.running), { type: 'registrants', consistency: 'leader' }, ({ outcome }) => {
+        areExpired =
+          outcome?.ok === true && (outcome.result as Registrant[]).every(({ state }) => state === 'inactive');
+        if (!areExpired) world.timeline.after(lookEveryMs, look);
+      });
+    look();
+    world.runUntil(() => areExpired, withinMs, 'the expiry of every lease', 'eventually-registered');
+  }
+}
