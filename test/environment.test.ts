@@ -44,6 +44,7 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_WEBHOOK_URL', 'https://me:word@a.example/', /^(?!.*me:word).*has a user or a password/],
   ['CONCLAVE_WEBHOOK_SECRET_FILE', '', /is missing beside CONCLAVE_WEBHOOK_URL/],
   ['CONCLAVE_WEBHOOK_LEVEL', 'debug', /is "debug", not one of info, warn, error/],
+  ['CONCLAVE_REGISTRANT_NETWORKS', '10.0.0.0/8,office', /has "office", which is neither an IP address nor a network/],
   ['CONCLAVE_INTERPRETERS', 'python3', /has "python3", not a name and the absolute path/],
   ['CONCLAVE_INTERPRETERS', 'python3=bin/python3', /not a name and the absolute path/],
   ['CONCLAVE_INTERPRETERS', '../x=/bin/x', /not a name/],
