@@ -40,10 +40,13 @@ const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress']);
 
+/** Commands by which a node tells what it has seen. They have a serial number, but no user asked for them. */
+const nodeReports: ReadonlySet<string> = new Set(['eventReported', 'registrantReach', 'registrantNetworks']);
+
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
 function changeForAudit(command: Command, news: News | undefined): Change | undefined {
   if (command.kind === 'outcome') return command.audited;
-  if (command.kind === 'eventReported') return undefined;
+  if (nodeReports.has(command.kind)) return undefined;
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
 

@@ -66,6 +66,9 @@ test('a program registers, is reached, keeps its address against others, expires
     await untilShown('the lease has expired', (shown) => shown.state === 'inactive');
     expect(await as('worker', `/${id}`, undefined, 'DELETE')).toEqual({ registrant: id });
     expect(await as('worker', `/${id}/heartbeat`, {})).toMatchObject(refusal('registrantUnknown', 'register again'));
+    testbed.token = await signToken(testbed.home);
+    const trail = JSON.stringify((await testbed.call(leader?.admin ?? '', '/audit')).body);
+    expect(new Set(trail.match(/registrant[A-Z]\w+/g))).toEqual(new Set(['registrantAdded', 'registrantRemoved']));
     expect([...program.credentials]).toEqual([undefined]);
   };
   await Testbed.with('processes', story, { programs: { registrantNetworks: ['127.0.0.1'] } });

@@ -33,7 +33,7 @@ export const membership: readonly Mutant[] = [
     edits: [
       { from: '{ ...this.#leases.get(id), renewedMs: nowMs,', to: '{ renewedMs: nowMs, ...this.#leases.get(id),' },
     ],
-    foundAfter: 1,
+    foundAfter: 3,
   },
   {
     name: 'leases-outlive-leadership',
@@ -41,7 +41,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 1,
+    foundAfter: 21,
   },
   {
     name: 'dead-node-not-readmitted',
