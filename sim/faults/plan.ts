@@ -191,6 +191,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
+  const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -201,14 +202,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     faultsMs,
     startSpreadMs: random.fork('spread').pick([0, 300, 300, 5_000]),
     faultsFromStart,
-    agentsMax: random.fork('capacity').chance(0.5)
-      ? 100
-      : tightFor(
-          (workload.agents ?? 1) +
-            (wishes.guests?.count ?? 0) +
-            (tallies.merging + tallies.plain) +
-            (desks === undefined ? 0 : desks.desks + desks.booths),
-        ),
+    agentsMax: random.fork('capacity').chance(0.5) ? 100 : tightFor(agents + (wishes.guests?.count ?? 0)),
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
