@@ -15,8 +15,11 @@ import type { NodeId } from '../wire/message.ts';
 
 /** `registrant` is an id. Only the query also takes a name. */
 export type RegistrantOperation =
-  /** The same name and address as before mean the same registrant. */
-  | ({ type: 'register'; registration: Registration } & Ownership)
+  /**
+   * The same name and address as before mean the same registrant. With `idNumber`, a new one takes its place, whose id
+   * ends with that number in place of the log index.
+   */
+  | ({ type: 'register'; registration: Registration; idNumber?: number } & Ownership)
   | ({ type: 'heartbeat'; registrant: string } & RegistrantLoad & Ownership)
   | ({ type: 'deregister'; registrant: string } & Ownership)
   /** Only the leader knows scores and loads. */
@@ -75,8 +78,10 @@ const checkRegistrant = (f: Fields): string | undefined => (isName(f.registrant)
 
 /** The checks of these operations' fields, as in `operation-check.ts`. */
 export const registrantChecks = {
-  register: (f) =>
-    isObject(f.registration) ? (whatIsWrongWithRegistration(f.registration) ?? checkOwner(f)) : 'registration',
+  register(f) {
+    if (f.idNumber !== undefined && !isWhole(f.idNumber, 1e13, 1e14)) return 'number of the id: 14 digits';
+    return isObject(f.registration) ? (whatIsWrongWithRegistration(f.registration) ?? checkOwner(f)) : 'registration';
+  },
   heartbeat(f) {
     if (!isWhole(f.score, 0, 100)) return 'score: 0 to 100';
     return isAmounts(f.load) ? (checkRegistrant(f) ?? checkOwner(f)) : `load: ${amountsRule}`;

@@ -43,14 +43,15 @@ export class Registry {
     return { ok: true, result: [...new Set(announced.flatMap(({ networks }) => networks))] };
   }
 
-  register({ registration, owner, asAdmin }: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
+  register(operation: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
+    const { registration, owner, asAdmin, idNumber } = operation;
     const reason = this.#logUpgrade.raise('registrants');
     if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
     const { registrants } = this.#decisions.state;
     // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
     const known = registrants.sameAs(registration);
     if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#leases.renew(known.id);
-    this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, by }, (result) => {
+    this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, idNumber, by }, (result) => {
       const standing = registrants.standingFor({ ...registration, owner });
       const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && registration.source !== 'registered';
       if (!result.ok && !isFoundTwice) return done(result);

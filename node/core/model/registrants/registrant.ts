@@ -78,7 +78,7 @@ export interface ReachFailure {
 }
 
 export type RegistrantCommand =
-  | ({ kind: 'registrantAdd'; registration: Registration } & Ownership)
+  | ({ kind: 'registrantAdd'; registration: Registration; idNumber?: number | undefined } & Ownership)
   | ({ kind: 'registrantRemove'; registrant: string } & Ownership)
   /** Without `failure`, the node has reached the registrant. */
   | { kind: 'registrantReach'; registrant: string; node: NodeId; failure?: ReachFailure | undefined }

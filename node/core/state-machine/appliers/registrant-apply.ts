@@ -36,6 +36,13 @@ function store({ registrants }: ClusterState, kind: EventCode, registrant: Regis
 const idOf = (name: string, index: number): string =>
   `${/[A-Za-z0-9][\w.-]{0,63}/.exec(name.replaceAll(' ', '-'))?.[0] ?? 'container'}-${index}`;
 
+/** A number that the registration chose may be taken. The loop ends, as the table is limited. */
+function freeId({ registrants }: ClusterState, name: string, first: number): string {
+  let number = first;
+  while (registrants.has(idOf(name, number))) number += 1;
+  return idOf(name, number);
+}
+
 /** Forgets the registrant that has been inactive longest if the table is full. Returns whether there is room. */
 function makeRoom({ registrants }: ClusterState): boolean {
   if (registrants.size < registrantLimits.registrantsMax) return true;
@@ -77,7 +84,7 @@ function missed(state: ClusterState, known: Registrant, node: NodeId, failure: R
 /** Applies the commands about registrants. Deterministic, like `apply`. */
 export const registrantAppliers = {
   registrantAdd(state: ClusterState, command: Of<'registrantAdd'>, index: number): Applied {
-    const { registration, owner, atMs } = command;
+    const { registration, owner, idNumber, atMs } = command;
     const { name, url, source } = registration;
     const known = state.registrants.sameAs(registration);
     // The name and address of an inactive registrant are free, but its id stays its owner's.
@@ -87,15 +94,16 @@ export const registrantAppliers = {
       (!isOwn && known?.state === 'active' ? known : undefined);
     if (holder !== undefined) return refused(errors.addressTaken({ url, holder: holder.id }));
     const when = { since: index, sinceMs: atMs };
-    if (isOwn) {
+    if (isOwn && idNumber === undefined) {
       const { secret: _, ...next } = inState(known, known.state === 'active' ? 'active' : 'registering', when);
       return store(state, 'registrantAdded', { ...next, ...registration }, `registered again at ${url}`);
     }
+    const id = freeId(state, name, idNumber ?? index);
     if (known !== undefined) state.registrants.delete(known.id);
     if (!makeRoom(state)) return refused(errors.registrantsTooMany({ max: registrantLimits.registrantsMax }));
     const fresh = { owner, via: [], state: 'registering', reason: '', ...when, registeredMs: atMs } as const;
     const what = source === 'registered' ? `registered at ${url}` : `was found at ${url}`;
-    return store(state, 'registrantAdded', { ...registration, id: idOf(name, index), ...fresh }, what);
+    return store(state, 'registrantAdded', { ...registration, id, ...fresh }, what);
   },
 
   registrantRemove({ registrants }: ClusterState, command: Of<'registrantRemove'>): Applied {
