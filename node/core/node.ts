@@ -267,6 +267,12 @@ export class Node {
     return this.#decisions.state.registrants.get(id);
   }
 
+  /** Whether the agent is placed in a registrant with this address, as far as this node has applied the log. */
+  isPlacedAt(agent: string, url: string): boolean {
+    const { registrant = '', lost } = this.#decisions.state.agents.get(agent)?.placement ?? {};
+    return lost === undefined && this.registrant(registrant)?.url === url;
+  }
+
   /** The profiles of the members that are alive. */
   profiles(): Profile[] {
     return this.#decisions.state.alive().map(({ profile }) => profile);

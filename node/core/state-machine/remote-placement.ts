@@ -3,6 +3,7 @@ import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Usage } from '../../../strategies/usage.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
+import { sizeCapabilities } from '../model/registrants/earlier-agent.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import {
   protocolCapability,
@@ -36,11 +37,12 @@ export function registrantCandidate(registrant: Registrant, usage: Usage): Candi
   const { id, name, protocol, capabilities, resources, metadata } = registrant;
   const texts = Object.entries(metadata).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
   const labels = Object.fromEntries(texts);
+  const size = protocol === 'earlier' ? sizeCapabilities('=', resources['cpu_count'], resources['memory_limit']) : [];
   const candidate = {
     node: id,
     name,
     site: labels['site'] ?? '',
-    capabilities: [...capabilities, protocolCapability(protocol)],
+    capabilities: [...capabilities, protocolCapability(protocol), ...size],
     dedicated: capabilities.filter((each) => each.startsWith(typePrefix)).map((each) => each.slice(typePrefix.length)),
     labels,
     capacity: capacityOf(resources),

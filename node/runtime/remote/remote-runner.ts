@@ -5,6 +5,7 @@ import type { GuardedClient } from '../registrants/guarded-client.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import type { Runner, RunnerEvents } from '../runner/ports.ts';
 import type { Dialect } from './dialect.ts';
+import { earlierDialect, type IsNeededAt } from './earlier-dialect.ts';
 import { HttpChannel } from './http-channel.ts';
 import { Session } from './session.ts';
 import { SocketChannel } from './socket-channel.ts';
@@ -12,6 +13,7 @@ import { SocketChannel } from './socket-channel.ts';
 export interface RemoteRunnerInit {
   client: GuardedClient;
   events: RunnerEvents;
+  isNeededAt?: IsNeededAt;
   limits?: Partial<LineLimits>;
 }
 
@@ -28,18 +30,18 @@ function conclaveDialect(client: GuardedClient, { lineBytesMax }: LineLimits): D
 }
 
 /** Creates the runner of `remote` agents. It has no timer and no connection until it starts an agent. */
-export function createRemoteRunner({ client, events, ...init }: RemoteRunnerInit): Runner {
+export function createRemoteRunner({ client, events, isNeededAt = () => false, ...init }: RemoteRunnerInit): Runner {
   const limits = { ...defaultLineLimits, startTimeoutMs: remoteStartMsMax, ...init.limits };
-  const dialects: Partial<Record<Registrant['protocol'], Dialect>> = {
+  const dialects: Record<Registrant['protocol'], Dialect> = {
     conclave: conclaveDialect(client, limits),
+    earlier: earlierDialect(client, isNeededAt),
   };
   return new LineRunner({
     limits,
     events,
     open({ target, ...order }, channelEvents) {
-      const dialect = target && dialects[target.registrant.protocol];
-      if (target === undefined || dialect === undefined) throw new Error('this node cannot call its container');
-      return dialect.open({ ...order, target }, channelEvents);
+      if (target === undefined) throw new Error('this node cannot call its container');
+      return dialects[target.registrant.protocol].open({ ...order, target }, channelEvents);
     },
   });
 }

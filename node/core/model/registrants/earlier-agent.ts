@@ -1,0 +1,35 @@
+import type { Fields } from '../../primitives/plain-json.ts';
+
+/**
+ * Begins the types of the agents that the earlier system's API deploys. A type has one runtime, and the earlier type
+ * `trading` must not collide with a module of that name.
+ */
+export const earlierTypePrefix = 'earlier.';
+
+/** The `config` of such an agent: what its client sent, and what its container gets with every deployment. */
+export interface EarlierConfig {
+  agent_type: string;
+  agent_config: Fields;
+  resource_requirements: Fields;
+}
+
+/** The replicated state of an agent in an agent container of the earlier system. */
+export interface EarlierState {
+  /** The container that took the agent last, and its answer. */
+  container_id: string;
+  deployment_details: Fields;
+  /** The last answer of the container's route for the state; null while there was none. */
+  agent_state: unknown;
+}
+
+/** Tasks that only change the checkpoint, and that the container does not get. One of them precedes a migration. */
+export const checkpointTasks = { fetch: 'conclave:fetch-state', drop: 'conclave:drop-state' } as const;
+
+/**
+ * The size of a container as capabilities with versions; with `>=`, the requirement of that size. The earlier system's
+ * minimums compare with a container's whole size, and reserve nothing.
+ */
+export const sizeCapabilities = (relation: '=' | '>=', cores: number | undefined, bytes: number | undefined) => [
+  ...(cores ? [`millicores${relation}${Math.round(cores * 1_000)}`] : []),
+  ...(bytes ? [`memory_bytes${relation}${Math.round(bytes)}`] : []),
+];

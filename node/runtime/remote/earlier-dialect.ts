@@ -1,0 +1,167 @@
+import {
+  checkpointTasks,
+  type EarlierConfig,
+  type EarlierState,
+  earlierTypePrefix,
+} from '../../core/model/registrants/earlier-agent.ts';
+import { parseExactly } from '../../core/primitives/exact-json.ts';
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import type { LineChannel, LineChannelEvents } from '../json-rpc/line-channel.ts';
+import { protocolVersion } from '../json-rpc/process-protocol.ts';
+import type { GuardedClient } from '../registrants/guarded-client.ts';
+import { defaultLineLimits } from '../runner/line-limits.ts';
+import type { Dialect, RemoteOrder } from './dialect.ts';
+import { Session } from './session.ts';
+
+/** The runner has a shorter limit for every request, and ends the channel then. */
+const callTimeoutMs = 3_600_000;
+const stopTimeoutMs = 2_000;
+const reasonLengthMax = 300;
+
+/** The container has answered, and refused. Any other error means that it is out of reach. */
+class Refused extends Error {}
+
+interface Answer {
+  status: number;
+  /** Undefined unless the status is 200 and the body is a JSON object. */
+  fields: Fields | undefined;
+}
+
+function objectIn(body: Buffer): Fields | undefined {
+  try {
+    const value = parseExactly(body.toString('utf8'));
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function refusal(what: string, { status, fields }: Answer): Refused {
+  const { error } = fields ?? {};
+  const why = fields === undefined ? `status ${status} without a JSON object` : JSON.stringify(error ?? fields);
+  return new Refused(`its container refused the ${what}: ${why.slice(0, reasonLengthMax)}`);
+}
+
+/** An agent that `conclave deploy` made has only the configuration, and its type is the container's. */
+function configOf({ agentType, target }: RemoteOrder): EarlierConfig {
+  const given = parseExactly(target.config ?? '{}') as Fields;
+  const plain = { agent_type: agentType, agent_config: given, resource_requirements: {} };
+  return agentType.startsWith(earlierTypePrefix) ? { ...plain, ...given } : plain;
+}
+
+/** Plays the part of an agent's program for the runner, and calls the routes of the agent container for it. */
+class EarlierChannel implements LineChannel {
+  readonly #client: GuardedClient;
+  readonly #order: RemoteOrder;
+  readonly #session: Session;
+  readonly #isNeededAt: IsNeededAt;
+  /** Undefined until the container has taken the agent. */
+  #state: EarlierState | undefined;
+  #hasStateRoute = true;
+
+  constructor(client: GuardedClient, isNeededAt: IsNeededAt, order: RemoteOrder, events: LineChannelEvents) {
+    this.#client = client;
+    this.#isNeededAt = isNeededAt;
+    this.#order = order;
+    this.#session = new Session(order, 0, events);
+  }
+
+  send(line: string): void {
+    const { id, method, params } = parseExactly(line) as { id?: number; method: string; params: Fields };
+    // The only notification cancels a task, for which the container has no route.
+    if (id === undefined) return;
+    this.#session.onRequest();
+    const reply = (part: object): void => this.#session.onLine(JSON.stringify({ jsonrpc: '2.0', id, ...part }));
+    this.#answer(method, params).then(
+      (result) => reply({ result }),
+      (error: Error) => {
+        if (error instanceof Refused) reply({ error: { code: 1, message: error.message } });
+        else this.#session.lose(error.message);
+      },
+    );
+  }
+
+  async #answer(method: string, params: Fields): Promise<object> {
+    if (method === 'describe') return { protocol: protocolVersion, state: 'json', epochs: true };
+    if (method === 'handle') return this.#handle(String(params['id']), params['task']);
+    if (method === 'ping') {
+      const { status } = await this.#call('GET', '/health');
+      if (status !== 200) throw new Error(`it answers /health with status ${status}`);
+      return {};
+    }
+    // A `restore` also follows a failed task. The container has no route to undo one, and keeps the agent as it is.
+    this.#state ??= await this.#deploy(params['state'] as EarlierState | undefined);
+    return { state: this.#state };
+  }
+
+  async #deploy(before: EarlierState | undefined): Promise<EarlierState> {
+    const { agent, target } = this.#order;
+    const { agent_state: state = null } = before ?? {};
+    const answer = await this.#call('POST', '/agents/deploy', {
+      ...configOf(this.#order),
+      agent_id: agent,
+      deployment_timestamp: new Date().toISOString().slice(0, -1),
+      ...(before && { migration: true, previous_container: before.container_id, agent_state: state }),
+    });
+    if (answer.fields?.['success'] !== true) throw refusal('deployment', answer);
+    return { container_id: target.registrant.id, deployment_details: answer.fields, agent_state: state };
+  }
+
+  async #handle(id: string, task: unknown): Promise<object> {
+    const before = this.#state as EarlierState;
+    const result = task === checkpointTasks.fetch || task === checkpointTasks.drop ? null : await this.#run(id, task);
+    const state = task === checkpointTasks.drop ? null : ((await this.#fetchState()) ?? before.agent_state);
+    this.#state = { ...before, agent_state: state };
+    return { state: this.#state, result };
+  }
+
+  async #run(id: string, task: unknown): Promise<Fields> {
+    // `parseExactly` keeps a long number as an object without a prototype.
+    const fields = isObject(task) && Object.getPrototypeOf(task) !== null ? task : { payload: task };
+    const answer = await this.#call('POST', '/task', { id, ...fields, agent_id: this.#order.agent });
+    if (answer.fields === undefined || answer.fields['status'] === 'failed') throw refusal('task', answer);
+    return answer.fields;
+  }
+
+  /** Returns undefined if the container has no route for the state, like the standard one. */
+  async #fetchState(): Promise<Fields | undefined> {
+    if (!this.#hasStateRoute) return undefined;
+    const answer = await this.#call('GET', `/agents/${this.#order.agent}/state`);
+    this.#hasStateRoute = ![404, 405, 501].includes(answer.status);
+    // An acknowledged task whose effect is not in the checkpoint would be lost with the container.
+    if (this.#hasStateRoute && answer.fields === undefined) throw refusal('request for the state', answer);
+    return answer.fields;
+  }
+
+  async #call(method: string, path: string, body?: object): Promise<Answer> {
+    const { status, body: bytes } = await this.#client.request(this.#order.target.registrant.url + path, {
+      method,
+      ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
+      timeoutMs: callTimeoutMs,
+      bytesMax: defaultLineLimits.lineBytesMax / 2,
+      signal: this.#session.signal,
+    });
+    return { status, fields: status === 200 ? objectIn(bytes) : undefined };
+  }
+
+  /** The route that stops an agent is optional. The container's own `/stop` would end all of its agents. */
+  async end(): Promise<void> {
+    this.#session.end();
+    const { agent, target } = this.#order;
+    const { url } = target.registrant;
+    if (this.#state === undefined || this.#isNeededAt(agent, url)) return;
+    const call = { method: 'POST', timeoutMs: stopTimeoutMs };
+    await this.#client.request(`${url}/agents/${agent}/stop`, call).catch(() => {});
+  }
+}
+
+/**
+ * Whether the cluster still wants the agent in the container at this address, as after a change of its host. The
+ * container knows no epochs, so a late stop would end the agent that the new host has deployed.
+ */
+export type IsNeededAt = (agent: string, url: string) => boolean;
+
+/** The dialect of the earlier system's agent container (docs/earlier-api.md). */
+export const earlierDialect = (client: GuardedClient, isNeededAt: IsNeededAt): Dialect => ({
+  open: (order, events) => new EarlierChannel(client, isNeededAt, order, events),
+});
