@@ -20,7 +20,7 @@ const orders = {
     'controllers',
     'requests',
   ],
-  'node/api': ['json', 'streams', 'metrics', 'routes'],
+  'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],
   'node/cli': ['local-cluster', 'output', 'client', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [
     'metrics',

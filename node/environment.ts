@@ -54,6 +54,8 @@ export interface Environment extends AdminSettings {
   leaseReads: boolean;
   /** Origins whose pages may use the HTTP API from a browser. */
   corsOrigins: string[];
+  /** Whether the HTTP API also has the routes of the earlier system. */
+  earlierApi: boolean;
   networkKeyFile: string | undefined;
   tokenPublicKeyFile: string;
   invitation: InvitationSettings | undefined;
@@ -279,6 +281,7 @@ export function readEnvironment(given: Variables): Environment {
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
     ...readAdmin(text, whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535)),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
+    earlierApi: oneOf('CONCLAVE_EARLIER_API', ['off', 'on'], 'off') === 'on',
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),

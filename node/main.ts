@@ -6,6 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
 import { BearerCheck } from './api/bearer.ts';
+import type { earlierApi } from './api/earlier/earlier-api.ts';
+import type { Extension } from './api/earlier/extension.ts';
 import { reportJson } from './api/json/views.ts';
 import { serveCall } from './api/routes/hub/serve-call.ts';
 import type { makeSelfSigned } from './api/self-signed.ts';
@@ -228,6 +230,7 @@ async function openParts(environment: Environment) {
     certificate,
     builtinTypes,
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
+    extension: await loadEarlierApi(environment),
     agentVariables,
     receiver,
   };
@@ -243,10 +246,23 @@ async function loadTracing(environment: Environment, id: string, log: Logger): P
   return bundle.startTracing({ variables, node: { id, name, site }, log: (level, text) => log[level](text) });
 }
 
+/** Loads the bundle with the API of the earlier system, if it is switched on. */
+async function loadEarlierApi(environment: Environment): Promise<Extension | undefined> {
+  if (!environment.earlierApi) return undefined;
+  const bundle: { earlierApi: typeof earlierApi } = await import(new URL('./earlier.mjs', import.meta.url).href);
+  return bundle.earlierApi;
+}
+
+interface RunnerHooks {
+  events: RunnerEvents;
+  printed(agent: string, line: string): void;
+  node(): Node | undefined;
+}
+
 function createRunner(
   environment: Environment,
   parts: Parts,
-  { events, printed }: { events: RunnerEvents; printed: (agent: string, line: string) => void },
+  { events, printed, node }: RunnerHooks,
   logger: Logger,
   reportEvent: ReportEvent,
 ): Runner {
@@ -287,7 +303,11 @@ function createRunner(
       log,
       trouble: left,
     }),
-    remote: createRemoteRunner({ client: registrantCalls.client, events }),
+    remote: createRemoteRunner({
+      client: registrantCalls.client,
+      events,
+      isNeededAt: (agent, url) => node()?.isPlacedAt(agent, url) === true,
+    }),
     containers:
       containers &&
       createContainerRunner({
@@ -328,11 +348,11 @@ function createHost(
   const images = (containers?.images ?? []).map(imageCapability);
   const places = environment.discovery ? placesOf(environment.discovery).map((place) => `discovery:${place}`) : [];
   const capabilities = [...environment.capabilities, ...programs, ...images, ...places];
-  return new LiveHost({
+  const host: LiveHost = new LiveHost({
     transport,
     store,
     createRunner: (events, printed) => {
-      runner = createRunner(environment, parts, { events, printed }, log, reportEvent);
+      runner = createRunner(environment, parts, { events, printed, node: () => host.node }, log, reportEvent);
       return runner;
     },
     createNode: (at) => {
@@ -382,6 +402,7 @@ function createHost(
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
   });
+  return host;
 }
 
 /** `host` is asked for only once the node runs: the runner, which is a part of the host, needs the client. */
@@ -465,7 +486,7 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
 /** Creates the HTTP server of the node. */
 function openServer(
   { name, corsOrigins }: Environment,
-  { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes, certificate }: Parts,
+  { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes, certificate, extension }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
@@ -494,6 +515,7 @@ function openServer(
     credentials: certificate && (() => certificate.current()),
     corsOrigins,
     builtinTypes,
+    extension,
     pageDirectory: new URL('./web/', import.meta.url),
     log: (text, details) => log.info(details, text),
   });

@@ -120,6 +120,12 @@ function bundles() {
     },
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', minifyWhitespace: true },
+    {
+      ...program,
+      entryPoints: ['node/api/earlier/earlier-api.ts'],
+      outfile: 'dist/earlier.mjs',
+      minifyWhitespace: true,
+    },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },

@@ -36,6 +36,7 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_LOG_LEVEL', '', /is "", not one of/],
   ['CONCLAVE_VOTERS', '2', /is "2", not a whole number from 3 to 7/],
   ['CONCLAVE_VOTERS', '9', /is "9", not a whole number from 3 to 7/],
+  ['CONCLAVE_EARLIER_API', 'true', /is "true", not one of off, on/],
   ['CONCLAVE_LEASE_READS', 'yes', /is "yes", not one of/],
   ['CONCLAVE_ON_DAMAGE', 'ignore', /is "ignore", not one of rejoin, stop/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example/', /has "https:\/\/a.example\/", not the scheme/],

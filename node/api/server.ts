@@ -6,6 +6,7 @@ import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
+import type { Extension } from './earlier/extension.ts';
 import { guard } from './guard.ts';
 import { contentHash } from './json/content-hash.ts';
 import { mayBeLeftOut, readJsonBodies } from './json/json-body.ts';
@@ -50,6 +51,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   startSpan?: StartRequestSpan | undefined;
   /** The guarded client, through which the proxy calls containers. */
   callContainer: CallContainer;
+  /** The API of the earlier system, if it is switched on. */
+  extension?: Extension | undefined;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
 }
@@ -108,6 +111,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     }
     send(reply, problem);
   });
+  if (init.extension !== undefined) await extend(server, init.extension, api, init.log);
   for (const route of allRoutes) if (!proxyRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
@@ -148,6 +152,17 @@ function servicesOf(init: ServerInit): Api {
     discovery,
     headers,
   };
+}
+
+async function extend(server: FastifyInstance, extension: Extension, api: Api, log: ServerInit['log']): Promise<void> {
+  const methods = new AllowedMethods([...allRoutes, ...kvRoutes]);
+  await server.register((scope) =>
+    extension(scope, {
+      apiFor: (request, reply) => apiFor(api, request, reply),
+      isNative: (method, path) => methods.at(path).includes(method),
+      log,
+    }),
+  );
 }
 
 /** Knows the methods of each path, for the header `Allow` (RFC 9110, section 10.2.1). */

@@ -1,0 +1,133 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { AgentView } from '../../core/interface/operation.ts';
+import { checkpointTasks, type EarlierState } from '../../core/model/registrants/earlier-agent.ts';
+import type { RegistrantView } from '../../core/model/registrants/registrant.ts';
+import { parseExactly } from '../../core/primitives/exact-json.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import { type Api, base, perform } from '../routes/route.ts';
+import { containersOf, hostOf, isStarting } from './containers.ts';
+import { readDeployment, toDeploy } from './deployment.ts';
+import { type Call, type EarlierRoute, hasCode, Refusal } from './earlier-route.ts';
+import { flag, optional, readBody, text, withDefault } from './fields.ts';
+
+const pollMs = 50;
+const probedWithinMs = 2_000;
+const startedWithinMs = 10_000;
+const checkpointTtlMs = 3_000;
+const reasonLengthMax = 200;
+
+/** Reads until the value is settled or the time is over, and returns the last value. */
+async function settled<T>(read: () => Promise<T>, isSettled: (value: T) => boolean, withinMs: number): Promise<T> {
+  const endMs = performance.now() + withinMs;
+  for (;;) {
+    const value = await read();
+    if (isSettled(value) || performance.now() > endMs) return value;
+    await delay(pollMs);
+  }
+}
+
+const agentOf = (api: Api, agent: string): Promise<AgentView> =>
+  perform(api, { type: 'agent', agent, consistency: 'leader' });
+
+/** Clients deploy right after they have registered a container, which gets agents once a node has reached it. */
+const probedContainers = (api: Api): Promise<RegistrantView[]> =>
+  settled(
+    () => containersOf(api),
+    (containers) => !containers.some(isStarting),
+    probedWithinMs,
+  );
+
+async function deploy({ api, body }: Call) {
+  const deployment = readDeployment(body);
+  const operation = toDeploy(deployment, await probedContainers(api));
+  await perform(api, operation).catch((error: Error) => {
+    throw hasCode(error, 'strategyUnknown') ? new Refusal(500, error.message) : error;
+  });
+  const id = operation.name as string;
+  const hasEnded = ({ status }: AgentView): boolean => status === 'active' || status === 'crash_looping';
+  const { status, remote, crashLoop, reason } = await settled(() => agentOf(api, id), hasEnded, startedWithinMs);
+  if (status !== 'active') {
+    // The client learns no id, so nobody would delete an agent that went on trying.
+    await perform(api, { type: 'delete', agent: id });
+    const advice = 'No agent was left. The log of the container may say more.';
+    throw new Refusal(400, `The agent did not start: ${crashLoop?.reason ?? reason}. ${advice}`);
+  }
+  const { state } = await perform(api, { type: 'state', agent: id, ttlMs: startedWithinMs });
+  return {
+    success: true,
+    agent_id: id,
+    container_id: remote?.container,
+    container_name: remote?.containerName,
+    deployment_details: (parseExactly(fromBytes(state)) as EarlierState).deployment_details,
+  };
+}
+
+interface Move {
+  agent: string;
+  /** Any other container when omitted. */
+  container?: string | undefined;
+  reason: string;
+  preservesState: boolean;
+}
+
+/** Moves an agent to another container, and returns both ids. Throws unless the agent answers there. */
+export async function move(api: Api, { agent, container, reason, preservesState }: Move) {
+  const { remote } = await agentOf(api, agent);
+  if (remote?.protocol === 'earlier') {
+    const payload = toBytes(JSON.stringify(preservesState ? checkpointTasks.fetch : checkpointTasks.drop));
+    await perform(api, { type: 'task', agent, task: randomUUID(), payload, ttlMs: checkpointTtlMs }).catch((error) => {
+      // A container that does not answer is a reason to move, and the state after the last task is replicated.
+      if (!preservesState) throw error;
+    });
+  }
+  const moved = await perform(api, { type: 'migrate', agent, reason, ...(container && { container }) });
+  const { status, migration, remote: now } = moved.agent;
+  if (status === 'active' && migration === undefined) return { from: remote?.container, to: now?.container };
+  throw new Refusal(
+    400,
+    `Agent ${agent} does not answer in its new container yet. "conclave agent ${agent}" shows it.`,
+  );
+}
+
+const migrateBody = {
+  agent_id: text,
+  target_container_id: optional(text),
+  reason: withDefault(text, 'manual'),
+  preserve_state: withDefault(flag, true),
+};
+
+async function migrate({ api, id: agent, body }: Call) {
+  const given = readBody(body, migrateBody);
+  if (given.agent_id !== agent) throw new Refusal(400, '"agent_id" is not the id in the path. Nothing was changed.');
+  await probedContainers(api);
+  const reason = given.reason.slice(0, reasonLengthMax) || 'manual';
+  const wish = { agent, container: given.target_container_id, reason, preservesState: given.preserve_state };
+  const { from, to } = await move(api, wish).catch((error: Error) => {
+    throw hasCode(error, 'agentUnknown', 'registrantUnknown') ? new Refusal(400, error.message) : error;
+  });
+  return { success: true, from_container: from ?? null, to_container: to };
+}
+
+/** The routes for agents. They show only the agents in containers. */
+export const agentRoutes: readonly EarlierRoute[] = [
+  { method: 'POST', url: `${base}/agents/deploy`, handle: deploy },
+  { method: 'POST', url: `${base}/agents/:id/migrate`, handle: migrate },
+  {
+    method: 'GET',
+    url: `${base}/agents/deployments`,
+    handle: async ({ api }) =>
+      Object.fromEntries((await containersOf(api)).flatMap(({ id, agents }) => agents.map((agent) => [agent, id]))),
+  },
+  {
+    method: 'GET',
+    url: `${base}/agents/:id/deployment`,
+    async handle({ api, id }) {
+      const container = (await containersOf(api)).find(({ agents }) => agents.includes(id));
+      if (container === undefined)
+        throw new Refusal(404, `Agent ${id} is in no container. GET /agents/deployments lists those that are.`);
+      const place = { container_id: container.id, container_name: container.name, host_address: hostOf(container) };
+      return { agent_id: id, ...place, deployment_time: 'N/A' };
+    },
+  },
+];

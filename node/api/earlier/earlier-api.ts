@@ -1,0 +1,102 @@
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import project from '../../../package.json' with { type: 'json' };
+import { roles } from '../../core/model/listed-token.ts';
+import { problemOf } from '../json/problem.ts';
+import { type Caller, roleOf } from '../routes/access.ts';
+import { type Api, base } from '../routes/route.ts';
+import { checkToken, tokenIn } from './account-token.ts';
+import { agentRoutes } from './agent-routes.ts';
+import { communicationRoutes } from './communication-routes.ts';
+import { containerRoutes } from './container-routes.ts';
+import { discoveryRoutes } from './discovery-routes.ts';
+import { constraints, dispatch } from './dispatch.ts';
+import { type EarlierRoute, Refusal, timeText } from './earlier-route.ts';
+import type { Extension, ExtensionServices } from './extension.ts';
+import { loginRoutes } from './login-routes.ts';
+import { MinuteLimit } from './minute-limit.ts';
+import { statusRoutes } from './status-routes.ts';
+
+const changesMax = 60;
+
+const health: EarlierRoute = {
+  method: 'GET',
+  url: '/health',
+  open: true,
+  handle: () => ({ status: 'healthy', timestamp: timeText(), version: project.version }),
+};
+
+export const clusterRoutes: readonly EarlierRoute[] = [
+  ...statusRoutes,
+  ...containerRoutes,
+  ...discoveryRoutes,
+  ...agentRoutes,
+  ...communicationRoutes,
+];
+
+/** Returns the account of a request's token. Throws a `Refusal` unless the account may use the route. */
+async function admit(api: Api, route: EarlierRoute, { headers }: FastifyRequest): Promise<Caller> {
+  const advice = 'Nothing was changed. Log in at /api/v1/auth/login.';
+  const token = tokenIn(headers.authorization);
+  if (token === undefined) throw new Refusal(401, `The request has no bearer token. ${advice}`);
+  const caller = await checkToken(api, token);
+  if (typeof caller === 'string')
+    throw new Refusal(route.invalidTokenStatus ?? 401, `The bearer token is not valid: ${caller}. ${advice}`);
+  const { name, role } = caller;
+  const needed = roleOf(route);
+  if (roles.indexOf(role) >= roles.indexOf(needed)) return caller;
+  const problem = `The account "${name}" has the role ${role}, and this request needs ${needed}`;
+  throw new Refusal(403, `${problem}. Nothing was changed. Use another account.`);
+}
+
+function register(server: FastifyInstance, route: EarlierRoute, { apiFor }: ExtensionServices, changes: MinuteLimit) {
+  server.route({
+    method: route.method,
+    url: route.url,
+    constraints,
+    exposeHeadRoute: false,
+    // The token is checked before the body is read, as for all other routes.
+    async onRequest(request, reply) {
+      if (!route.open) request.caller = await admit(apiFor(request, reply), route, request);
+      if (route.method === 'GET' || route.isUnlimited) return;
+      changes.check(request.ip);
+      changes.count(request.ip);
+    },
+    handler: async (request, reply) =>
+      route.handle({
+        api: apiFor(request, reply),
+        caller: request.caller as Caller,
+        id: (request.params as { id?: string }).id ?? '',
+        query: request.query as Record<string, unknown>,
+        body: (request.body as string | undefined) ?? '',
+        address: request.ip,
+      }),
+  });
+}
+
+/** Converts any error. The earlier system had no statuses for conflicts and unfit places, and answered 400. */
+function refusalOf(error: unknown): Refusal {
+  if (error instanceof Refusal) return error;
+  const { status, headers, body } = problemOf(error);
+  const retryAfterS = headers['retry-after'] === undefined ? undefined : Number(headers['retry-after']);
+  return new Refusal([409, 422].includes(status) ? 400 : status, body.error.message, retryAfterS);
+}
+
+/** The HTTP API of the earlier system. This file is the entry of dist/earlier.mjs. */
+export const earlierApi: Extension = async (server, services) => {
+  const routes = [health, ...loginRoutes(), ...clusterRoutes];
+  dispatch(server, routes, services.isNative);
+  server.removeAllContentTypeParsers();
+  server.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
+  server.setErrorHandler((error, { method, routeOptions }, reply) => {
+    const { status, body, message, retryAfterS } = refusalOf(error);
+    if (status === 500 && !(error instanceof Refusal))
+      services.log('a request failed', { method, path: routeOptions.url, message });
+    if (status === 401) reply.header('www-authenticate', 'Bearer');
+    if (retryAfterS !== undefined) reply.header('retry-after', retryAfterS);
+    void reply.code(status).send(body);
+  });
+  const changes = new MinuteLimit(changesMax, 'changes');
+  for (const route of routes) register(server, route, services, changes);
+  const onRequest = () => Promise.reject(new Refusal(404, 'Not Found'));
+  server.all(`${base}/*`, { constraints, exposeHeadRoute: false, onRequest }, () => {});
+};

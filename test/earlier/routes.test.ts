@@ -1,0 +1,264 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { FoundProgram } from '../../node/core/interface/discovery.ts';
+import type { AgentView } from '../../node/core/interface/operation.ts';
+import { errors } from '../../node/core/model/errors.ts';
+import type { RegistrantView } from '../../node/core/model/registrants/registrant.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
+import { agentView } from '../api/fake-node.ts';
+import { registrantView } from '../api/registrants/registrant-view.ts';
+import { EarlierNode } from './earlier-node.ts';
+
+const gib = 1024 ** 3;
+const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}$/);
+
+const container = (id: string, more: Partial<RegistrantView> = {}) =>
+  registrantView({ id, name: `${id}-name`, protocol: 'earlier', capabilities: ['agent_runner'], ...more });
+const containers = [
+  container('plain', { score: 40, load: { memory_percent: 30 }, heartbeatAgeMs: 5, agents: ['risk-1', 'risk-2'] }),
+  container('gpu', { capabilities: ['agent_runner', 'gpu_compute'], agents: ['trading-1'], registeredMs: Date.now() }),
+  container('large', { resources: { cpu_count: 8, memory_limit: 8 * gib } }),
+  container('gone', { state: 'inactive', resources: { memory_limit: 64 * gib } }),
+];
+const inContainer = (id: string, container: string, more: Partial<AgentView> = {}) =>
+  agentView(id, { remote: { container, containerName: 'c', preferred: undefined, protocol: 'earlier' }, ...more });
+
+const program = (id: string, more: Partial<FoundProgram>): FoundProgram => ({
+  id,
+  name: id,
+  image: 'agent:1',
+  url: null,
+  usable: true,
+  reason: null,
+  registrant: null,
+  capabilities: [],
+  resources: {},
+  labels: {},
+  networks: { trading: { ip_address: '10.0.0.7', gateway: '10.0.0.1', mac_address: '02:42' } },
+  score: 100,
+  found_ms: 0,
+  checked_ms: 1,
+  ...more,
+});
+const found = [
+  program('well', { labels: { 'autogen.agent.type': 'risk' } }),
+  program('sick', { score: 50, capabilities: ['storage'] }),
+];
+
+const at = new EarlierNode({
+  discovery: {
+    view: () => ({ running: true, places: [], last_scan_ms: 0, found }),
+    scan: async () => {},
+  },
+});
+const get = async (path: string) => (await at.send('GET', path)).body;
+
+beforeEach(() => {
+  const { answers } = at.node;
+  answers.registrants = () => containers;
+  answers.agent = ({ agent }) => inContainer(agent, 'plain');
+  answers.migrate = ({ agent, container = 'large' }) => ({ agent: inContainer(agent, container) });
+  answers.state = ({ agent }) => ({ agent, epoch: 1, sequence: 0, state: toBytes('{"deployment_details":{"ok":1}}') });
+});
+
+describe('containers', () => {
+  it('a record has all fields, and the figures of a heartbeat beside what was registered (fault 13)', async () => {
+    expect(await get('/containers/plain')).toEqual({
+      container_id: 'plain',
+      container_name: 'plain-name',
+      host_address: '10.0.0.7',
+      api_endpoint: 'http://10.0.0.7:8001',
+      capabilities: ['agent_runner'],
+      resources: { cpu_count: 4, memory_limit: 2 * gib, memory_percent: 30 },
+      metadata: {},
+      registered_at: '1970-01-01T00:00:01.000000',
+      last_heartbeat: time,
+      status: 'active',
+      health_score: 40,
+      id: 'plain',
+      name: 'plain-name',
+      image: 'unknown',
+      discovered_at: time,
+      last_health_check: time,
+      agent_type: 'unknown',
+      agent_port: '8001',
+      registration_method: 'registered',
+      network_info: '{"host_address":"10.0.0.7"}',
+      labels: '{}',
+      deployed_agents: ['risk-1', 'risk-2'],
+    });
+    expect((await at.send('GET', '/containers/plain-name')).status).toBe(404);
+  });
+
+  it('inactive containers are listed on request', async () => {
+    const statuses = async (query: string) => (await get(`/containers${query}`)).map(({ status }: never) => status);
+    expect(await statuses('')).toEqual(['active', 'ContainerStatus.ACTIVE', 'active']);
+    expect(await statuses('?include_inactive=True')).toContain('terminated');
+    expect((await at.send('GET', '/containers?include_inactive=perhaps')).status).toBe(422);
+  });
+
+  it('a registration has port 8001 by default, ignores unknown fields, and keeps metadata as data (fault 9)', async () => {
+    const [resources, metadata] = [{ cpu_count: 4, gpu_available: true }, { metrics: 'process.exit(1)' }];
+    const body = { container_name: 'a', host_address: '10.0.0.9', resources, metadata, capabilities: null, odd: 1 };
+    expect((await at.send('POST', '/containers/register', body)).body).toMatchObject({ success: true });
+    const { registration } = at.asked('register')[0] ?? expect.unreachable();
+    expect(registration.url).toBe('http://10.0.0.9:8001');
+    at.node.answers.registrants = () => [container('a', registration)];
+    const [record] = await get('/containers');
+    expect([record.resources, record.metadata]).toEqual([resources, metadata]);
+  });
+
+  it.each([
+    ['/containers/register', { container_name: 'a', host_address: 'a/b?' }, ['body', 'host_address']],
+    ['/containers/register', '{"container_name"', ['body']],
+    ['/containers/a/heartbeat', { container_id: 'a', health_score: 101 }, ['body', 'health_score']],
+    ['/agents/deploy', { agent_type: 'a', constraints: { min_cpu: 'many' } }, ['body', 'constraints', 'min_cpu']],
+    ['/communication/message?source_container=a&message_type=query', {}, ['query', 'target_container']],
+  ])('%s refuses %j with 422', async (path, body, loc) => {
+    expect(await at.send('POST', path, body)).toMatchObject({ status: 422, body: { detail: [{ loc }] } });
+  });
+
+  it('an unknown container gets 403 for its heartbeat, and 404 for its deletion', async () => {
+    at.node.answers.heartbeat = at.node.answers.deregister = () => errors.registrantUnknown({ registrant: 'a' });
+    expect((await at.send('POST', '/containers/a/heartbeat', { container_id: 'a', health_score: '99' })).status).toBe(
+      403,
+    );
+    expect((await at.send('DELETE', '/containers/a')).status).toBe(404);
+  });
+});
+
+describe('agents', () => {
+  const deploy = (body: object) => at.send('POST', '/agents/deploy', { agent_type: 'trading', ...body });
+
+  it("a deployment answers with the container's own answer", async () => {
+    expect((await deploy({})).body).toEqual({
+      success: true,
+      agent_id: expect.stringMatching(/^trading-\d{14}-\d{4}$/),
+      container_id: 'plain',
+      container_name: 'c',
+      deployment_details: { ok: 1 },
+    });
+  });
+
+  it.each([
+    [{ deployment_strategy: 'round_robin' }, 'round_robin', undefined],
+    [{ deployment_strategy: 'resource_optimal' }, 'resource_optimal', undefined],
+    [{ deployment_strategy: 'resource_based' }, 'least_loaded', 'large'],
+    [{ deployment_strategy: 'capability_based' }, 'least_loaded', 'gpu'],
+    [{ deployment_strategy: 'capability_based', agent_type: 'risk' }, 'least_loaded', undefined],
+    [{ deployment_strategy: 'capability_based', constraints: { min_cpu: 8 } }, 'least_loaded', undefined],
+    [{ deployment_strategy: 'affinity_based', agent_type: 'risk' }, 'affinity_based', 'plain'],
+    [{ resource_requirements: { preferred_gpu: true } }, 'least_loaded', 'gpu'],
+    [{ deployment_strategy: 'resource_based', preferred_container: 'plain' }, 'least_loaded', 'plain'],
+  ])('%j is placed by %s, and prefers %s', async (body, strategy, preferredContainer) => {
+    await deploy(body);
+    expect(at.asked('deploy')).toMatchObject([{ strategy, preferredContainer }]);
+  });
+
+  it('constraints become required capabilities, and other keys are ignored', async () => {
+    const constraints = { min_cpu: 0.5, required_capabilities: ['a'], require_capability: 'b', zone: 'x' };
+    await deploy({ constraints, resource_requirements: { min_memory: gib } });
+    expect(at.asked('deploy')[0]?.capabilities).toEqual([
+      'agent_runner',
+      'a',
+      'b',
+      'millicores>=500',
+      `memory_bytes>=${gib}`,
+    ]);
+  });
+
+  it('too little free memory is refused with 400, and an unknown strategy with 500', async () => {
+    const hungry = { deployment_strategy: 'resource_based', resource_requirements: { memory: 9 * gib } };
+    expect((await deploy(hungry)).status).toBe(400);
+    at.node.answers.deploy = () => errors.strategyUnknown({ strategy: 'x', known: [] });
+    expect((await deploy({ deployment_strategy: 'x' })).status).toBe(500);
+  });
+
+  it('an agent that does not start is deleted, and its deployment is refused (fault 12)', async () => {
+    at.node.answers.agent = ({ agent }) => inContainer(agent, 'plain', { status: 'crash_looping', reason: 'no room' });
+    expect(await deploy({})).toMatchObject({ status: 400, body: { detail: expect.stringContaining('no room') } });
+    expect(at.asked('delete')).toMatchObject([{ agent: at.asked('deploy')[0]?.name }]);
+  });
+
+  it('a migration counts only when the agent answers in its new container (fault 12)', async () => {
+    const migrate = (body: object) => at.send('POST', '/agents/a/migrate', { agent_id: 'a', ...body });
+    expect((await migrate({ preserve_state: false })).body).toEqual({
+      success: true,
+      from_container: 'plain',
+      to_container: 'large',
+    });
+    expect(at.asked('task')).toMatchObject([{ payload: toBytes('"conclave:drop-state"') }]);
+    expect((await migrate({ agent_id: 'b' })).status).toBe(400);
+    at.node.answers.migrate = ({ agent }) => ({ agent: inContainer(agent, 'gpu', { status: 'recovering' }) });
+    expect((await migrate({})).status).toBe(400);
+  });
+
+  it('deployments name their containers', async () => {
+    expect(await get('/agents/deployments')).toEqual({ 'risk-1': 'plain', 'risk-2': 'plain', 'trading-1': 'gpu' });
+    const place = { container_id: 'gpu', container_name: 'gpu-name', host_address: '10.0.0.7' };
+    expect(await get('/agents/trading-1/deployment')).toEqual({
+      agent_id: 'trading-1',
+      ...place,
+      deployment_time: 'N/A',
+    });
+    expect((await at.send('GET', '/agents/other/deployment')).status).toBe(404);
+  });
+});
+
+describe('the cluster', () => {
+  it('the status has all parts', async () => {
+    const count = expect.any(Number);
+    expect(await get('/status?validate_health=false')).toEqual({
+      status: 'operational',
+      timestamp: time,
+      cluster: {
+        total_containers: 4,
+        registered_containers: 3,
+        active_containers: 3,
+        inactive_containers: 1,
+        total_cpu_cores: 16,
+        total_memory_bytes: 12 * gib,
+        capability_distribution: { agent_runner: 3, gpu_compute: 1 },
+        cluster_health: 'degraded',
+        timestamp: time,
+      },
+      discovery: {
+        known_containers: 2,
+        discovery_interval: 30,
+        health_check_interval: 15,
+        discovery_running: true,
+        is_running: true,
+        health_monitoring_running: true,
+        last_scan_time: time,
+      },
+      communication: {
+        active_containers: 3,
+        message_stats: { sent: count, received: count, routed: count, failed: count },
+        subscriptions: expect.any(Object),
+        encryption_enabled: false,
+        timestamp: time,
+      },
+      deployments: { total_agents: 3, agent_distribution: { plain: 2, gpu: 1, large: 0 } },
+    });
+    expect((await get('/status')).communication).toMatchObject({
+      validated_clusters: count,
+      validation_timestamp: time,
+    });
+  });
+
+  it('the health check counts a score of 50 or less as unhealthy, and an unknown action is refused', async () => {
+    const act = (action: string) => at.send('POST', '/actions', { action });
+    const status = { healthy: 2, unhealthy: 1, total: 3 };
+    expect((await act('health_check')).body).toEqual({ action: 'health_check', status, timestamp: time });
+    expect((await act('explode')).status).toBe(400);
+  });
+
+  it.each([
+    ['', ['well']],
+    ['?healthy_only=false', ['well', 'sick']],
+    ['?container_type=risk&healthy_only=false', ['well']],
+    ['?container_type=risk&capability=storage', ['sick']],
+  ])('the discovered containers with the query "%s" are %j', async (query, ids) => {
+    const network_info = { trading: { ip_address: '10.0.0.7', gateway: '10.0.0.1', mac_address: '02:42' } };
+    expect(await get(`/discovery/containers${query}`)).toMatchObject(ids.map((id) => ({ id, network_info })));
+  });
+});
