@@ -1,11 +1,21 @@
 import { EndpointError, findEndpoint } from './endpoint.ts';
 import { FleetError } from './fleet.ts';
 
+/** What the HTTP API of nodes offers, and to whom; by default only Conclave's own routes, to this machine. */
+interface ApiChoices {
+  /** The API also has the routes of the earlier system. */
+  earlierApi?: boolean | undefined;
+  /** The API listens on all addresses of the machine. */
+  expose?: boolean | undefined;
+}
+
+export const allAddresses = '0.0.0.0';
+
 /**
  * Interpreters and images with which nodes may run agents, beside their own threads; none unless the operator lists
  * them.
  */
-export interface AgentPrograms {
+export interface AgentPrograms extends ApiChoices {
   /** Interpreters of `process` agents: `name=/absolute/path`, as a node finds the program. */
   interpreters?: readonly string[] | undefined;
   /** References of the images of `container` agents. Listing one gives the nodes access to the engine. */
@@ -49,10 +59,12 @@ export async function localEngineSocket(option: string): Promise<string> {
 
 /** Returns the environment variables that tell a node which interpreters and images it may use. */
 export function programVariables(
-  { interpreters = [], containers = [], registrantNetworks = [], discover = [] }: AgentPrograms,
+  { interpreters = [], containers = [], registrantNetworks = [], discover = [], earlierApi, expose }: AgentPrograms,
   socketPath = socketInNode,
 ): Record<string, string> {
   return {
+    ...(earlierApi !== undefined && { CONCLAVE_EARLIER_API: earlierApi ? 'on' : 'off' }),
+    ...(expose && { CONCLAVE_ADMIN_HOST: allAddresses }),
     ...(interpreters.length > 0 && { CONCLAVE_INTERPRETERS: interpreters.join(',') }),
     ...(containers.length > 0 && { CONCLAVE_CONTAINERS: socketPath, CONCLAVE_CONTAINER_IMAGES: containers.join(',') }),
     ...(registrantNetworks.length > 0 && { CONCLAVE_REGISTRANT_NETWORKS: registrantNetworks.join(',') }),

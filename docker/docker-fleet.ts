@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { finished } from 'node:stream/promises';
 import type { ContainerCreateOptions, NetworkCreateOptions, NetworkInspectInfo } from 'dockerode';
 import { type AdminAddress, findAdminAddress } from './admin-address.ts';
-import { type AgentPrograms, engineOption, type NodeEngine } from './agent-programs.ts';
+import { type AgentPrograms, allAddresses, engineOption, type NodeEngine } from './agent-programs.ts';
 import {
   adminNetworkOf,
   adminPort,
@@ -255,6 +255,8 @@ class ContainerFleet implements DockerFleet {
     const read = async ({ name, handle }: FleetNode): Promise<KeptNode> => {
       const { Config, Image } = await this.engine.getContainer(handle).inspect();
       const variables = Object.fromEntries(Config.Env.map((line) => line.split(/=(.*)/s).slice(0, 2)));
+      // Inside its container a node always listens on all addresses, so the published port decides who reaches it.
+      variables.CONCLAVE_ADMIN_HOST = variables.CONCLAVE_ADMIN_PUBLISHED_ON;
       if (base === undefined) return { name, variables };
       const layers = await this.#layersOf(Image).catch(() => []);
       return { name, variables, hasBase: baseLayers?.every((layer, index) => layer === layers[index]) === true };
@@ -365,6 +367,7 @@ class ContainerFleet implements DockerFleet {
     const hasWebhookSecret = secrets.webhookSecret !== undefined;
     const options = containerOptions({
       ...made,
+      ...(programs.expose && { address: { ...made.address, bind: allAddresses } }),
       ...own,
       ...founds,
       hasAgentVariables,

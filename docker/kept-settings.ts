@@ -22,6 +22,8 @@ export interface KeptSettings {
 }
 
 const optionOf: Readonly<Record<string, string>> = {
+  CONCLAVE_EARLIER_API: '--earlier-api',
+  CONCLAVE_ADMIN_HOST: '--expose',
   CONCLAVE_INTERPRETERS: '--interpreters',
   CONCLAVE_CONTAINER_IMAGES: '--containers',
   CONCLAVE_DISCOVERY_NETWORKS: '--discover',
@@ -31,8 +33,8 @@ const optionOf: Readonly<Record<string, string>> = {
 /** Largest number of nodes that a message names. */
 const toldMax = 5;
 
-/** Sorts a comma-separated list, because its order does not matter. */
-const sorted = (value = ''): string => value.split(',').sort().join();
+/** Sorts a comma-separated list, because its order does not matter. A switch that is off equals one that is not set. */
+const sorted = (value = ''): string => value.replace(/^off$/, '').split(',').sort().join();
 
 /**
  * Says which of the settings that `up` got now differ from those of existing nodes, which keep theirs while they run;
@@ -51,7 +53,7 @@ export function describeKept({ cluster, programs, kept, taking, remedy }: KeptSe
     .slice(0, toldMax)
     .map(({ name }) => name)
     .join(', ')}${more}`;
-  const differing = told.filter((one) => nodes.some((node) => isKeptBy(node, one))).map(wordOf);
+  const differing = [...new Set(told.filter((one) => nodes.some((node) => isKeptBy(node, one))).map(wordOf))];
   if (nodes.some(({ hasBase }) => hasBase === false)) differing.unshift('--base');
   const refused = differing.filter((word) => word.startsWith('--'));
   if (taking === 0 && refused.length > 0) {

@@ -30,3 +30,11 @@ test('a setting in the environment is not an order, since it may be meant for ot
     '; node-1, node-2, node-3, node-4, node-5 and 2 more keep their own CONCLAVE_LABELS',
   );
 });
+
+test('"--earlier-api" and "--expose" are refused when all nodes run without them', () => {
+  const asked = { ...told, kept: [node(1, { CONCLAVE_ADMIN_HOST: '127.0.0.1' })], taking: 0 };
+  expect(() => describeKept({ ...asked, programs: { earlierApi: true, expose: true } })).toThrow(
+    '"--earlier-api" and "--expose" would change nothing',
+  );
+  expect(describeKept({ ...asked, programs: { earlierApi: false } })).toBe('');
+});

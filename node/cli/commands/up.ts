@@ -47,6 +47,10 @@ export interface UpOptions extends ClusterOptions {
   registrantNetworks?: string[] | undefined;
   /** Docker networks on which the nodes look for containers. */
   discover?: string[] | undefined;
+  /** Also serve the API of the earlier system. */
+  earlierApi?: boolean | undefined;
+  /** Serve the API on all addresses of the machine. */
+  expose?: boolean | undefined;
   /** Time limit for the cluster to form, ms. */
   timeoutMs?: number | undefined;
 }
@@ -134,6 +138,8 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
       containers: options.containers,
       registrantNetworks: options.registrantNetworks,
       discover: options.discover,
+      earlierApi: options.earlierApi,
+      expose: options.expose,
     },
   });
   if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);

@@ -342,13 +342,13 @@ class ProcessFleet implements Fleet {
     const { cert, key } = certificateFiles(home.directory);
     return {
       ...given(['PATH', 'HOME', 'LANG', 'TZ', 'TMPDIR']),
+      CONCLAVE_ADMIN_HOST: '127.0.0.1',
       ...settingsOf(record),
       ...imageVariables,
       ...compileCache(),
       CONCLAVE_DATA: join(directory, 'data'),
       CONCLAVE_LOG_FILE: join(directory, 'node.log'),
       CONCLAVE_NAME: record.name,
-      CONCLAVE_ADMIN_HOST: '127.0.0.1',
       CONCLAVE_ADMIN_PORT: String(record.adminPort),
       CONCLAVE_ADMIN_URL: adminOf(record),
       ...(record.https && { CONCLAVE_TLS_CERT_FILE: cert, CONCLAVE_TLS_KEY_FILE: key }),

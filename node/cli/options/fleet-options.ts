@@ -61,5 +61,8 @@ export function withFleetOptions(command: Command): Command {
     .option(
       '--discover <network...>',
       'Docker networks whose labelled containers may run agents; gives the nodes access to the engine',
-    );
+    )
+    .option('--earlier-api', "also serve the earlier system's API, for its clients")
+    .option('--no-earlier-api', 'no longer serve it')
+    .option('--expose', 'serve the API on all addresses of this machine, so that containers and other hosts reach it');
 }
