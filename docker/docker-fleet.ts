@@ -166,11 +166,8 @@ class ContainerFleet implements DockerFleet {
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
       // The existing nodes start first, because the new ones cannot join without them.
-      const revived = await this.#revive(
-        kept.filter((node) => !isRemoved(node)),
-        turns,
-        isHealthy,
-      );
+      const staying = kept.filter((node) => !isRemoved(node));
+      const revived = await this.#revive(staying, turns, isHealthy);
       await startInTurn(missing, {
         ...turns,
         start,

@@ -22,7 +22,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],
   ['Groups', /\/cluster\/groups/],
-  ['Containers', /\/cluster\/registrants/],
+  ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],
   ['Keys and values', /\/kv/],

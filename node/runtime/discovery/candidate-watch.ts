@@ -97,7 +97,7 @@ export class CandidateWatch {
     this.#checkedMs = Date.now();
     if (!('protocol' in health) || this.#isStopped) return;
     this.#healthyMs = this.#checkedMs;
-    const { cpu_count, memory_limit, ...load } = this.#usage;
+    const { cpu_count: _cores, memory_limit: _limit, ...load } = this.#usage;
     const metadata = image === undefined ? {} : { image, docker_id: candidate.id };
     const registration = { name, url, protocol: health.protocol, source, ...this.#offer(), metadata, secret };
     await lease?.renew(registration, { score: scoreOf(load), load });
