@@ -11,6 +11,8 @@ import type { Ledger } from '../oracle/ledger.ts';
 import { ProposalTimes } from '../oracle/proposal-times.ts';
 import { entryOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
+import { AsInvited } from './anytime/access/as-invited.ts';
+import { ShutOut } from './anytime/access/shut-out.ts';
 import { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
 import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
@@ -80,6 +82,8 @@ export function checkersOf({
     new SameLog(),
     new CommittedByMajority(),
     new EnoughVoters(),
+    new AsInvited(),
+    new ShutOut(),
     new DurableBeforeSaid(read),
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),

@@ -26,6 +26,8 @@ export interface Settled {
    * with all voters, and all replicas of each agent.
    */
   votersMax?: number;
+  /** Nodes whose invitation gives them no vote. */
+  nonVoters?: ReadonlySet<NodeId> | undefined;
   /** Called before each look at the cluster. */
   onLook?: () => void;
 }
@@ -75,12 +77,14 @@ function whatIsMissingIn(
   { nodes, agents }: StatusView,
   wantedAgents: readonly string[],
   votersMax: number,
+  nonVoters: ReadonlySet<NodeId> | undefined,
 ): string | undefined {
   // A draining node gives its vote and its copies away, and accepts no new ones.
   if (nodes.some(({ status }) => status === 'draining')) return undefined;
   const active = nodes.filter(({ status }) => status === 'active');
   const voters = active.filter(({ voter }) => voter).length;
-  if (voters < Math.min(votersMax, active.length)) return `only ${voters} of ${active.length} nodes vote`;
+  const eligible = active.filter(({ id }) => !nonVoters?.has(id)).length;
+  if (voters < Math.min(votersMax, eligible)) return `only ${voters} of ${eligible} nodes vote`;
   const few = agents.find(
     ({ id, holders, holdersWanted }) =>
       wantedAgents.includes(id) && holders.length < Math.min(holdersWanted, active.length),
@@ -107,8 +111,10 @@ class Picture {
   readonly #excusedAgents: readonly string[];
   readonly #mayFail: boolean;
   readonly #votersMax: number | undefined;
+  readonly #nonVoters: Settled['nonVoters'];
 
-  constructor(world: World, { wanted, excused, mayFail = false, nodes, votersMax }: Settled) {
+  constructor(world: World, { wanted, excused, mayFail = false, nodes, votersMax, nonVoters }: Settled) {
+    this.#nonVoters = nonVoters;
     this.#world = world;
     this.#votersMax = votersMax;
     this.#mayFail = mayFail;
@@ -176,7 +182,9 @@ class Picture {
     if (together !== undefined)
       return `the holders of ${together.id} are on fewer sites or machines than there could be`;
     const missing =
-      this.#votersMax === undefined ? undefined : whatIsMissingIn(view, this.#wantedAgents, this.#votersMax);
+      this.#votersMax === undefined
+        ? undefined
+        : whatIsMissingIn(view, this.#wantedAgents, this.#votersMax, this.#nonVoters);
     if (missing !== undefined) return missing;
     const reservations = whatIsWrongWithReservations(view);
     if (reservations !== undefined) return reservations;

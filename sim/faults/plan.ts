@@ -1,6 +1,7 @@
 import type { RaftOptions } from '../../consensus/options.ts';
 import type { Settings } from '../../node/core/model/settings.ts';
 import { offersOf } from '../agents/picky.ts';
+import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
@@ -76,6 +77,8 @@ export interface Plan {
   workload: Partial<WorkloadSettings>;
   /** A user's own agents, beside those of the workload. */
   guests?: GuestSettings;
+  /** An operator who invites and removes nodes; none when omitted. */
+  admissions?: AdmissionSettings;
   /** Agents with the autonomous partition policy; none when omitted. */
   tallies?: TallySettings;
   /** Agents that send by type, by key and by topic; none when omitted. */
@@ -188,6 +191,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   // After an accepted loss the checkers identify tasks by their ids, so no two tasks may share one.
   const sharedIdChance = isOn('holdersLost') ? 0 : random.fork('shared ids').pick([0, 0, 0.1]);
   const workload = { ...drawWorkload(random.fork('workload')), sharedIdChance, ...few, ...wishes.workload };
+  const admissions = wishes.faults === undefined && drawAdmissions(random.fork('admissions'));
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
@@ -224,6 +228,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(processor && { processor, joins: nodes }),
     workload,
     ...(wishes.guests && { guests: wishes.guests }),
+    ...(admissions && { admissions }),
     tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),

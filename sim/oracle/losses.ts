@@ -33,6 +33,11 @@ export class Losses {
     this.#damagedMachines.add(node);
   }
 
+  /** Takes back `damage` for a disk that was to be given up and stays. */
+  restore(node: NodeId): void {
+    this.#damagedMachines.delete(node);
+  }
+
   isLost(node: NodeId): boolean {
     return this.#damagedMachines.has(node) || this.#world.gone.has(node);
   }

@@ -99,6 +99,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
+  ({ admissions, ...plan }) => admissions && plan,
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),
   (plan) => fewer(plan, 'agents', 1),

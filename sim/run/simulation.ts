@@ -1,6 +1,6 @@
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
-import { Node } from '../../node/core/node.ts';
+import { Node, type NodeInit } from '../../node/core/node.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { counterUntil } from '../agents/counter.ts';
@@ -16,6 +16,7 @@ import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
+import { Admissions } from '../clients/access/admissions.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
 import { Notes } from '../clients/notes.ts';
@@ -34,6 +35,7 @@ import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
 import { chooseMajority } from '../oracle/majority.ts';
+import { StolenNode } from '../world/stolen-node.ts';
 import { World } from '../world/world.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
@@ -68,6 +70,7 @@ export class Simulation {
   readonly desks: Desks | undefined;
   readonly registrants: RegistrantPrograms | undefined;
   readonly operators: Operators;
+  readonly admissions: Admissions | undefined;
   readonly notes: Notes;
   readonly director: Director;
   /** Called regularly with the virtual time, in ms. */
@@ -95,7 +98,7 @@ export class Simulation {
         booth: desk,
         ...programs,
       },
-      createNode: (init) => new Node({ ...init, ...(plan.settings && { settings: plan.settings }) }),
+      createNode: (init) => this.#createNode({ ...init, ...(plan.settings && { settings: plan.settings }) }),
     });
     const { world, ledger } = this;
     this.linearizable = new Linearizable(() => world.nowMs);
@@ -116,6 +119,7 @@ export class Simulation {
       this.workload.poke([agent], entryNode),
     );
     this.guests = plan.guests && new Guests(world, plan.guests);
+    this.admissions = plan.admissions && new Admissions(world, this.losses, plan.admissions);
     const branches = new BranchAcknowledged((node) => world.clockMs(node), this.losses);
     this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
@@ -130,6 +134,12 @@ export class Simulation {
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
     for (const observer of watching) world.watch(observer);
+  }
+
+  #createNode(init: NodeInit): Node {
+    if (this.plan.admissions?.areStolen !== true) return new Node(init);
+    const { workload, ledger } = this;
+    return new StolenNode(init, (node) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node));
   }
 
   /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */
@@ -164,6 +174,7 @@ export class Simulation {
     }
     world.act('phase', 'world', 'faults begin');
     director.begin(plan.strikes);
+    this.admissions?.begin(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
   }
@@ -207,7 +218,8 @@ export class Simulation {
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
     this.#healing.heal(majority);
-    this.#healing.leave(world.nodes.filter((node) => !healed.has(node)));
+    // Removed nodes go on and reach the majority, which must not be held up by them.
+    this.#healing.leave(world.nodes.filter((node) => !healed.has(node) && !this.admissions?.removed.has(node)));
     this.#speakTo(majority);
     const isReachable = (agent: string): boolean => {
       const record = ledger.agents.get(agent);
@@ -324,6 +336,7 @@ export class Simulation {
   healAll(): void {
     const { world, operators, losses } = this;
     world.act('phase', 'world', 'everything heals');
+    this.admissions?.heal();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
     this.#healing.heal(world.nodes);
@@ -354,6 +367,7 @@ export class Simulation {
     const wanted = (): string[] => [...this.wanted(), ...more()];
     this.#settle({
       votersMax: this.plan.settings?.votersMax ?? defaultSettings.votersMax,
+      nonVoters: this.admissions?.nonVoters,
       wanted: () => wanted().filter(isEligible),
       excused: () => [...wanted().filter((agent) => !isEligible(agent)), ...this.operators.unsettledAgents],
     });

@@ -57,6 +57,22 @@ export const membership: readonly Mutant[] = [
     foundAfter: 3,
   },
   {
+    name: 'removed-node-still-heard',
+    area,
+    what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
+    file: 'node/core/membership/removed-nodes.ts',
+    edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
+    foundAfter: 37,
+  },
+  {
+    name: 'uses-checked-before-the-log',
+    area,
+    what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
+    file: 'node/core/state-machine/access/invitation-apply.ts',
+    edits: [{ from: 'const error = whyNotRedeem(state, command, atMs);', to: 'const error = undefined;' }],
+    foundAfter: 1,
+  },
+  {
     name: 'join-addresses-redialled',
     area,
     what: 'A node that is no member yet dials every join address every 0.7 s, also those of connected nodes. On a busy machine the handshakes take all the processor time.',

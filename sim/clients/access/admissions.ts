@@ -1,0 +1,159 @@
+import type { Report } from '../../../node/core/interface/effect.ts';
+import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import type { InvitationDraft } from '../../../node/core/model/access/invitation.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Observer } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Losses } from '../../oracle/losses.ts';
+import type { World } from '../../world/world.ts';
+
+export interface AdmissionSettings {
+  /** Longest pause between two actions, ms. */
+  everyMsMax: number;
+  /** Number of invited machines that start, and of nodes that are removed. */
+  newcomersMax: number;
+  removalsMax: number;
+  /** Whether removed nodes are in the hands of a thief; see `StolenNode`. Otherwise they end, and are started again. */
+  areStolen: boolean;
+}
+
+/** Three runs of ten invite and remove nodes. */
+export function drawAdmissions(random: Random): AdmissionSettings | undefined {
+  if (!random.chance(0.3)) return undefined;
+  return {
+    everyMsMax: random.pick([400, 1_500]),
+    newcomersMax: random.pick([0, 1, 2]),
+    removalsMax: random.pick([1, 1, 2]),
+    areStolen: random.chance(0.6),
+  };
+}
+
+const candidatesMax = 30;
+const restartMs = 1_500;
+const secretHashOf = (number: number): string => number.toString(16).padStart(64, '0');
+
+/**
+ * An operator who invites and removes nodes, and the hosts that try the invitations: too many of them, too late, twice,
+ * or with a wrong secret. A host starts only once it is admitted, as it has no keys before.
+ */
+export class Admissions implements Observer {
+  /** Invited machines that have started and may not vote. */
+  readonly nonVoters = new Set<NodeId>();
+  readonly removed = new Set<NodeId>();
+  readonly #world: World;
+  readonly #losses: Losses;
+  readonly #settings: AdmissionSettings;
+  readonly #random: Random;
+  readonly #invitations: InvitationDraft[] = [];
+  /** Nodes whose removal was asked for and not refused. Their disks count as lost from the request on. */
+  readonly #doomed = new Set<NodeId>();
+  #candidateCount = 0;
+  #newcomerCount = 0;
+  #untilMs = 0;
+  #isHealed = false;
+
+  constructor(world: World, losses: Losses, settings: AdmissionSettings) {
+    this.#world = world;
+    this.#losses = losses;
+    this.#settings = settings;
+    this.#random = world.random.fork('admissions');
+    world.watch(this);
+  }
+
+  /** Acts until `untilMs`. */
+  begin(untilMs: number): void {
+    this.#untilMs = untilMs;
+    this.#world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => {
+      if (this.#world.nowMs >= untilMs) return;
+      const draw = this.#random.next();
+      if (draw < 0.25) this.#remove();
+      else if (draw < 0.5 || this.#invitations.length === 0) this.#invite();
+      else if (draw < 0.55) this.#ask({ type: 'withdrawInvitation', id: this.#recent().id, withdrawnBy: 'operator' });
+      else for (let left = 1 + this.#random.below(3); left > 0; left--) this.#apply(this.#recent());
+      this.begin(untilMs);
+    });
+  }
+
+  /** Everything heals: a node whose removal never reached the log stays. One that is removed even now is replaced. */
+  heal(): void {
+    this.#isHealed = true;
+    for (const node of this.#doomed) if (!this.removed.has(node)) this.#losses.restore(node);
+  }
+
+  reported(_node: NodeId, { kind, details }: Report): void {
+    const node = String(details.node);
+    if (kind !== 'memberRemoved' || this.removed.has(node)) return;
+    this.removed.add(node);
+    if (!this.#isHealed) return;
+    this.#losses.damage(node);
+    this.#world.timeline.after(0, () => this.#world.gone.has(node) || this.#world.replace(node));
+  }
+
+  /** A supervisor starts a removed node again and again. */
+  ended(node: NodeId): void {
+    if (!this.removed.has(node)) return;
+    this.#world.timeline.after(restartMs, () => this.#world.host(node).state === 'off' && this.#world.restart(node));
+  }
+
+  #ask(operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
+    const { running, nodes } = this.#world;
+    const entryNode = this.#random.pick(running.length > 0 ? running : nodes);
+    this.#world.request(entryNode, operation, ({ outcome }) => outcome && done(outcome));
+  }
+
+  #recent(): InvitationDraft {
+    return this.#random.pick(this.#invitations.slice(-2));
+  }
+
+  #invite(): void {
+    const random = this.#random;
+    const number = this.#invitations.length + 1;
+    const invitation = {
+      id: `invitation-${number}`,
+      secretHash: secretHashOf(number),
+      uses: random.pick([1, 1, 2]),
+      site: random.pick([undefined, 'site-1', 'site-2']),
+      labels: random.pick([undefined, ['guest=yes']]),
+      mayVote: random.chance(0.5),
+      invitedBy: 'operator',
+    };
+    this.#invitations.push(invitation);
+    this.#ask({ type: 'invite', invitation, validMs: random.pick([300, 2_000, 30_000, 3_600_000]) });
+  }
+
+  /** A new machine tries an invitation. */
+  #apply(invitation: InvitationDraft): void {
+    const world = this.#world;
+    if (++this.#candidateCount > candidatesMax) return;
+    const node = world.addNode(0, undefined, 0);
+    world.gone.add(node);
+    const secretHash = this.#random.chance(0.15) ? secretHashOf(0) : invitation.secretHash;
+    const operation: Operation = { type: 'redeemInvitation', id: invitation.id, secretHash, node, name: node };
+    let hasStarted = false;
+    for (let left = this.#random.pick([1, 1, 2]); left > 0; left--) {
+      this.#ask(operation, ({ ok }) => {
+        const mayStart = world.nowMs < this.#untilMs && this.#newcomerCount < this.#settings.newcomersMax;
+        if (!ok || !mayStart || hasStarted) return;
+        hasStarted = true;
+        this.#newcomerCount += 1;
+        if (!invitation.mayVote) this.nonVoters.add(node);
+        world.gone.delete(node);
+        world.restart(node);
+      });
+    }
+  }
+
+  #remove(): void {
+    const { leader } = this.#losses.ledger;
+    const node = leader !== undefined && this.#random.chance(0.3) ? leader : this.#random.pick(this.#world.nodes);
+    if (this.#doomed.size >= this.#settings.removalsMax || !this.#losses.mayLose(node)) return;
+    this.#doomed.add(node);
+    this.#losses.damage(node);
+    this.#world.act('fault', node, 'an operator asks to remove it');
+    this.#ask({ type: 'removeNode', node, removedBy: 'operator' }, (outcome) => {
+      if (outcome.ok || !outcome.error.code.startsWith('removalLoses') || this.#world.nowMs >= this.#untilMs) return;
+      this.#doomed.delete(node);
+      this.#losses.restore(node);
+    });
+  }
+}
