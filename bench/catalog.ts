@@ -1,4 +1,5 @@
 import type { Figure } from './figure.ts';
+import { revoked } from './figures/access/revoked_ms.ts';
 import { agentFailover } from './figures/agent_failover_ms.ts';
 import { agentTasks, clusterTasks, taskLatency } from './figures/agent_tasks.ts';
 import { agentsPerGb } from './figures/agents_per_gb.ts';
@@ -40,6 +41,7 @@ export const figures: readonly Figure[] = [
   agentsPerGb,
   up5,
   discover,
+  revoked,
   install,
   idleRss,
   idleCpu,

@@ -24,15 +24,18 @@ let clusters = 0;
 /** A cluster of local processes for one figure, with its own name, state directory and ports. */
 export class Cluster {
   readonly fleet: Fleet;
+  /** The state directory, with the keys and the data of the nodes. */
+  readonly homeDirectory: string;
   readonly #bench: Bench;
   readonly #client: Client;
   /** Bearer token for the API of the cluster. */
   readonly token: string;
   readonly #close: () => Promise<void>;
 
-  private constructor(bench: Bench, fleet: Fleet, token: string, close: () => Promise<void>) {
+  private constructor(bench: Bench, fleet: Fleet, homeDirectory: string, token: string, close: () => Promise<void>) {
     this.#bench = bench;
     this.fleet = fleet;
+    this.homeDirectory = homeDirectory;
     this.token = token;
     this.#client = new Client(bench.signal, { authorization: `Bearer ${token}` });
     this.#close = close;
@@ -46,7 +49,7 @@ export class Cluster {
     const { fleet, home } = await openBenchFleet(bench, 'processes', nodes, programs);
     const close = bench.scratch.defer(() => removeFleet(fleet));
     await bringUp({ fleet, home, count: nodes, signal: bench.signal });
-    const cluster = new Cluster(bench, fleet, await signToken(home), close);
+    const cluster = new Cluster(bench, fleet, home.directory, await signToken(home), close);
     await cluster.settled();
     return cluster;
   }
