@@ -2,12 +2,13 @@ import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { afterEach, describe, expect, test } from 'vitest';
+import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
-import { keys } from '../../node/core/log/records.ts';
+import { keys, writeEntry } from '../../node/core/log/records.ts';
 import { type AgentLoss, restoredAtIndexOf } from '../../node/core/model/agent-loss.ts';
 import { apply } from '../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import { type Command, decodeCommand } from '../../node/core/state-machine/command.ts';
+import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { senderOf } from '../../node/core/tasks/mail.ts';
 import { type Recovery } from '../../node/recover/disaster-recovery.ts';
@@ -26,6 +27,7 @@ import {
   recoverFrom,
   remains,
   removeMachines,
+  writeStore,
 } from './machines.ts';
 
 afterEach(removeMachines);
@@ -80,6 +82,26 @@ describe('a recovery of the cluster', () => {
     const { best, other } = await remains({ epoch: 11 }, { epoch: 40 });
     expect(await recoverFrom(best, [other])).toMatchObject({ index: 41, lastIndex: 12 });
     expect((await readBack(best.directory)).raft.lastIndex).toBe(42);
+  });
+
+  test('a removed node is no survivor, and stays removed in the new cluster', async () => {
+    const { all, best, other } = await remains();
+    const voters = all.map(({ node }) => node).filter((node) => node !== other.node);
+    const removal = encodeCommand({ kind: 'memberRemove', node: other.node, removedBy: 'operator', atMs: 1 });
+    await writeStore(best.directory, [
+      writeEntry({
+        index: 13,
+        term: 3,
+        kind: entryKinds.configuration,
+        data: encodeConfiguration({ voters, learners: [] }),
+      }),
+      writeEntry({ index: 14, term: 3, kind: entryKinds.command, data: removal }),
+    ]);
+    const { inspected, command } = await inspect([best.directory, other.directory]);
+    expect([inspected[1]?.problem, command?.includes('--and')]).toEqual(['node-2 was removed for good.', false]);
+    await expect(recoverFrom(best, [other])).rejects.toThrow('node-2, which was removed for good');
+    await recoverFrom(best, []);
+    expect([...(await readBack(best.directory)).state.admissions.removals.keys()]).toEqual([other.node]);
   });
 
   test('a survivor with a shorter log needs --force-this-one', async () => {

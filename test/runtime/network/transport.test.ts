@@ -77,6 +77,22 @@ async function pair(): Promise<[Heard, Heard]> {
 const bytes = (length: number, fill: number): Uint8Array => new Uint8Array(length).fill(fill);
 
 describe('the transport', () => {
+  test('gossip of a node that is shut out is dropped, also when another node passes it on', async () => {
+    const [removed, relay] = await pair();
+    const member = await start();
+    member.transport.dial(relay.transport.self, relay.transport.addresses());
+    const isHeard = (author: Heard, by: Heard, text: string) =>
+      vi.waitFor(() => {
+        author.transport.publish('load', Buffer.from(text));
+        expect(by.gossip.map((one) => one.text)).toContain(text);
+      }, 60_000);
+    await isHeard(removed, member, 'before');
+    member.transport.shutOut(removed.transport.self, bytes(1, 7));
+    await isHeard(removed, relay, 'after');
+    await isHeard(relay, member, 'later');
+    expect(member.gossip.map(({ text }) => text)).not.toContain('after');
+  });
+
   test('an unusable listening address is reported in one line', async () => {
     const { transport } = await start();
     const listen = [...transport.addresses(), '/ip4/127.0.0.1/tcp/0'];

@@ -55,6 +55,14 @@ const listToken: Operation = {
 };
 
 describe('the version of the log', () => {
+  test('a dead member with the old program does not keep itself from being removed', () => {
+    const { world, startAs, ask, first, followers } = oldCluster();
+    for (const node of followers) startAs(node, 'new');
+    world.crash(first, 'noticed');
+    world.runFor(2_000);
+    expect(ask({ type: 'removeNode', node: first, removedBy: 'operator' }).ok).toBe(true);
+  });
+
   test('the version rises after a rolling upgrade in which an old leader admitted the new nodes, and not before', () => {
     const { seen, startAs, ask, first, followers } = oldCluster();
     for (const node of followers) startAs(node, 'new');

@@ -1,0 +1,73 @@
+import { describe, expect, test } from 'vitest';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+const remove = (node: string, force = false): Operation => ({ type: 'removeNode', node, removedBy: 'alice', force });
+const idle = { agents: 1, clients: 0 };
+/** Makes every node ignore the notice of its removal; the operator of the swarm does nothing, as no faults last. */
+const stolen = { admissions: { everyMsMax: 1, newcomersMax: 0, removalsMax: 0, areStolen: true } };
+
+describe('the removal of a node', () => {
+  test('the leader removes itself under load, answers, and ends with the reason; no task is lost', () => {
+    const cluster = new Cluster('leader', { nodes: 4 }, { agents: 4, clients: 2 }).begin();
+    const { world, leader, simulation } = cluster;
+    cluster.progress(10, 10_000);
+    expect(cluster.ask(leader, remove(leader))).toMatchObject({ result: { node: leader, removedBy: 'alice' } });
+    world.runUntil(() => world.exits.length > 0, 1_000);
+    expect(world.exits).toMatchObject([{ node: leader, code: 67, reason: expect.stringContaining('"alice" removed') }]);
+    expect(cluster.ask(cluster.leader, remove(leader)).ok).toBe(true);
+    world.gone.add(leader);
+    const isReplaced = () =>
+      [...simulation.ledger.agents.values()].every(({ active }) => !active?.holders.includes(leader));
+    world.runUntil(isReplaced, 10_000, 'that all replicas are replaced');
+    cluster.finish();
+  });
+
+  test('a removal that would lose the majority or the only copy of a state is refused, the latter unless forced', () => {
+    const cluster = new Cluster('refused', { nodes: 3 }, idle).begin();
+    const { world, leader, simulation } = cluster;
+    const [second = '', third = ''] = world.nodes.filter((node) => node !== leader);
+    cluster.ask(leader, deployment('solo', { holders: 1 }));
+    cluster.ask(leader, { type: 'migrate', agent: 'solo', target: second });
+    world.runFor(2_000);
+    world.crash(second);
+    world.runFor(1_000);
+    expect(cluster.ask(leader, remove(third, true))).toMatchObject({
+      error: { code: 'removalLosesMajority', details: { silent: [second] } },
+    });
+    expect(cluster.ask(leader, remove(second))).toMatchObject({
+      error: { code: 'removalLosesState', details: { agents: ['solo'] } },
+    });
+    expect(simulation.ledger.voters).toHaveLength(3);
+    for (const node of [second, third]) expect(cluster.ask(leader, remove(node, true)).ok).toBe(true);
+    expect(cluster.ask(leader, remove(leader, true))).toMatchObject({
+      error: { message: expect.stringContaining('is the only voter') },
+    });
+  });
+
+  test('in an overlay all members shut a stolen node out within a second, and again when they start from snapshots', () => {
+    const settings = { compactEntries: 5, keptEntries: 0 };
+    const cluster = new Cluster('overlay', { nodes: 14, settings, ...stolen }, idle).begin();
+    const { world, leader } = cluster;
+    const [thief = '', absent = ''] = world.nodes.filter((node) => node !== leader);
+    const shutOutBy = new Set<string>();
+    world.watch({ did: (node, { type }) => void (type === 'shutOut' && shutOutBy.add(node)) });
+    world.crash(absent);
+    expect(cluster.ask(leader, remove(thief, true)).ok).toBe(true);
+    const others = world.nodes.filter((node) => node !== thief);
+    const isCutOff = () => others.every((node) => !world.network.isConnected(node, thief));
+    world.runUntil(() => shutOutBy.size === others.length - 1 && isCutOff(), 1_000, 'that all have shut it out');
+    for (let n = 0; n < 10; n++) cluster.ask(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
+    world.runFor(1_500);
+
+    // No leader can tell them again.
+    for (const node of others) world.crash(node);
+    shutOutBy.clear();
+    world.restart(leader);
+    world.runUntil(() => shutOutBy.has(leader), 100, 'that a node knows the removal from its disk');
+    for (const node of others) if (node !== leader) world.restart(node);
+    world.runUntil(() => shutOutBy.has(absent), 20_000, 'that the absent node learns of the removal');
+    expect(world.reports.get(absent)?.map(({ kind }) => kind)).toContain('logPassedOver');
+    expect(world.host(thief).state).toBe('running');
+  });
+});
