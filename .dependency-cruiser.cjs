@@ -36,6 +36,7 @@ const orders = {
     'join',
     'processes',
     'store',
+    'keys',
     'threads',
     'tracing',
     'worker-process',

@@ -1,7 +1,7 @@
-import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { originOf } from './runtime/network/key-files.ts';
 
 /** Thrown when the data directory cannot be used; the directory is unchanged. */
 export class DataDirectoryError extends Error {
@@ -46,7 +46,7 @@ const unusable = (what: string, error: unknown): DataDirectoryError =>
 
 /**
  * Makes sure that the directory exists and belongs to this cluster's network: the directory keeps a fingerprint of the
- * network key that it was first used with. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
+ * cluster's first network key, which the later ones name. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
  */
 export async function claimDataDirectory(directory: string, networkKey: Uint8Array | undefined): Promise<void> {
   try {
@@ -54,9 +54,7 @@ export async function claimDataDirectory(directory: string, networkKey: Uint8Arr
   } catch (error) {
     throw unusable(`The data directory ${directory} cannot be made`, error);
   }
-  const fingerprint = createHash('sha256')
-    .update(networkKey ?? 'open')
-    .digest('hex');
+  const fingerprint = originOf(networkKey);
   const file = join(directory, 'network');
   const known = await readIfThere(file);
   if (known === seal(fingerprint)) return;

@@ -1,11 +1,10 @@
-import { hkdfSync, randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 import { access, constants, readdir, readFile } from 'node:fs/promises';
 import { flushCompileCache } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
-import { BearerCheck } from './api/bearer.ts';
 import type { earlierApi } from './api/earlier/earlier-api.ts';
 import type { Extension } from './api/earlier/extension.ts';
 import { reportJson } from './api/json/views.ts';
@@ -23,11 +22,14 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { readInvitation } from './invitation-settings.ts';
+import { readKeyFiles, warnOfRefusedKey } from './key-settings.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
+import { KeyStore } from './runtime/keys/key-store.ts';
+import { KeyRingDamaged } from './runtime/keys/ring-file.ts';
 import { LiveHost } from './runtime/live-host.ts';
 import { LoadProbe } from './runtime/load-probe.ts';
 import { LogLines } from './runtime/log-lines.ts';
@@ -37,7 +39,6 @@ import { namesAt } from './runtime/network/dns-servers.ts';
 import { IdentityDamaged, identityFileName, loadIdentity } from './runtime/network/identity.ts';
 import { attemptText } from './runtime/network/join-attempt.ts';
 import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-message.ts';
-import { checkNetworkKey } from './runtime/network/network-key.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
@@ -110,44 +111,6 @@ async function readTypes(directory: string | undefined): Promise<Map<string, str
   return types;
 }
 
-interface KeyKind {
-  name: string;
-  /** Description of the expected file, and how to get one. */
-  kind: string;
-  example: string;
-  /** Throws, or rejects, when the file is not of this kind. */
-  check(bytes: Buffer): unknown;
-}
-
-const networkKeyKind: KeyKind = {
-  name: 'CONCLAVE_NETWORK_KEY_FILE',
-  kind: 'a network key, such as "conclave up" makes',
-  example: '/secrets/network.key',
-  check: checkNetworkKey,
-};
-const tokenKeyKind: KeyKind = {
-  name: 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE',
-  kind: 'an Ed25519 public key in PEM, such as "openssl pkey -pubout" writes',
-  example: '/secrets/token-public.pem',
-  check: (bytes) => BearerCheck.create(bytes.toString('utf8')),
-};
-
-async function readKey(file: string, { name, kind, example, check }: KeyKind): Promise<Buffer> {
-  let bytes: Buffer;
-  try {
-    bytes = await readFile(file);
-  } catch (error) {
-    throw new EnvironmentError(name, `names a file that cannot be read (${(error as Error).message})`, example);
-  }
-  try {
-    await check(bytes);
-  } catch {
-    // The cause is left out, because it may repeat a part of the key.
-    throw new EnvironmentError(name, `names a file, ${file}, that is not ${kind}`, example);
-  }
-  return bytes;
-}
-
 /** Checks that all interpreters can be run. Throws `EnvironmentError`. */
 async function checkInterpreters(interpreters: ReadonlyMap<string, string>): Promise<void> {
   for (const [name, path] of interpreters) {
@@ -184,15 +147,15 @@ const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
 
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
-  const { dataDirectory, networkKeyFile, tokenPublicKeyFile, onDamage, join: joinAddresses } = environment;
-  const networkKey = networkKeyFile === undefined ? undefined : await readKey(networkKeyFile, networkKeyKind);
-  const tokenKey = await readKey(tokenPublicKeyFile, tokenKeyKind);
+  const { dataDirectory, onDamage, join: joinAddresses } = environment;
+  const keyFiles = await readKeyFiles(environment);
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
-  await claimDataDirectory(dataDirectory, networkKey);
+  await claimDataDirectory(dataDirectory, keyFiles.networkKey);
+  const keys = await KeyStore.open(dataDirectory, keyFiles);
   const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
   const rejoins = onDamage === 'rejoin';
   const invitedIn = environment.invitation?.files.directory;
@@ -203,31 +166,28 @@ async function openParts(environment: Environment) {
     invitedIn,
   });
   const { listen, announce, name } = environment;
-  await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey });
+  await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey: keys.guard });
   const records = await store.load();
   const sponsor = new Sponsor();
   const transport = await createTransport({
     identity,
     listen,
     announce,
-    networkKey,
+    networkKey: keys.guard,
     onJoin: sponsor.serve,
     names: namesAt(environment.dnsServers),
     onJoinAttempt: (attempt) => waitLog.onJoinAttempt(attempt.address, attemptText(attempt)),
   });
   return {
     sponsor,
-    currentKeys: () => ({ networkKey, tokenPublicKeysPem: tokenKey.toString('utf8') }),
     store,
     records,
     rejoin,
     transport,
     /** Resolved when the cluster has admitted this start of the node. */
     admission: Promise.withResolvers<void>(),
-    tokenPublicKeyPem: tokenKey.toString('utf8'),
-    // Without a network key, other nodes do not accept this node's tickets.
-    ticketKey: new Uint8Array(hkdfSync('sha256', networkKey ?? randomBytes(32), '', 'tickets for events', 32)),
     certificate,
+    keys,
     builtinTypes,
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     extension: await loadEarlierApi(environment),
@@ -341,7 +301,7 @@ function createHost(
   log: Logger,
   { exit, reportEvent }: { exit: Exit; reportEvent: ReportEvent },
 ): LiveHost {
-  const { transport, store, records, rejoin } = parts;
+  const { transport, store, keys, records, rejoin } = parts;
   const { name, announce, site, machine, adminUrl: admin, agentsMax, join: addresses, expect } = environment;
   const { interpreters, containers, offer } = environment;
   const programs = [...interpreters.keys()].map(interpreterCapability);
@@ -351,6 +311,7 @@ function createHost(
   const host: LiveHost = new LiveHost({
     transport,
     store,
+    keys,
     createRunner: (events, printed) => {
       runner = createRunner(environment, parts, { events, printed, node: () => host.node }, log, reportEvent);
       return runner;
@@ -377,6 +338,7 @@ function createHost(
         // A node that lost its store does not remember its promises to a cluster, so it must not found a second one.
         expect: rejoin === undefined ? expect : 0,
         random: () => randomInt(2 ** 47) / 2 ** 47,
+        keys: keys.forNode,
         at,
         settings: {
           votersMax: environment.voters,
@@ -486,7 +448,7 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
 /** Creates the HTTP server of the node. */
 function openServer(
   { name, corsOrigins }: Environment,
-  { transport, rejoin, tokenPublicKeyPem, ticketKey, builtinTypes, certificate, extension }: Parts,
+  { transport, rejoin, keys, builtinTypes, certificate, extension }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
@@ -510,9 +472,8 @@ function openServer(
     ],
     leader: () => host.node?.leader(),
     self: transport.self,
-    tokenPublicKeyPem,
-    ticketKey,
     credentials: certificate && (() => certificate.current()),
+    keys,
     corsOrigins,
     builtinTypes,
     extension,
@@ -557,7 +518,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
-  parts.sponsor.open({ host, keys: parts, log });
+  parts.sponsor.open({ host, keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
@@ -577,6 +538,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     }, leaveWithinMs).unref();
   };
   await server.listen({ host: environment.adminHost, port: environment.adminPort });
+  warnOfRefusedKey(environment, parts.keys, () => readinessOf(host, rejoin).ready, log);
   await host.start();
   registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);
@@ -602,8 +564,9 @@ function fail(error: unknown, log: Logger): void {
   let text = known.message;
   if (error instanceof EnvironmentError) code = exitCodes.settings;
   else if (error instanceof DataDirectoryError) code = exitCodes.wrongCluster;
-  else if (error instanceof IdentityDamaged || error instanceof DataDirectoryDamaged) code = exitCodes.damaged;
   else if (error instanceof JoinRefused) code = exitCodes.refused;
+  else if ([IdentityDamaged, DataDirectoryDamaged, KeyRingDamaged].some((kind) => error instanceof kind))
+    code = exitCodes.damaged;
   else if (error instanceof ListenFailed) code = exitCodes.portTaken;
   else if (error instanceof OriginalRuns) code = exitCodes.runsAlready;
   else if (known.code === 'EACCES' && known.syscall === 'listen') {
@@ -628,7 +591,8 @@ async function announceUnstarted(environment: Environment, code: number, reason:
   const { dataDirectory, networkKeyFile, join: addresses } = environment;
   if (addresses.length === 0) return;
   await access(join(dataDirectory, identityFileName));
-  const networkKey = networkKeyFile === undefined ? undefined : await readFile(networkKeyFile);
+  const networkFile = networkKeyFile === undefined ? undefined : await readFile(networkKeyFile);
+  const { guard: networkKey } = await KeyStore.open(dataDirectory, { networkKey: networkFile, tokenPublicKeysPem: '' });
   const identity = await loadIdentity(dataDirectory);
   await announceWithoutNode(
     { identity, networkKey, join: addresses, names: namesAt(environment.dnsServers) },

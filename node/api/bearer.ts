@@ -1,11 +1,11 @@
-import { type CryptoKey, importSPKI, type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
+import { createPublicKey, type KeyObject } from 'node:crypto';
+import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
+import { signingKeysMax } from '../core/model/access/keys.ts';
 import { errors } from '../core/model/errors.ts';
 import { roles } from '../core/model/listed-token.ts';
 import type { Caller } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
-/** A forged token is checked against every key. */
-const keysMax = 4;
 /** The audience of tokens that allow everything. Older nodes know no roles, and accept only this one. */
 const adminAudience = 'conclave-admin';
 
@@ -21,26 +21,51 @@ const expected = {
   requiredClaims: ['exp'],
 };
 
+interface Keyring {
+  pem: string;
+  keys: readonly KeyObject[];
+  /** The callers of tokens with a verified signature. Each signature is verified only once. */
+  good: Map<string, Caller>;
+}
+
+function keyringOf(pem: string): Keyring {
+  const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => block.trim() !== '');
+  // Node would also take a private key, and derive the public one from it.
+  const keys = blocks
+    .filter((block) => block.startsWith('-----BEGIN PUBLIC KEY'))
+    .map((block) => createPublicKey(block));
+  if (keys.length < blocks.length || keys.some((key) => key.asymmetricKeyType !== 'ed25519'))
+    throw new TypeError('Every key must be a public key for Ed25519.');
+  return { pem, keys, good: new Map() };
+}
+
+/** Throws unless a file has one public key, or a few while one replaces another. */
+export function checkPublicKeys(pem: string): void {
+  const { length } = keyringOf(pem).keys;
+  if (length === 0 || length > signingKeysMax) throw new RangeError(`There must be 1 to ${signingKeysMax} keys.`);
+}
+
 /** Checks the bearer tokens of the HTTP API against the public keys of the cluster. */
 export class BearerCheck {
-  readonly #keys: readonly CryptoKey[];
-  /** The callers of tokens with a verified signature. Each signature is verified only once. */
-  readonly #good = new Map<string, Caller>();
+  readonly #currentPem: () => string;
+  #keyring: Keyring;
 
-  private constructor(keys: readonly CryptoKey[]) {
-    this.#keys = keys;
+  /** `currentPem` returns the public keys (SPKI, Ed25519), and is called for every request. Throws if any is invalid. */
+  constructor(currentPem: () => string) {
+    this.#currentPem = currentPem;
+    this.#keyring = keyringOf(currentPem());
   }
 
-  /** `pem`: one public key (SPKI, Ed25519), or several while one replaces another. Throws if any is invalid. */
-  static async create(pem: string): Promise<BearerCheck> {
-    const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => block.trim() !== '');
-    if (blocks.length === 0 || blocks.length > keysMax) throw new RangeError(`There must be 1 to ${keysMax} keys.`);
-    return new BearerCheck(await Promise.all(blocks.map((block) => importSPKI(block, 'EdDSA'))));
+  /** Other keys begin without verified tokens, so a retired key takes its tokens along. */
+  get #current(): Keyring {
+    const pem = this.#currentPem();
+    if (pem !== this.#keyring.pem) this.#keyring = keyringOf(pem);
+    return this.#keyring;
   }
 
   /** The caller of an `Authorization` header whose token was verified before and has not expired since. */
   known(header: string | undefined): Caller | undefined {
-    const caller = this.#good.get(tokenOf(header) ?? '');
+    const caller = this.#current.good.get(tokenOf(header) ?? '');
     return caller !== undefined && Date.now() < caller.expiresMs ? caller : undefined;
   }
 
@@ -51,16 +76,17 @@ export class BearerCheck {
   async check(header: string | undefined): Promise<Caller> {
     const token = tokenOf(header);
     if (token === undefined) throw errors.tokenMissing({});
-    this.#good.delete(token);
-    const caller = callerOf(await this.#claimsOf(token));
-    if (this.#good.size >= tokensRememberedMax) this.#good.clear();
-    this.#good.set(token, caller);
+    const { keys, good } = this.#current;
+    good.delete(token);
+    const caller = callerOf(await this.#claimsOf(token, keys));
+    if (good.size >= tokensRememberedMax) good.clear();
+    good.set(token, caller);
     return caller;
   }
 
-  async #claimsOf(token: string): Promise<JWTPayload> {
+  async #claimsOf(token: string, keys: readonly KeyObject[]): Promise<JWTPayload> {
     let refusal: unknown;
-    for (const key of this.#keys) {
+    for (const key of keys) {
       try {
         return (await jwtVerify(token, key, expected)).payload;
       } catch (error) {

@@ -31,14 +31,11 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   self: NodeId;
   /** The leader that this node knows of, which every response names. */
   leader(): LeaderView | undefined;
-  /** Public keys (SPKI, PEM) that bearer tokens are checked against. */
-  tokenPublicKeyPem: string;
+  keys: Api['keys'];
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
   /** Writes a message for operators. It must contain neither tokens nor bodies. */
   log(text: string, details: Record<string, unknown>): void;
-  /** Key that signs the tickets for events, at least 32 bytes. Nodes with the same key accept each other's tickets. */
-  ticketKey: Uint8Array;
   /** Origins whose pages may use the API from a browser. */
   corsOrigins?: readonly string[];
   /** Directory of the built page, with a slash at its end. Without one, the server has no page. */
@@ -66,7 +63,7 @@ const json = 'application/json; charset=utf-8';
  * the public key is invalid.
  */
 export async function createServer(init: ServerInit): Promise<FastifyInstance> {
-  const bearer = await BearerCheck.create(init.tokenPublicKeyPem);
+  const bearer = new BearerCheck(() => init.keys.tokenKeysPem());
   const api = servicesOf(init);
   const { events, taskStreams, headers } = api;
   const server = Fastify({
@@ -136,7 +133,7 @@ function servicesOf(init: ServerInit): Api {
   };
   const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
-  const tickets = new EventTickets(init.ticketKey);
+  const tickets = new EventTickets(() => init.keys.ticketKeys());
   return {
     hub: createHub(init.self, init.callContainer),
     ask,
@@ -150,6 +147,7 @@ function servicesOf(init: ServerInit): Api {
     taskStreams,
     tickets,
     discovery,
+    keys: init.keys,
     headers,
   };
 }

@@ -6,6 +6,7 @@ import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
 import { registerInvite } from './commands/access/invite.ts';
 import { registerJoin } from './commands/access/join.ts';
+import { registerKeys } from './commands/access/keys.ts';
 import { registerRemoveNode } from './commands/access/remove-node.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
@@ -64,7 +65,7 @@ Examples:
 
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
-  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'accounts'],
+  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
   'Several hosts': ['invite', 'join'],
   'Cluster and nodes': [
     'status',
@@ -204,6 +205,7 @@ function registerFleetCommands(program: Command, session: Session): void {
     });
   registerToken(program, session);
   registerAccounts(program, session);
+  registerKeys(program, session);
 }
 
 interface Reading {

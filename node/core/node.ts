@@ -17,6 +17,7 @@ import { Detector, type DetectorEvents } from './membership/detector.ts';
 import { ExitReasons } from './membership/exit-reasons.ts';
 import { Fitness } from './membership/fitness.ts';
 import { Founding, type FoundingEvents } from './membership/founding.ts';
+import { KeyRotation, type KeysInit } from './membership/key-rotation.ts';
 import { KnownDisks } from './membership/known-disks.ts';
 import { LoadBoard } from './membership/load-board.ts';
 import { Membership } from './membership/membership.ts';
@@ -74,6 +75,8 @@ export interface NodeInit {
   expect: number;
   /** Seeded generator, [0, 1). */
   random: () => number;
+  /** Omitted for a node without keys. */
+  keys?: KeysInit;
   /** Time of the start. */
   at: Instant;
   settings?: Partial<Settings>;
@@ -161,6 +164,7 @@ export class Node {
   readonly #exits: ExitReasons;
   readonly #webhook: WebhookController;
   readonly #probes: RegistrantProbes;
+  readonly #keys: KeyRotation;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #tickMs = Number.NEGATIVE_INFINITY;
@@ -190,6 +194,7 @@ export class Node {
     this.#loads = loads;
     this.#fitness = new Fitness(context, decisions, loads, peers);
     this.#exits = new ExitReasons(context, decisions, peers);
+    this.#keys = new KeyRotation(context, decisions, init.keys);
 
     // The agents that run on this node, and the replicas that it holds.
     const { state } = decisions;
@@ -223,7 +228,7 @@ export class Node {
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub };
-    this.#requests = new Requests({ ...parts, events: this.#taskEvents });
+    this.#requests = new Requests({ ...parts, keys: this.#keys, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     this.#removed = new RemovedNodes(context, state, peers, (removal) => this.#requests.onOwnRemoval(removal));
@@ -358,6 +363,7 @@ export class Node {
       const before = this.#decisions.state.index;
       const proposed = this.#decisions.raft.lastIndex;
       this.#manager.reconcile();
+      this.#keys.reconcile();
       this.#decisions.flush();
       this.#operator.tick();
       if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
@@ -441,6 +447,7 @@ export class Node {
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
     registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
+    keysKept: ({ ring }) => this.#keys.onKept(ring),
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#reportedEvents.add(report),
     ...runnerEvents(() => this.#hosting),
@@ -482,7 +489,9 @@ export class Node {
     foundAsk: (from, body) => this.#cluster === '' && this.#founding.onAsk(from, body),
     foundPledge: (from, body) => this.#cluster === '' && this.#founding.onPledge(from, body),
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
-    join: (from, body) => !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, body),
+    join: (from, body) =>
+      !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),
+    keysHeld: (from, body) => this.#keys.onHeld(from, body),
     leave: (from, body) => this.#membership.onLeave(from, body),
     ended: (from, body) => this.#exits.onEnded(from, body),
     connectionIdle: (from, body) => this.#connections.onIdle(from, body),
@@ -619,6 +628,7 @@ export class Node {
     if (applied.kind === kvChanged) return;
     this.#manager.touch();
     this.#addressing.onApplied(applied.kind);
+    if (applied.agents.length === 0) this.#keys.touch();
     if (changesMembers(applied.kind)) {
       const { node } = applied.details;
       this.#membership.onMembersChanged(this.#detector, this.#loads, typeof node === 'string' ? node : undefined);
@@ -648,6 +658,7 @@ export class Node {
     reportLocally(this.#context, 'logPassedOver', `a snapshot replaced the log up to index ${index}`, { index });
     this.#manager.touch();
     this.#addressing.forget();
+    this.#keys.touch();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
@@ -666,6 +677,7 @@ export class Node {
     this.#exits.tick();
     this.#webhook.reconcile();
     this.#manager.touch();
+    this.#keys.touch();
     this.#requests.onLeadershipChanged();
     this.#hosting.reports.onLeadershipChanged();
   }

@@ -10,6 +10,7 @@ import { errors, refusal } from '../core/model/errors.ts';
 import type { ReachFailure, Registrant } from '../core/model/registrants/registrant.ts';
 import type { Instant, Node } from '../core/node.ts';
 import type { NodeId, Topic, TraceContext } from '../core/wire/message.ts';
+import type { KeyStore } from './keys/key-store.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
 import type { Runner, RunnerEvents, Store, Transport, TransportEvents } from './runner/ports.ts';
@@ -18,6 +19,7 @@ import type { NodeSpans } from './tracing/node-spans.ts';
 export interface LiveHostInit {
   transport: Transport;
   store: Store;
+  keys: Pick<KeyStore, 'keep'>;
   /** Creates the runner, which reports to `events`, and passes each line that an agent prints to `printed`. */
   createRunner(events: RunnerEvents, printed: (agent: string, line: string) => void): Runner;
   /** Creates the node. `at`: time of its start. */
@@ -303,10 +305,17 @@ export class LiveHost {
       queueMicrotask(durable);
       return;
     }
-    this.#init.store.write(writes).then(durable, (error: Error) => {
-      this.#isStopped = true;
-      this.#init.onStoreFailure(error);
-    });
+    this.#init.store.write(writes).then(durable, this.#onWriteFailed);
+  }
+
+  readonly #onWriteFailed = (error: Error): void => {
+    this.#isStopped = true;
+    this.#init.onStoreFailure(error);
+  };
+
+  #keepKeys({ ring, members }: EffectOf<'keepKeys'>): void {
+    const kept = this.#init.keys.keep(ring, members);
+    kept.then((newest) => this.dispatch({ type: 'keysKept', ring: newest }), this.#onWriteFailed);
   }
 
   #run(effect: Effect): void {
@@ -327,6 +336,8 @@ export class LiveHost {
         return transport.hangUp(effect.node);
       case 'shutOut':
         return this.#encoded(effect, (bytes) => transport.shutOut(effect.node, bytes));
+      case 'keepKeys':
+        return this.#keepKeys(effect);
       case 'startAgent':
         return this.#runner.start(effect);
       case 'stopAgent':

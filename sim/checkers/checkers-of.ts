@@ -13,6 +13,7 @@ import { entryOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import { AsInvited } from './anytime/access/as-invited.ts';
 import { ShutOut } from './anytime/access/shut-out.ts';
+import { SoundKeys } from './anytime/access/sound-keys.ts';
 import { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
 import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
@@ -79,6 +80,7 @@ export function checkersOf({
         return found && joinsIn([entryOf(found)])[0]?.start;
       },
     }),
+    new SoundKeys(world.keys),
     new SameLog(),
     new CommittedByMajority(),
     new EnoughVoters(),

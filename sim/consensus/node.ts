@@ -115,6 +115,7 @@ export class ConsensusNode implements SimNode {
     gossip: () => {},
     load: () => {},
     stateChunk: () => {},
+    keysKept: () => {},
     agentStarted: () => {},
     taskRan: () => {},
     tasksReturned: () => {},

@@ -107,6 +107,8 @@ export class Network {
   /** Messages that were carried so far, gossip included, and their bytes. */
   readonly traffic = { messages: 0, bytes: 0 };
   onFrame: OnFrame | undefined;
+  /** Whether the keys of two nodes let one of them connect to the other. */
+  mayConnect: (from: NodeId, to: NodeId) => boolean = () => true;
   /** Called when a connection opens. */
   onConnect: ((from: NodeId, to: NodeId) => void) | undefined;
 
@@ -346,7 +348,8 @@ export class Network {
       if (to === from) return end(false);
       if (to === undefined || (open && !this.#ports.has(to))) return end(true);
       if (open && this.#ports.get(to)?.responsive() === true && port?.responsive() === true) {
-        return this.#shakeHands(from, to, (failed) => {
+        return this.#shakeHands(from, to, (isLate) => {
+          const failed = isLate || !this.mayConnect(from, to);
           end(failed);
           if (!failed) this.#connect(from, to);
         });

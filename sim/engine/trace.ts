@@ -94,6 +94,7 @@ export class Trace {
     },
     load: ({ sample }) => this.#mixNumber(sample.cpu),
     stop: () => {},
+    keysKept: ({ ring }) => this.#mixWord(ring.index),
     stateChunk: (event) => this.#mixInstance(event, event.bytes),
     agentStarted: (event) => this.#mixInstance(event, event.state),
     taskRan: (event: EventOf<'taskRan'>) => {
@@ -144,6 +145,7 @@ export class Trace {
     renewAgent: (effect) => this.#mixInstance(effect, undefined),
     prepareAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     releaseAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
+    keepKeys: ({ ring }) => this.#mixWord(ring.index),
     keepThreads: ({ threads }) => this.#mixWord(threads),
     serveCall: ({ request }) => this.#mixText(request),
     probeRegistrant: ({ registrant }) => this.#mixWord(registrant.since),

@@ -2,6 +2,7 @@ import type { RaftOptions } from '../../consensus/options.ts';
 import type { Settings } from '../../node/core/model/settings.ts';
 import { offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
+import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
@@ -85,6 +86,8 @@ export interface Plan {
   desks?: DeskSettings;
   /** Programs that register and hold leases; none when omitted. */
   registrants?: RegistrantSettings;
+  /** An operator who changes the keys; none when omitted. */
+  keyChanges?: KeyChangeSettings;
   strikes: Strike[];
 }
 
@@ -196,6 +199,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
+  const keyChanges = wishes.faults === undefined && drawKeyChanges(random.fork('key changes'));
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -232,6 +236,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
+    ...(keyChanges && { keyChanges }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,

@@ -17,6 +17,7 @@ import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
+import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
 import { Notes } from '../clients/notes.ts';
@@ -177,6 +178,7 @@ export class Simulation {
     this.admissions?.begin(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
+    if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
   }
 
   get #isDeployed(): boolean {

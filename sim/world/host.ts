@@ -2,6 +2,7 @@ import { decode, encode } from '../../node/core/interface/codec.ts';
 import { type Effect, type EffectOf, passesWrites, type Write } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
+import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
 import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
 import type { Instant, NodeInit } from '../../node/core/node.ts';
 import type { Message, NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
@@ -15,6 +16,7 @@ import type { Random } from '../engine/random.ts';
 import type { Timeline } from '../engine/timeline.ts';
 import { hashBytes, type Trace } from '../engine/trace.ts';
 import { type RunnerSettings, runnerEffects, SimRunner } from './agents.ts';
+import type { WorldKeys } from './keys.ts';
 
 /** The node as a host sees it: the production `Node`, or another state machine with the same interface. */
 export interface SimNode {
@@ -52,6 +54,7 @@ export interface HostParts {
   network: Network;
   trace: Trace;
   disk: Disk;
+  keys: WorldKeys;
   /** The cores of the machine, which other nodes may share; undefined if work takes no processor time. */
   processor: Processor | undefined;
   random: Random;
@@ -77,6 +80,7 @@ type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
 
 const loadIntervalMs = 1_000;
 const dismissedAfterMs = 50;
+const ringWriteMs = 20;
 /** Timers of a real process fire late by up to this time, ms. */
 const timerLateMsMax = 1.5;
 const batchWritesMax = 4_096;
@@ -180,10 +184,11 @@ export class Host {
     };
     this.#runner = new SimRunner(process, lifeRandom.fork('runner'), programs, runner);
     network.attach(id, profile.addresses, this.#port());
-    this.#later(0, () => this.#boot(lifeRandom), workMs.process);
+    const keys = this.#parts.keys.start(id);
+    this.#later(0, () => this.#boot(lifeRandom, keys), workMs.process);
   }
 
-  #boot(lifeRandom: Random): void {
+  #boot(lifeRandom: Random, keys: KeysInit): void {
     const { id, profile, join, expect, disk, createNode } = this.#parts;
     const drawn = lifeRandom.fork('node');
     const start = `${id}/${this.#life}`;
@@ -197,7 +202,8 @@ export class Host {
     const at = this.#instant();
     const { batch } = disk;
     this.#foundBatch = batch;
-    this.#node = createNode({ id, start, profile, records, batch, join, expect, random: () => drawn.next(), at });
+    const random = (): number => drawn.next();
+    this.#node = createNode({ id, start, profile, records, batch, join, expect, random, keys, at });
     this.feed({ type: 'wake' });
     if (this.#registrantAccess !== undefined) this.allowRegistrants(this.#registrantAccess);
     this.#sampleLoad(lifeRandom.fork('load'));
@@ -409,6 +415,7 @@ export class Host {
       },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
       serveCall: (effect) => this.#echo(effect),
+      keepKeys: (effect) => this.#keepKeys(effect),
       progress: nothing,
       startSpan: nothing,
       endSpan: nothing,
@@ -427,6 +434,16 @@ export class Host {
     const { id, network } = this.#parts;
     network.send(id, node, encode(notice.cluster, notice.message), notice.message.type);
     this.#later(dismissedAfterMs, () => network.hangUp(id, node));
+  }
+
+  /** The ring is in use at once, and a crash before the end of its write loses it. */
+  #keepKeys(effect: EffectOf<'keepKeys'>): void {
+    const { keys } = this.#parts;
+    keys.use(this.id, effect);
+    this.#later(ringWriteMs, () => {
+      keys.store(this.id, effect.ring);
+      this.feed({ type: 'keysKept', ring: effect.ring });
+    });
   }
 
   #exit(why: Parameters<HostEvents['exited']>[1], code: number, reason: string): void {

@@ -18,6 +18,7 @@ import { Timeline } from '../engine/timeline.ts';
 import { Trace } from '../engine/trace.ts';
 import { defaultRunner, type RunnerSettings } from './agents.ts';
 import { Host, type HostEvents, type NodeFactory } from './host.ts';
+import { WorldKeys } from './keys.ts';
 
 type Report = EffectOf<'report'>['report'];
 
@@ -97,6 +98,7 @@ export class World {
   readonly timeline = new Timeline();
   readonly trace = new Trace();
   readonly network: Network;
+  readonly keys: WorldKeys;
   #isFounded = false;
   /** Reports of each node, oldest first, across its restarts; bounded by `reportsMax`. */
   readonly reports = new Map<NodeId, Report[]>();
@@ -120,7 +122,8 @@ export class World {
     this.random = new Random(options.seed);
     this.network = new Network(this.timeline, this.random.fork('network'), { ...defaultNetwork, ...options.network });
     this.#programs = new Map(Object.entries(options.programs ?? {}));
-    this.#observers = new Observers(options.checkers ?? []);
+    this.keys = new WorldKeys(this.network, this.timeline);
+    this.#observers = new Observers([this.keys, ...(options.checkers ?? [])]);
     this.#hostEvents = this.#listen();
     const starts = this.random.fork('starts');
     for (let i = 0; i < options.nodes; i++) this.addNode(starts.between(0, options.startSpreadMs ?? 0));
@@ -254,6 +257,7 @@ export class World {
       network: this.network,
       trace: this.trace,
       disk: new Disk(random.fork('disk'), { ...defaultDisk, ...disk }),
+      keys: this.keys,
       processor: this.#processorAt(address),
       random,
       programs: this.#programs,
@@ -331,6 +335,7 @@ export class World {
     }
     this.gone.add(node);
     const heir = this.addNode(0, addressIndexOf(profile), disk.isRejoining ? 0 : undefined);
+    this.keys.inherit(heir, node);
     this.act('mend', node, `its damaged store is set aside, and it goes on as ${heir}`);
   }
 

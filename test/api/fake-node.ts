@@ -245,6 +245,10 @@ export const counts: CountsView = {
   },
 };
 
+const keysView = { network: [], signing: [], due: undefined, behind: [] };
+
+export type ServeOptions = Partial<ServerInit> & { tokenPublicKeyPem?: string };
+
 const defaults: Required<Answers> = {
   webhookNext: () => ({ cluster: 'c1', events: [] }),
   reportEvent: ({ event }) => ({ event }),
@@ -351,6 +355,9 @@ const defaults: Required<Answers> = {
   registrantNetworks: () => [],
   announceNetworks: ({ node }) => ({ node }),
   reportReach: ({ registrant }) => ({ registrant }),
+  keys: () => keysView,
+  rotateKey: () => keysView,
+  retireKeys: () => keysView,
   tokens: () => [],
   listToken: ({ token }) => [token],
   revokeToken: () => [],
@@ -420,7 +427,7 @@ export class FakeNode {
   /** The progress that every task reports, as JSON; undefined values are lost. */
   says: (string | undefined)[] = [];
 
-  serve(changes: Partial<ServerInit> = {}) {
+  serve({ tokenPublicKeyPem = publicKeyPem, ...changes }: ServeOptions = {}) {
     return createServer({
       nodeName: 'node-1',
       ask: (operation, progress, _trace, requester) => {
@@ -436,8 +443,13 @@ export class FakeNode {
       metrics: () => metrics,
       leader: () => this.leader,
       self: nodeView(1).id,
-      tokenPublicKeyPem: publicKeyPem,
-      ticketKey: new Uint8Array(32).fill(7),
+      keys: {
+        tokenKeysPem: () => tokenPublicKeyPem,
+        ticketKeys: () => [new Uint8Array(32).fill(7)],
+        currentKeys: () => ({ networkKey: undefined, tokenPublicKeysPem: tokenPublicKeyPem }),
+        networkGeneration: 0,
+        origin: '',
+      },
       builtinTypes: new Map([['counter', 'export default { builtin: true };']]),
       log: (text, details) => void this.logged.push(JSON.stringify({ text, ...details })),
       ...changes,

@@ -5,9 +5,8 @@ import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
-import type { ServerInit } from '../../node/api/server.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
-import { FakeNode, makeToken } from '../api/fake-node.ts';
+import { FakeNode, makeToken, type ServeOptions } from '../api/fake-node.ts';
 
 /** A console that records its output. */
 export class Printed extends Writable {
@@ -30,7 +29,7 @@ export interface Served {
 }
 
 /** The real HTTP server on a port of its own, in front of a fake node. */
-export async function serve(changes: Partial<ServerInit> = {}): Promise<Served> {
+export async function serve(changes: ServeOptions = {}): Promise<Served> {
   const node = new FakeNode();
   const server = await node.serve(changes);
   await server.listen({ host: '127.0.0.1', port: 0 });

@@ -68,6 +68,7 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
     return rows[event.type] ?? [];
   };
   const host = new LiveHost({
+    keys: { keep: async (ring) => ring },
     transport,
     store,
     createRunner: () => runner,

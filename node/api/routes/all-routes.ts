@@ -2,6 +2,7 @@ import { Type } from 'typebox';
 import { accountRoutes } from './access/account-routes.ts';
 import { auditRoutes } from './access/audit-routes.ts';
 import { invitationRoutes } from './access/invitation-routes.ts';
+import { keyRoutes } from './access/key-routes.ts';
 import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { eventRoutes } from './event-routes.ts';
@@ -53,6 +54,7 @@ export const allRoutes: readonly Route[] = [
   ...accountRoutes,
   ...auditRoutes,
   ...tokenRoutes,
+  ...keyRoutes,
   {
     method: 'GET',
     url: '/openapi.json',

@@ -15,6 +15,19 @@ import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
 
+/** The keys of a node, which change while it runs. */
+export interface ApiKeys {
+  /** Public keys (SPKI, PEM) that bearer tokens are checked against. */
+  tokenKeysPem(): string;
+  /** Keys of at least 32 bytes that verify tickets for events. The first one signs them. */
+  ticketKeys(): readonly Uint8Array[];
+  /** The files with which a new node can join. */
+  currentKeys(): { networkKey: Uint8Array | undefined; tokenPublicKeysPem: string };
+  readonly networkGeneration: number;
+  /** Fingerprint of the first network key. */
+  readonly origin: string;
+}
+
 /** The services that the routes use. */
 export interface Api {
   /** Performs an operation. `progress` receives the values that a task reports before its result. */
@@ -32,6 +45,7 @@ export interface Api {
   taskStreams: TaskStreams;
   tickets: EventTickets;
   hub: Hub;
+  keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean;
   ready(): { ready: boolean; reason: string };

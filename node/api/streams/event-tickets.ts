@@ -12,11 +12,11 @@ const named = { issuer: 'conclave', audience: 'conclave-events', typ: 'ticket+jw
  * their logs.
  */
 export class EventTickets {
-  readonly #key: Uint8Array;
+  readonly #keys: () => readonly Uint8Array[];
 
-  /** `key`: at least 32 bytes. Nodes with the same key accept each other's tickets. */
-  constructor(key: Uint8Array) {
-    this.#key = key;
+  /** `keys`: at least 32 bytes each, and the first one signs. Nodes with the same keys accept each other's tickets. */
+  constructor(keys: () => readonly Uint8Array[]) {
+    this.#keys = keys;
   }
 
   async issue(): Promise<{ ticket: string; ttl_ms: number }> {
@@ -25,14 +25,15 @@ export class EventTickets {
       .setIssuer(named.issuer)
       .setAudience(named.audience)
       .setExpirationTime(new Date(Date.now() + ticketMs))
-      .sign(this.#key);
+      .sign(this.#keys()[0] as Uint8Array);
     return { ticket, ttl_ms: ticketMs };
   }
 
   /** Throws `tokenInvalid`; the error does not contain the ticket. */
   async check(ticket: string): Promise<void> {
     try {
-      await jwtVerify(ticket, this.#key, { ...named, algorithms: [algorithm], requiredClaims: ['exp'] });
+      const expected = { ...named, algorithms: [algorithm], requiredClaims: ['exp'] };
+      await Promise.any(this.#keys().map((key) => jwtVerify(ticket, key, expected)));
     } catch {
       throw errors.tokenInvalid({
         reason: `the ticket in the URL is invalid or has expired; "POST /api/v1/cluster/events/ticket" gives another one`,

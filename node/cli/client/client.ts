@@ -153,6 +153,11 @@ export class Client {
     return new Client(admins, this.#token, { ...this.#times, ...times }, this.#advice);
   }
 
+  /** Returns a client for the same nodes with another token. */
+  withToken(token: string): Client {
+    return new Client(this.#admins, token, this.#times, this.#advice);
+  }
+
   /** Sends one GET to one node, without a retry. `path` begins at the root of the server. */
   getOnce(admin: string, path: string, withinMs: number, signal?: AbortSignal): Promise<RawAnswer> {
     return this.#try(admin, { method: 'GET', path, body: undefined, workMs: 0, signal }, randomUUID(), withinMs);

@@ -11,6 +11,7 @@ import {
 import type { StatusView } from '../../core/interface/operation.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
+import { refreshNetworkKey } from './home-keys.ts';
 import { openRequest, probe, readText } from './http-request.ts';
 import { describeUnmoved, takeJoinAddress } from './join-settings.ts';
 import { signToken } from './token.ts';
@@ -64,7 +65,11 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     founded = (await readNote(fleet, home))?.founded === true;
     // A lost signing key does not keep existing nodes from starting, but a new cluster could not be used without the
     // key.
-    if ((await fleet.list()).length === 0) await home.checkKeys();
+    if ((await fleet.list()).length === 0) {
+      await home.checkKeys();
+      await home.checkKeysAreOwn();
+    }
+    const woken = founded ? await fetchNetworkKey(options) : [];
     const up = () => fleet.up(count, options.onProgress, signal, isHealthy);
     const { created, revived, notices } = await takeJoinAddress(options, up);
     notices.push(...(await describeUnmoved(options)));
@@ -72,7 +77,13 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     founded = true;
     const nodes = await fleet.list();
     notices.push(...nodes.filter(isRemoved).map(({ name }) => removedText(fleet, name, nodes.length)));
-    return { nodes: nodes.filter((node) => !isRemoved(node)), created, revived, notices, status };
+    return {
+      nodes: nodes.filter((node) => !isRemoved(node)),
+      created,
+      revived: [...woken, ...revived],
+      notices,
+      status,
+    };
   } finally {
     const left = await fleet.list().catch(() => []);
     if (left.length > 0) {
@@ -85,6 +96,22 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
 
 const removedText = (fleet: Fleet, name: string, count: number): string =>
   `${name} was removed from the cluster and stays out. "conclave up ${count + 1} --name ${fleet.name}" adds a new node.`;
+
+/**
+ * Gives the home the network key that the cluster has now, if a node is about to start. Where all nodes are down and more
+ * are wanted, the existing ones start first, since only they know the key. Returns their names.
+ */
+async function fetchNetworkKey({ fleet, home, count, signal }: BringUpOptions): Promise<string[]> {
+  const nodes = await fleet.list();
+  const running = nodes.filter(({ state }) => state === 'running').length;
+  if (running >= count) return [];
+  const highest = Math.max(0, ...nodes.map(({ number }) => number));
+  const mustWake = running === 0 && nodes.length > 0 && nodes.length === highest && count > highest;
+  const revived = mustWake ? (await fleet.up(highest, undefined, signal, isHealthy)).revived : [];
+  if (mustWake) await waitForMembers({ fleet, home, ...(signal && { signal }) });
+  await refreshNetworkKey(home, await fleet.list());
+  return revived;
+}
 
 /**
  * Reads the note about the cluster. Throws `FleetError` when it is about another cluster, which needs the keys there.

@@ -24,6 +24,21 @@ const files = {
   networkKey: 'network.key',
 };
 
+/** The files in `secrets`. `nextPrivateKey` exists only during a rotation of the signing key. */
+export const keyFiles = { ...files, nextPrivateKey: 'token-private-next.pem' };
+
+export const newSigningKey = (): { privateKey: string; publicKey: string } =>
+  generateKeyPairSync('ed25519', {
+    privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+    publicKeyEncoding: { type: 'spki', format: 'pem' },
+  });
+
+/** Writes a file atomically, and never readable by other users, not even for a moment. */
+export async function writePrivately(path: string, content: string | Uint8Array): Promise<void> {
+  await writeFile(`${path}.new`, content, { mode: 0o600, flush: true });
+  await rename(`${path}.new`, path);
+}
+
 /** Facts about a cluster that are stored beside its secrets. */
 export interface HomeNote {
   kind: 'docker' | 'processes';
@@ -51,6 +66,14 @@ export interface Home extends FleetHome {
   tidy(): Promise<void>;
   /** Throws `FleetError` when some keys of a cluster exist, but not all. */
   checkKeys(): Promise<void>;
+  /** Throws `FleetError` when there are keys that `up` did not make. */
+  checkKeysAreOwn(): Promise<void>;
+  /** `operator`: the keys are for nodes that are started by hand, so `up` and `down` leave them alone. */
+  makeSecrets(owner?: 'up' | 'operator'): Promise<NodeKeys>;
+  /** `file`: one of `keyFiles`. */
+  readSecret(file: string): Promise<string | undefined>;
+  writeSecret(file: string, content: string | Uint8Array): Promise<void>;
+  removeSecret(file: string): Promise<void>;
   /** PEM (PKCS #8) of the key that signs tokens, if there is one. */
   tokenPrivateKey(): Promise<string | undefined>;
 }
@@ -139,20 +162,27 @@ class DirectoryHome implements Home {
     );
   }
 
+  async checkKeysAreOwn(): Promise<void> {
+    const stored = await this.#stored();
+    if ((await this.#secretsFound()).length === 0 || (stored !== undefined && stored.madeKeys !== false)) return;
+    throw new FleetError(
+      `${this.#secret('')} has keys that "conclave up" did not make: a new cluster would share them with their owner, ` +
+        'and a rotation would write over them. Nothing was changed. Choose another cluster name with "--name", or run this ' +
+        'in another directory.',
+    );
+  }
+
   async #secretsFound(): Promise<string[]> {
     const there = await readdir(this.#secret('')).catch((): string[] => []);
     return Object.values(files).filter((file) => there.includes(file));
   }
 
-  async makeSecrets(): Promise<NodeKeys> {
-    const { privateKey, publicKey } = generateKeyPairSync('ed25519', {
-      privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
-      publicKeyEncoding: { type: 'spki', format: 'pem' },
-    });
+  async makeSecrets(owner: 'up' | 'operator' = 'up'): Promise<NodeKeys> {
+    const { privateKey, publicKey } = newSigningKey();
     const networkKey = new Uint8Array(networkKeyBytes);
     generateKey(networkKey);
     // Comes first: a command that is killed here must not leave keys of unknown origin.
-    await this.#writeStored({ ...(await this.#stored()), madeKeys: true });
+    await this.#writeStored({ ...(await this.#stored()), madeKeys: owner === 'up' });
     await this.#write(this.#secret(files.tokenPrivateKey), privateKey);
     await this.#write(this.#secret(files.tokenPublicKey), publicKey);
     await this.#write(this.#secret(files.networkKey), networkKey);
@@ -163,8 +193,20 @@ class DirectoryHome implements Home {
     };
   }
 
-  async tokenPrivateKey(): Promise<string | undefined> {
-    return (await this.#read(this.#secret(files.tokenPrivateKey)))?.toString('utf8');
+  tokenPrivateKey(): Promise<string | undefined> {
+    return this.readSecret(files.tokenPrivateKey);
+  }
+
+  async readSecret(file: string): Promise<string | undefined> {
+    return (await this.#read(this.#secret(file)))?.toString('utf8');
+  }
+
+  writeSecret(file: string, content: string | Uint8Array): Promise<void> {
+    return this.#write(this.#secret(file), content);
+  }
+
+  removeSecret(file: string): Promise<void> {
+    return accessHome(this.directory, () => rm(this.#secret(file), { force: true }));
   }
 
   async note(): Promise<HomeNote | undefined> {
@@ -205,7 +247,7 @@ class DirectoryHome implements Home {
     const nodes = join(this.directory, 'nodes');
     const ofNodes = (await readdir(nodes).catch((): string[] => [])).filter((name) => /^node-\d+$/.test(name));
     const stored = await this.#stored();
-    const keys = stored === undefined || stored.madeKeys === false ? [] : Object.values(files);
+    const keys = stored === undefined || stored.madeKeys === false ? [] : Object.values(keyFiles);
     const own = [
       ...keys.map((file) => this.#secret(file)),
       ...ofNodes.map((name) => join(nodes, name)),
@@ -239,13 +281,11 @@ class DirectoryHome implements Home {
     );
   }
 
-  /** Writes a file atomically, and never readable by other users, not even for a moment. */
   #write(path: string, content: string | Uint8Array): Promise<void> {
     return accessHome(this.directory, async () => {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await chmod(this.directory, 0o700);
-      await writeFile(`${path}.new`, content, { mode: 0o600 });
-      await rename(`${path}.new`, path);
+      await writePrivately(path, content);
     });
   }
 }

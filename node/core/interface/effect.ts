@@ -1,4 +1,5 @@
 import type { CallRequest } from '../hub/operations.ts';
+import type { KeyRing } from '../model/access/keys.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
@@ -119,6 +120,11 @@ export type Effect =
   | { type: 'startSpan'; span: SpanNumber; parent: SpanParent; work: SpanWork }
   /** `error`: an error code, or `interrupted`; undefined if the work succeeded. */
   | { type: 'endSpan'; span: SpanNumber; error: string | undefined }
+  /**
+   * Uses these keys from now on, and closes the connections that were made with an older network key, except those to
+   * `members`. The host feeds `keysKept` when the ring is on disk.
+   */
+  | { type: 'keepKeys'; ring: KeyRing; members: NodeId[] }
   /** Requests a `wake` event at this time at the latest; replaces the previous request. */
   | { type: 'wakeAt'; atMs: number }
   /** Ends the process with this exit code: the node has left the cluster, or cannot continue. */

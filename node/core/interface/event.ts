@@ -1,3 +1,4 @@
+import type { KeyRing } from '../model/access/keys.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import type { ReachFailure } from '../model/registrants/registrant.ts';
 import type { StateUpdate } from '../model/state-change.ts';
@@ -47,6 +48,8 @@ export type Event =
       requester?: RequesterLine | undefined;
     }
   | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }
+  /** The ring of a `keepKeys` effect is on disk. */
+  | { type: 'keysKept'; ring: KeyRing }
   | { type: 'load'; sample: LoadSample }
   /** All networks in which the host may call registrants from now on; none before the first such event. */
   | { type: 'networksAllowed'; networks: readonly string[] }

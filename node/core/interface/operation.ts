@@ -5,6 +5,7 @@ import type { HubOperation, HubResults } from '../hub/operations.ts';
 import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
+import type { KeyKind, KeysView } from '../model/access/keys.ts';
 import type { RemovalOperation, RemovedNode } from '../model/access/removal.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
@@ -120,6 +121,11 @@ export type Operation =
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
   | AccountOperation
+  | { type: 'keys'; consistency: 'leader' }
+  /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
+  | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing'; publicKey: string }))
+  /** Retires all generations but the newest. */
+  | { type: 'retireKeys'; kind: KeyKind }
   | { type: 'tokens'; consistency: 'leader' }
   | { type: 'listToken'; token: ListedToken }
   /** `token`: an id, or the name of any number of tokens. */
@@ -449,6 +455,9 @@ export interface Results extends HubResults, RegistrantResults {
   addAccount: Account[];
   setAccountPassword: Account[];
   removeAccount: Account[];
+  keys: KeysView;
+  rotateKey: KeysView;
+  retireKeys: KeysView;
   tokens: ListedToken[];
   listToken: ListedToken[];
   revokeToken: ListedToken[];

@@ -3,6 +3,7 @@ import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits, logVersion } from '../model/settings.ts';
+import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { joinsIn } from '../state-machine/command.ts';
@@ -165,11 +166,13 @@ export class Membership {
     }
   }
 
-  #admit({ node, boot, start, profile }: MessageOf<'join'>): void {
+  #admit({ node, boot, start, profile, keyGeneration = 1 }: MessageOf<'join'>): void {
     const { state } = this.#decisions;
     if (profile === undefined || start === '' || start.length > startLengthMax) return;
     if (state.isOutdated(node, boot, start)) return this.#turnAway(node, profile.name, boot, whyOutdated(profile.name));
     if (state.sessionOf(node, start) !== undefined) return;
+    // The node asks again, and is admitted once it has come with the newest key.
+    if (!hasNetworkKey(state, node, keyGeneration)) return;
     const refused = whyNoMember(state, profile, !state.members.has(node));
     if (refused !== undefined) return this.#turnAway(node, profile.name, boot, refused);
     this.#decisions.proposeOnce('memberJoin', `${node}/${start}`, { kind: 'memberJoin', node, boot, start, profile });

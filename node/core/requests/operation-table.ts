@@ -17,6 +17,7 @@ import { decodeOperation } from '../interface/operation-codec.ts';
 import { registrantChecks } from '../interface/registrant-operations.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { KeyRotation } from '../membership/key-rotation.ts';
 import type { Peers } from '../membership/peers.ts';
 import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount } from '../model/access/account.ts';
 import { attributed, type RequesterLine } from '../model/access/requester.ts';
@@ -26,6 +27,7 @@ import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
+import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from './access/keys.ts';
 import { changeAccounts } from './accounts.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
@@ -55,6 +57,7 @@ export interface Parts {
   operator: Operator;
   hostAsks: HostAsks;
   hub: HubParts;
+  keys: KeyRotation;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
@@ -285,6 +288,9 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   addAccount: command<'addAccount'>(checkAddAccount, changeAccounts),
   setAccountPassword: command<'setAccountPassword'>(checkAccountPassword, changeAccounts),
   removeAccount: command<'removeAccount'>(checkAccountName, changeAccounts),
+  keys: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: keysView(at) })),
+  rotateKey: command(checkRotateKey, rotateKey),
+  retireKeys: command(checkRetireKeys, retireKeys),
   tokens: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
     ok: true,
     result: tokensIn(decisions.state),

@@ -22,6 +22,7 @@ import {
 import type { TypeCode } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
 import { admitProfile, invitationAppliers } from './access/invitation-apply.ts';
+import { isKeyHolder, keyAppliers } from './access/key-apply.ts';
 import { removalAppliers } from './access/removal-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
@@ -85,6 +86,7 @@ const appliers: Appliers = {
   ...removalAppliers,
   ...exitReasonAppliers,
   ...webhookAppliers,
+  ...keyAppliers,
   agentRecover: applyAcceptLoss,
 
   memberJoin(state, { node, boot, start, profile }, index) {
@@ -93,6 +95,7 @@ const appliers: Appliers = {
     if (state.isOutdated(node, boot, start)) return refuse(`node ${profile.name} asked to join from an older disk`);
     const refused = whyNoMember(state, profile, known === undefined);
     if (refused !== undefined) return refuse(refused);
+    if (state.keys.due?.isExposed && !isKeyHolder(state, node)) return refuse('the network key is being replaced');
     if (known?.start === start && known.membership === 'alive')
       return refuse(`node ${profile.name} is a member already`);
     if (known !== undefined) state.changeMembership(known, 'alive', index);

@@ -18,6 +18,8 @@ const rare: ReadonlySet<string> = new Set([
   'drainDone',
   'agentRecovered',
   'logVersionRaised',
+  'keyRotated',
+  'keysRetired',
   'accountAdded',
   'accountPasswordSet',
   'accountRemoved',

@@ -1,5 +1,6 @@
 import { Sessions } from '../../../consensus/sessions.ts';
 import type { Account } from '../model/access/account.ts';
+import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
@@ -132,6 +133,7 @@ export class ClusterState {
   readonly trail = new AuditTrail();
   readonly webhook = new WebhookBacklog();
   readonly registrants = new RegistrantTable();
+  keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
   /** Keys and values that users store in the cluster. */

@@ -3,6 +3,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AccountCommand } from '../model/access/account.ts';
 import type { Change } from '../model/access/audit.ts';
 import type { InvitationCommand } from '../model/access/invitation.ts';
+import type { KeyCommand } from '../model/access/keys.ts';
 import type { RemovalCommand } from '../model/access/removal.ts';
 import type { Attributed } from '../model/access/requester.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
@@ -117,6 +118,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | KvCommand
   | EventCommand
   | WebhookCommand
+  | KeyCommand
   | ExitReasonCommand
   /**
    * Written by `conclave recover` into the log of a stopped node: a new cluster goes on from here, made of the

@@ -1,5 +1,6 @@
 import type { Report } from '../interface/effect.ts';
 import type { Account } from '../model/access/account.ts';
+import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { ListedToken } from '../model/listed-token.ts';
@@ -43,6 +44,8 @@ interface Head {
   /** Left out without a webhook. */
   webhook?: StoredBacklog | undefined;
   registrants?: StoredRegistrants | undefined;
+  /** Left out while only the nodes' files have keys. */
+  keys?: ClusterKeys | undefined;
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -138,6 +141,7 @@ function headOf(state: ClusterState): Head {
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
+    keys: state.keys === noKeys ? undefined : state.keys,
   };
 }
 
@@ -214,6 +218,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.logVersion = head.logVersion ?? 1;
   state.webhook.load(head.webhook);
   state.registrants.load(head.registrants);
+  state.keys = head.keys ?? noKeys;
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);
   fill(state.tokens, head.tokens ?? []);

@@ -6,7 +6,7 @@ import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import type { NodeId } from '../../core/wire/message.ts';
-import { guardWithKey } from './network-key.ts';
+import { guardOf, type NetworkKey } from './key-guard.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { type RunningNote, readRunningNote, runningNoteIn } from './running-note.ts';
@@ -30,7 +30,7 @@ export interface OriginalInit {
   listen: readonly string[];
   /** Addresses at which other nodes will reach this process, if they differ from those that it listens on. */
   announce: readonly string[];
-  networkKey: Uint8Array | undefined;
+  networkKey: NetworkKey;
   /** Time for an answer where a connection is accepted. */
   answerMsMax?: number;
 }
@@ -97,17 +97,18 @@ interface Found {
 async function lookFor(
   node: NodeId,
   addresses: readonly string[],
-  networkKey: Uint8Array | undefined,
+  networkKey: NetworkKey,
   answerMsMax: number,
 ): Promise<Found> {
   const silent: string[] = [];
   if (addresses.length === 0) return { answering: undefined, silent };
+  const guard = guardOf(networkKey);
   const libp2p = await createLibp2p({
     privateKey: await generateKeyPair('Ed25519'),
     transports: [tcp()],
     connectionEncrypters: [noiseWithLengths({ crypto: noiseCrypto })],
     streamMuxers: [yamux()],
-    ...(networkKey && { connectionProtector: guardWithKey(networkKey) }),
+    ...(guard.protector && { connectionProtector: guard.protector }),
     connectionGater: { denyDialMultiaddr: () => false },
     connectionMonitor: { enabled: false },
     connectionManager: { addressDialTimeout: 2 * answerMsMax },
@@ -115,7 +116,8 @@ async function lookFor(
   const signal = AbortSignal.timeout(answerMsMax);
   const dial = async (address: string): Promise<string> => {
     try {
-      const connection = await libp2p.dial(multiaddr(`${address}/p2p/${node}`), { signal });
+      const target = multiaddr(`${address}/p2p/${node}`);
+      const connection = await guard.dial([target], () => libp2p.dial(target, { signal }));
       connection.abort(new Error('it was only asked who it is'));
       return address;
     } catch (error) {

@@ -3,6 +3,7 @@ import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { encode } from '../../core/interface/codec.ts';
 import { exitReasonLengthMax } from '../../core/model/exit-reason.ts';
 import type { HostNames } from './host-names.ts';
+import type { NetworkKey } from './key-guard.ts';
 import { createTransport } from './transport.ts';
 
 /**
@@ -14,7 +15,7 @@ const connectWithinMs = 1_500;
 
 interface Unstarted {
   identity: Ed25519PrivateKey;
-  networkKey: Uint8Array | undefined;
+  networkKey: NetworkKey;
   /** Addresses of other nodes. */
   join: readonly string[];
   names: HostNames;

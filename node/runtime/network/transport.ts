@@ -1,9 +1,9 @@
 import { gossipsub } from '@chainsafe/libp2p-gossipsub';
 import { identify } from '@libp2p/identify';
-import type { Connection, Ed25519PrivateKey, PeerId, Stream } from '@libp2p/interface';
+import type { Connection, Ed25519PrivateKey, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { tcp } from '@libp2p/tcp';
-import { multiaddr } from '@multiformats/multiaddr';
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { frameBytesMax } from '../../core/interface/codec.ts';
 import type { NodeId, Topic } from '../../core/wire/message.ts';
@@ -13,9 +13,9 @@ import { HostNames } from './host-names.ts';
 import { hasName, placesOf, withoutUnknownNames } from './host-places.ts';
 import type { DialResult, JoinAttempt } from './join-attempt.ts';
 import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
+import { guardOf, type KeyGuard, type NetworkKey } from './key-guard.ts';
 import { knownProtocols } from './known-protocols.ts';
 import { directProtocol, Link } from './link.ts';
-import { guardWithKey } from './network-key.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
@@ -30,7 +30,7 @@ export interface TransportInit {
   /** Multiaddrs at which other nodes reach this one. If empty, the listening addresses are announced. */
   announce: readonly string[];
   /** Pre-shared key of the network. If it is set, a peer without it cannot complete the handshake. */
-  networkKey: Uint8Array | undefined;
+  networkKey: NetworkKey;
   /** Serves hosts that have no network key yet and ask to join. */
   onJoin?: JoinHandler;
   /** See `Link`. */
@@ -113,8 +113,15 @@ const keyOfGossip = (from: Uint8Array | undefined, sequence: Uint8Array | undefi
  * Creates the libp2p node. Its own reconnecting, pruning and peer scoring are off, because the core decides about
  * peers.
  */
-function create({ identity, listen, announce, networkKey, onJoin }: TransportInit, names: HostNames, shutOut: ShutOut) {
+function create(
+  { identity, listen, announce, onJoin }: TransportInit,
+  names: HostNames,
+  shutOut: ShutOut,
+  guard: KeyGuard,
+) {
   const dialOpts = { keepAlive: true, lookup: names.lookup };
+  const isDenied = (peer: PeerId, connection: MultiaddrConnection): boolean =>
+    peer.type !== 'Ed25519' || !guard.admits(peer.toString(), connection);
   return createLibp2p({
     start: false,
     privateKey: identity,
@@ -122,11 +129,11 @@ function create({ identity, listen, announce, networkKey, onJoin }: TransportIni
     transports: [tcp({ dialOpts })],
     connectionEncrypters: [noiseWithLengths({ crypto: noiseCrypto })],
     streamMuxers: [yamuxWithFewUpdates()],
-    ...(networkKey && { connectionProtector: withJoinPreamble(guardWithKey(networkKey), onJoin) }),
+    ...(guard.protector && { connectionProtector: withJoinPreamble(guard.protector, onJoin) }),
     connectionGater: {
       denyDialMultiaddr: () => false,
-      denyInboundEncryptedConnection: (peer) => peer.type !== 'Ed25519',
-      denyOutboundEncryptedConnection: (peer) => peer.type !== 'Ed25519',
+      denyInboundEncryptedConnection: isDenied,
+      denyOutboundEncryptedConnection: isDenied,
     },
     connectionMonitor: { enabled: false },
     connectionManager: {
@@ -181,6 +188,7 @@ class Libp2pTransport implements Transport {
   readonly #libp2p: Libp2p;
   readonly #names: HostNames;
   readonly #onJoinAttempt: TransportInit['onJoinAttempt'];
+  readonly #guard: KeyGuard;
   readonly #announce: readonly string[];
   readonly #answerMsMax: number | undefined;
   readonly #links = new Map<NodeId, Link>();
@@ -211,12 +219,14 @@ class Libp2pTransport implements Transport {
     libp2p: Libp2p,
     names: HostNames,
     shutOut: ShutOut,
+    guard: KeyGuard,
     { announce, answerMsMax, onJoinAttempt }: TransportInit,
   ) {
     this.#libp2p = libp2p;
     this.#names = names;
     this.#shutOut = shutOut;
     this.#onJoinAttempt = onJoinAttempt;
+    this.#guard = guard;
     this.#announce = announce;
     this.#answerMsMax = answerMsMax;
     this.self = libp2p.peerId.toString();
@@ -368,7 +378,7 @@ class Libp2pTransport implements Transport {
       const usable = await withoutUnknownNames(addresses.slice(0, 8), this.#names);
       const targets = usable.map((address) => multiaddr(`${address}/p2p/${peer.toString()}`));
       try {
-        await this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs) });
+        await this.#connect(targets);
         return true;
       } catch (error) {
         if (!isReplaced(error as Error)) return false;
@@ -425,9 +435,13 @@ class Libp2pTransport implements Transport {
     });
   }
 
+  #connect(targets: Multiaddr[]): Promise<Connection> {
+    return this.#guard.dial(targets, () => this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs) }));
+  }
+
   async #reach(place: string): Promise<DialResult> {
     try {
-      await this.#libp2p.dial(multiaddr(place), { signal: AbortSignal.timeout(dialTimeoutMs) });
+      await this.#connect([multiaddr(place)]);
       this.#reachedPlaces.add(place);
       setTimeout(() => this.#reachedPlaces.delete(place), reachedPauseMs).unref();
       return 'reached';
@@ -548,5 +562,6 @@ function whyNoListener(text: string): string {
 export async function createTransport(init: TransportInit): Promise<Transport> {
   const { names = new HostNames() } = init;
   const shutOut = new ShutOut();
-  return new Libp2pTransport(await create(init, names, shutOut), names, shutOut, init);
+  const guard = guardOf(init.networkKey);
+  return new Libp2pTransport(await create(init, names, shutOut, guard), names, shutOut, guard, init);
 }

@@ -152,7 +152,7 @@ async function renameIfThere(from: string, to: string): Promise<void> {
 }
 
 /** Syncs a directory: without that, a power failure may undo a rename. */
-async function syncDirectory(directory: string): Promise<void> {
+export async function syncDirectory(directory: string): Promise<void> {
   const handle = await open(directory, 'r');
   try {
     await handle.sync();

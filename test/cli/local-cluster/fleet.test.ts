@@ -456,13 +456,15 @@ describe('the state directory', () => {
     expect(await readdir(home.directory, { recursive: true })).toEqual(['nodes', 'nodes/notes.txt']);
   });
 
-  it('down leaves keys that up did not make', async () => {
+  it('up refuses keys that it did not make, and down leaves them', async () => {
     await home.makeSecrets();
     const note = join(home.directory, 'cluster.json');
     await rm(note);
     const keys = await readdir(join(home.directory, 'secrets'));
     expect(await down(options(), console())).toBe(0);
-    expect(await up(1, options(), console())).toBe(0);
+    expect(await up(1, options(), console())).toBe(1);
+    expect(printed.err).toMatch(/has keys that "conclave up" did not make.*Nothing was changed.*"--name"/);
+    expect(await openProcesses().list()).toEqual([]);
     expect(await down(options(), console())).toBe(0);
     expect(await readdir(home.directory)).toEqual(['secrets']);
     expect(await readdir(join(home.directory, 'secrets'))).toEqual(keys);

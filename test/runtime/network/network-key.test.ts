@@ -1,8 +1,8 @@
 import { type MultiaddrConnection, StreamAbortEvent, StreamMessageEvent } from '@libp2p/interface';
-import { generateKey } from '@libp2p/pnet';
 import { multiaddr } from '@multiformats/multiaddr';
 import { expect, test } from 'vitest';
-import { guardWithKey } from '../../../node/runtime/network/network-key.ts';
+import { newNetworkKey } from '../../../node/runtime/network/key-files.ts';
+import { encryptWith } from '../../../node/runtime/network/network-key.ts';
 
 const log = Object.assign(() => {}, { error: () => {}, trace: () => {}, newScope: () => log });
 
@@ -39,10 +39,8 @@ class Echo extends EventTarget {
   close(): void {}
 }
 
-const key = new Uint8Array(95);
-generateKey(key);
-const protector = guardWithKey(key)();
-const guard = (echo: Echo) => protector.protect(echo as unknown as MultiaddrConnection);
+const key = newNetworkKey();
+const guard = (echo: Echo) => encryptWith(key, echo as unknown as MultiaddrConnection);
 
 test('the cipher works after more connections than its memory has room for', async () => {
   for (let n = 0; n < 6_000; n++) {

@@ -47,6 +47,8 @@ export interface InvitationKey {
 export interface Grant extends Rights {
   name: string;
   invitedBy: string;
+  /** When the node was given the keys, by the leader's clock, ms since 1970. */
+  redeemedMs: number;
 }
 
 /** A node's attempt to use an invitation. `secretHash`: as in `InvitationDraft`, of the secret that the node showed. */

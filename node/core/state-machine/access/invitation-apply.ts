@@ -50,7 +50,7 @@ export const invitationAppliers = {
     admissions.invitations.set(id, { ...invitation, admitted: [...invitation.admitted, node] });
     // A member only fetches the keys again. It may be a voter, so its rights do not change.
     const isNew = !state.members.has(node) && !state.voters.has(node);
-    if (isNew) bind(state, node, { name, invitedBy, site, labels, mayVote });
+    if (isNew) bind(state, node, { name, invitedBy, redeemedMs: atMs, site, labels, mayVote });
     const text = `${invitedBy} invited ${name} (invitation ${id})${isNew ? rightsText(invitation) : ''}`;
     return accepted('invitationRedeemed', text, { id, node, name, invitedBy });
   },

@@ -6,6 +6,7 @@ import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { nameOf } from '../member-name.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
+import { requireNetworkKey } from './key-apply.ts';
 
 const agentsNamedMax = 8;
 
@@ -28,6 +29,7 @@ export const removalAppliers = {
       state.changeMembership(member, 'left', index);
       member.drain = undefined;
     }
+    requireNetworkKey(state, index, `${name} was removed`, true);
     if (state.voterNote?.node === node) state.voterNote = undefined;
     const loss =
       count === 0 ? '' : `, although it had state of ${count} ${count === 1 ? 'agent' : 'agents'} that others lack`;

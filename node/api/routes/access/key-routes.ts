@@ -1,0 +1,114 @@
+import { type Static, Type } from 'typebox';
+import { type KeysView, keyKinds, publicKeyPattern } from '../../../core/model/access/keys.ts';
+import { errors } from '../../../core/model/errors.ts';
+import { list, number, orNull, text } from '../../json/fields.ts';
+import { base, perform, type Route, read } from '../route.ts';
+
+const madeMs = orNull(number(), 'null for a key from the files of the nodes');
+
+const KeysAnswer = Type.Object({
+  network: list(Type.Object({ generation: number(), made_ms: madeMs })),
+  signing: list(
+    Type.Object({
+      generation: number("0 for a key that was put into the leader's file after a rotation"),
+      made_ms: madeMs,
+      public_key: text('SPKI in base 64'),
+    }),
+  ),
+  network_key_due: orNull(text(), 'why the leader is about to replace the network key'),
+  behind: list(
+    Type.Object({
+      id: text(),
+      name: text('a node that has not confirmed the last change'),
+      alive: Type.Boolean(),
+      lacks: list(text('`network` or `signing`, if the node may lack the newest key of that kind')),
+    }),
+  ),
+});
+export type KeysAnswer = Static<typeof KeysAnswer>;
+
+const KeyFilesAnswer = Type.Object({
+  origin: text("fingerprint of the cluster's first network key"),
+  network_generation: number('0 without a network key'),
+  network_key: orNull(text(), 'for CONCLAVE_NETWORK_KEY_FILE, in base 64'),
+  token_public_keys: text('for CONCLAVE_TOKEN_PUBLIC_KEY_FILE'),
+});
+export type KeyFilesAnswer = Static<typeof KeyFilesAnswer>;
+
+const Kind = Type.Enum([...keyKinds]);
+const RotateBody = Type.Object(
+  { kind: Kind, public_key: Type.Optional(Type.String({ pattern: publicKeyPattern.source })) },
+  { additionalProperties: false },
+);
+const RetireBody = Type.Object({ kind: Kind }, { additionalProperties: false });
+
+const keysJson = ({ network, signing, due, behind }: KeysView): KeysAnswer => ({
+  network: network.map(({ generation, madeMs }) => ({ generation, made_ms: madeMs || null })),
+  signing: signing.map(({ generation, madeMs, publicKey }) => ({
+    generation,
+    made_ms: madeMs || null,
+    public_key: publicKey,
+  })),
+  network_key_due: due ?? null,
+  behind: behind.map(({ node, name, isAlive, lacks }) => ({ id: node, name, alive: isAlive, lacks })),
+});
+
+/** The routes about the network key and the keys that sign tokens. */
+export const keyRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    url: `${base}/keys`,
+    role: 'admin',
+    summary: 'Lists the generations of the keys, oldest first, and the nodes that lack the newest',
+    answer: KeysAnswer,
+    handle: async (api, _request, reply) => keysJson(await read(api, { type: 'keys', consistency: 'leader' }, reply)),
+  },
+  {
+    method: 'GET',
+    url: `${base}/keys/files`,
+    role: 'admin',
+    summary: 'Returns the key files for a new node, with the secret network key',
+    description: 'The node answers with the keys that it has, also without a leader.',
+    answer: KeyFilesAnswer,
+    handle({ keys }): KeyFilesAnswer {
+      const { networkKey, tokenPublicKeysPem } = keys.currentKeys();
+      return {
+        origin: keys.origin,
+        network_generation: keys.networkGeneration,
+        network_key: networkKey === undefined ? null : Buffer.from(networkKey).toString('base64'),
+        token_public_keys: tokenPublicKeysPem,
+      };
+    },
+  },
+  {
+    method: 'POST',
+    url: `${base}/keys/rotate`,
+    role: 'admin',
+    summary: 'Adds a generation of the network key or the signing key',
+    description:
+      'The leader makes the network key a moment after the answer. For a signing key, `public_key` is the public half ' +
+      '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`.',
+    body: RotateBody,
+    answer: KeysAnswer,
+    async handle(api, request) {
+      const { kind, public_key: publicKey } = request.body as Static<typeof RotateBody>;
+      if ((kind === 'signing') !== (publicKey !== undefined))
+        throw errors.bodyMalformed({ reason: 'the kind "signing" needs "public_key", and "network" takes none' });
+      const key = publicKey === undefined ? { kind: 'network' as const } : { kind: 'signing' as const, publicKey };
+      return keysJson(await perform(api, { type: 'rotateKey', ...key }));
+    },
+  },
+  {
+    method: 'POST',
+    url: `${base}/keys/retire`,
+    role: 'admin',
+    summary: 'Retires all generations of a key but the newest',
+    description:
+      'Tokens of a retired signing key are refused; an open stream of events continues. A node that has only retired ' +
+      'network keys needs new key files.',
+    body: RetireBody,
+    answer: KeysAnswer,
+    handle: async (api, request) =>
+      keysJson(await perform(api, { type: 'retireKeys', ...(request.body as Static<typeof RetireBody>) })),
+  },
+];

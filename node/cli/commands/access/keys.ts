@@ -1,0 +1,180 @@
+import { createHash } from 'node:crypto';
+import { mkdir, readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { Argument, type Command } from 'commander';
+import { FleetError } from '../../../../docker/fleet.ts';
+import type { KeyFilesAnswer, KeysAnswer } from '../../../api/routes/access/key-routes.ts';
+import type { KeyKind } from '../../../core/model/access/keys.ts';
+import type { Globals, Session } from '../../client/session.ts';
+import { type Home, homeDirectory, keyFiles, openHome, writePrivately } from '../../local-cluster/home.ts';
+import { claimHome } from '../../local-cluster/home-claim.ts';
+import { print, tableOf } from '../../output/output.ts';
+import { KeyChanges } from './key-changes.ts';
+
+const kinds: readonly KeyKind[] = ['network', 'signing'];
+const timeoutSDefault = 15;
+const namesShownMax = 10;
+
+function keysText(keys: KeysAnswer): string {
+  const rows = kinds.flatMap((kind) =>
+    keys[kind].toReversed().map(({ generation, made_ms: madeMs }, age) => {
+      const names = keys.behind
+        .filter(({ lacks }) => age === 0 && lacks.includes(kind))
+        .map(({ name, alive }) => (alive ? name : `${name} (away)`));
+      const more = names.length > namesShownMax ? ` and ${names.length - namesShownMax} more` : '';
+      const made = madeMs === null ? 'from a file' : `${new Date(madeMs).toISOString().slice(0, 16)}Z`;
+      const lacking = names.slice(0, namesShownMax).join(', ') + more || '-';
+      return [kind, String(generation || '-'), made, age === 0 ? 'newest' : 'accepted', lacking];
+    }),
+  );
+  const notes = [
+    keys.network.length === 0 && 'The cluster has no network key: any node may connect.',
+    keys.network_key_due !== null && `The network key is about to be replaced: ${keys.network_key_due}.`,
+    keys.network.length > 1 && 'Older network keys are retired when every member has the newest.',
+    keys.signing.length > 1 && 'Tokens of older signing keys are valid until "conclave keys retire signing".',
+  ];
+  return [tableOf(['KEY', 'GENERATION', 'MADE', 'STATE', 'LACKED BY'], rows), ...notes.filter(Boolean)].join('\n');
+}
+
+const homeOf = ({ name }: Globals): Home => openHome(homeDirectory(name));
+
+function printFiles(session: Session, directory: string, hasNetworkKey = true): void {
+  const variables = {
+    ...(hasNetworkKey && { CONCLAVE_NETWORK_KEY_FILE: join(directory, keyFiles.networkKey) }),
+    CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(directory, keyFiles.tokenPublicKey),
+  };
+  const lines = Object.entries(variables).map(([name, file]) => `${name}=${file}`);
+  print(session.console, session.globals.json, variables, () => lines.join('\n'));
+}
+
+async function make(home: Home): Promise<void> {
+  const found = await Promise.all(Object.values(keyFiles).map((file) => home.readSecret(file)));
+  if (found.some((text) => text !== undefined)) {
+    throw new FleetError(
+      `The state directory ${home.directory} has keys already. Nothing was changed. Choose another cluster name with ` +
+        '"--name"; "conclave keys rotate" changes the keys of a running cluster.',
+    );
+  }
+  await home.makeSecrets('operator');
+}
+
+/** Writes the two files. Throws `FleetError` if the directory has the network key of another cluster. */
+async function exportTo(directory: string, files: KeyFilesAnswer): Promise<void> {
+  const file = join(directory, keyFiles.networkKey);
+  const there = await readFile(file).catch(() => undefined);
+  const isOwn = (key: Buffer): boolean =>
+    key.includes(files.origin) || createHash('sha256').update(key).digest('hex') === files.origin;
+  if (there !== undefined && !isOwn(there))
+    throw new FleetError(`${file} is not a key of this cluster. Nothing was changed. Choose another directory.`);
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (files.network_key !== null) await writePrivately(file, Buffer.from(files.network_key, 'base64'));
+    await writePrivately(join(directory, keyFiles.tokenPublicKey), files.token_public_keys);
+  } catch (error) {
+    throw new FleetError(`${directory} cannot be written: ${(error as Error).message}. Choose another directory.`);
+  }
+}
+
+const rotateHelp = `
+The command returns when every living member has the new keys, and is safe to
+repeat. The new signing key replaces the one in this state directory. The first
+rotation raises the cluster's log to version 3: nodes with an older program
+cannot join after that.
+
+Examples:
+  conclave keys rotate
+  conclave keys rotate signing --retire   # the signing key was stolen`;
+
+const retireHelp = `
+Tokens of a retired signing key are refused. Older network keys are retired by
+themselves when every member has the newest; after this command, a node that is
+away needs the files of "conclave keys export".
+
+Example:
+  conclave keys retire signing`;
+
+const makeHelp = `
+Give the nodes the two files that the command prints. The private signing key
+stays in the state directory, where commands with --admin find it.
+
+Example:
+  conclave keys make --name production`;
+
+/** Runs a command that changes the home, which no other command may do meanwhile. */
+function withChanges(session: Session, work: (changes: KeyChanges, home: Home) => Promise<void>): Promise<void> {
+  return session.withClient(async (client, globals) => {
+    const home = homeOf(globals);
+    const release = await claimHome(home);
+    await work(new KeyChanges(client, home, (globals.timeout ?? timeoutSDefault) * 1_000), home).finally(release);
+  });
+}
+
+export function registerKeys(program: Command, session: Session): void {
+  const show = (keys: KeysAnswer): void => print(session.console, session.globals.json, keys, () => keysText(keys));
+  const keys = program.command('keys').description('show, make, rotate or retire the network key and the signing key');
+  keys
+    .command('list', { isDefault: true })
+    .description('show the generations, and the nodes that lack the newest')
+    .addHelpText('after', '\nExample:\n  conclave keys list')
+    .action(() => session.withClient(async (client) => show(await client.get('/keys'))));
+  keys
+    .command('rotate')
+    .addArgument(new Argument('[key]', 'the key to change (default: both)').choices(kinds))
+    .description('change keys in the running cluster')
+    .option('--retire', 'retire the older generations at once')
+    .addHelpText('after', rotateHelp)
+    .action((kind: KeyKind | undefined, { retire }: { retire?: boolean }) =>
+      withChanges(session, async (changes) => {
+        const { network } = await changes.view();
+        const chosen = kind === undefined ? kinds.filter((one) => one === 'signing' || network.length > 0) : [kind];
+        if (chosen.includes('signing')) await changes.checkHome();
+        for (const one of chosen) {
+          await changes.rotate(one);
+          if (retire) await changes.retire(one);
+        }
+        show(await changes.view());
+      }),
+    );
+  keys
+    .command('retire')
+    .addArgument(new Argument('<key>', 'the key whose older generations end').choices(kinds))
+    .description('stop accepting all generations of a key but the newest')
+    .addHelpText('after', retireHelp)
+    .action((kind: KeyKind) =>
+      withChanges(session, async (changes) => {
+        await changes.retire(kind);
+        show(await changes.view());
+      }),
+    );
+  registerKeyFiles(keys, session);
+}
+
+function registerKeyFiles(keys: Command, session: Session): void {
+  keys
+    .command('make')
+    .description('make the keys for a new cluster of nodes that you start yourself')
+    .addHelpText('after', makeHelp)
+    .action(() =>
+      session.run(async (globals) => {
+        const home = homeOf(globals);
+        await make(home);
+        printFiles(session, join(home.directory, 'secrets'));
+      }),
+    );
+  keys
+    .command('export')
+    .argument('[directory]', 'where to write them (default: the state directory)')
+    .description('write the key files with which a new node can join now')
+    .addHelpText('after', '\nExample:\n  conclave keys export ./node-keys')
+    .action((directory: string | undefined) =>
+      withChanges(session, async (changes, home) => {
+        const files = await changes.files();
+        if (directory !== undefined) await exportTo(directory, files);
+        else {
+          await changes.checkHome();
+          await changes.keepFiles();
+        }
+        printFiles(session, resolve(directory ?? join(home.directory, 'secrets')), files.network_key !== null);
+      }),
+    );
+}

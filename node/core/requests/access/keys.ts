@@ -1,0 +1,80 @@
+import type { Serial } from '../../../../consensus/sessions.ts';
+import type { Done, OperationOf } from '../../interface/operation.ts';
+import type { Check } from '../../interface/operation-check.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import type { KeyRotation } from '../../membership/key-rotation.ts';
+import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
+import { type ErrorBody, errors, refusal } from '../../model/errors.ts';
+import { holdersBelow } from '../../state-machine/access/key-apply.ts';
+import { nameOf } from '../../state-machine/member-name.ts';
+import type { Operator } from '../operator.ts';
+
+interface KeyParts {
+  decisions: Decisions;
+  operator: Operator;
+  keys: KeyRotation;
+}
+
+export const checkRotateKey: Check = ({ kind, publicKey }) =>
+  kind === 'network' || (kind === 'signing' && typeof publicKey === 'string' && publicKeyPattern.test(publicKey))
+    ? undefined
+    : 'kind: network, or signing with an Ed25519 public key';
+
+export const checkRetireKeys: Check = ({ kind }) => (keyKinds.includes(kind as KeyKind) ? undefined : 'kind');
+
+export function keysView({ decisions: { state }, keys: { inUse } }: KeyParts): KeysView {
+  const { keys } = state;
+  const network = keys.network.length > 0 ? keys.network : inUse.ring.network;
+  const isInLog = (key: string): boolean => keys.retired.includes(key) || keys.signing.some((one) => one.key === key);
+  const fromFile = inUse.verifying
+    .filter((key) => !isInLog(key))
+    .map((key) => ({ generation: keys.signing.length === 0 ? 1 : 0, madeMs: 0, key }));
+  return {
+    network: network.map(({ generation, madeMs }) => ({ generation, madeMs })),
+    signing: [...fromFile, ...keys.signing].map(({ generation, madeMs, key }) => ({
+      generation,
+      madeMs,
+      publicKey: key,
+    })),
+    due: keys.due?.reason,
+    behind: holdersBelow(state, keys.revision).map((node) => ({
+      node,
+      name: state.admissions.grants.get(node)?.name ?? nameOf(state, node),
+      isAlive: state.isAlive(node),
+      lacks: keyKinds.filter((kind) => (keys.held[node] ?? 0) < (keys[kind].at(-1)?.revision ?? 0)),
+    })),
+  };
+}
+
+function propose(
+  at: KeyParts,
+  command: KeyCommand,
+  by: Serial,
+  done: (outcome: { ok: true; result: KeysView } | { ok: false; error: ErrorBody }) => void,
+): void {
+  at.decisions.propose({ ...command, by }, (result) => done(result.ok ? { ok: true, result: keysView(at) } : result));
+}
+
+export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Serial, done: Done<'rotateKey'>): void {
+  const { ring, verifying: inUse } = at.keys.inUse;
+  // The repetition of an interrupted rotation finds its key in place.
+  if (asked.kind === 'signing' && at.decisions.state.keys.signing.at(-1)?.key === asked.publicKey)
+    return done({ ok: true, result: keysView(at) });
+  const reason =
+    asked.kind === 'network' && ring.network.length === 0
+      ? 'the cluster runs without a network key, so there is none to replace'
+      : at.operator.raiseLogVersion('access');
+  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  const command: KeyCommand =
+    asked.kind === 'network' ? { kind: 'networkKeyOrder' } : { kind: 'signingKeyAdd', key: asked.publicKey, inUse };
+  propose(at, command, by, done);
+}
+
+export function retireKeys(
+  at: KeyParts,
+  { kind }: OperationOf<'retireKeys'>,
+  by: Serial,
+  done: Done<'retireKeys'>,
+): void {
+  propose(at, { kind: 'keysRetire', keys: kind, inUse: at.keys.inUse.verifying }, by, done);
+}

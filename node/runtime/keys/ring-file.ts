@@ -1,0 +1,38 @@
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { KeyRing } from '../../core/model/access/keys.ts';
+import { syncDirectory } from '../store/quarantine.ts';
+
+/** The key ring of a data directory is damaged. It was not changed. */
+export class KeyRingDamaged extends Error {
+  override readonly name = 'KeyRingDamaged';
+}
+
+const ringFileName = 'keys';
+
+const seal = (json: string): string => `conclave keys 1 ${crc32(json).toString(16).padStart(8, '0')}\n${json}\n`;
+
+/** Undefined while the cluster has never changed a key. Throws `KeyRingDamaged`. */
+export async function readRing(directory: string): Promise<KeyRing | undefined> {
+  const file = join(directory, ringFileName);
+  const text = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+  if (text === undefined) return undefined;
+  const json = text.split('\n')[1] ?? '';
+  if (text === seal(json)) return JSON.parse(json) as KeyRing;
+  // Going on with the key files alone would bring retired signing keys back.
+  throw new KeyRingDamaged(
+    `The key ring of this node, ${file}, is damaged. Nothing was changed. Remove it, and start the node with the key ` +
+      'files that "conclave keys export" writes.',
+  );
+}
+
+/** Writes the ring atomically and durably, readable by its owner only. */
+export async function writeRing(directory: string, ring: KeyRing): Promise<void> {
+  const file = join(directory, ringFileName);
+  await writeFile(`${file}.new`, seal(JSON.stringify(ring)), { mode: 0o600, flush: true });
+  await rename(`${file}.new`, file);
+  await syncDirectory(directory);
+}
