@@ -33,6 +33,19 @@ function Move({ agent: { id, host, status } }: { agent: Agent }) {
   );
 }
 
+function ChangeContainer({ agent: { id, container_name: container } }: { agent: Agent }) {
+  if (container === null) return null;
+  const act = async (): Promise<string> => {
+    await request(agentPath(id, '/migrate'), { method: 'POST', body: { container: true, wait: false } });
+    return `${id} leaves ${container}.`;
+  };
+  return (
+    <Action verb="Change the container" question={`Move ${id} out of ${container}?`} role="operate" act={act}>
+      <p>The agent's strategy chooses another container. Its tasks wait during the switch, and none is lost.</p>
+    </Action>
+  );
+}
+
 function CancelMove({ agent: { id, host_name: host } }: { agent: Agent }) {
   const act = async (): Promise<string> => {
     await request(agentPath(id, '/migration'), { method: 'DELETE' });
@@ -64,6 +77,7 @@ export function AgentActions({ agent }: { agent: Agent }) {
   return (
     <div class="row">
       {agent.migration === null ? <Move agent={agent} /> : <CancelMove agent={agent} />}
+      {agent.migration === null && <ChangeContainer agent={agent} />}
       <Delete agent={agent} />
     </div>
   );

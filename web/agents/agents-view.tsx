@@ -24,6 +24,14 @@ const columns: readonly Column<AgentSummary>[] = [
   },
 ];
 
+const containerColumn: Column<AgentSummary> = {
+  title: 'Container',
+  widthPx: 140,
+  fromPx: 660,
+  cell: (agent) => agent.container_name ?? '–',
+};
+const withContainers = columns.toSpliced(3, 0, containerColumn);
+
 /** The values that occur, each with its number of agents. */
 function optionsOf(all: readonly AgentSummary[], valueOf: (agent: AgentSummary) => string): [string, string][] {
   const counts = new Map<string, number>();
@@ -57,7 +65,7 @@ function matching(all: readonly AgentSummary[], { q, type, state, node }: Record
       (!type || agent.type === type) &&
       (!state || stateOf(agent) === state) &&
       (!node || agent.host === node) &&
-      (!q || matches(`${agent.id} ${agent.type} ${stateOf(agent)} ${hostOf(agent)}`)),
+      (!q || matches(`${agent.id} ${agent.type} ${stateOf(agent)} ${hostOf(agent)} ${agent.container_name ?? ''}`)),
   );
 }
 
@@ -92,7 +100,7 @@ export function AgentsView() {
           <LongTable
             key={[query.q, query.type, query.state, query.node].join()}
             label="Agents"
-            columns={columns}
+            columns={all?.some((agent) => agent.container_name !== undefined) ? withContainers : columns}
             rows={rows}
             linkOf={({ id }) => linkTo('agents', id, query)}
             isPicked={({ id }) => id === item}

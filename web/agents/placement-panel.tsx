@@ -73,7 +73,7 @@ export function PlacementPanel({ agent }: { agent: string }) {
                 Why on {host}
                 {sinceMs !== null && `, since ${timeText(sinceMs)}`}
               </h3>
-              <p>{sentence(decision.ordered ? `${reason}; an operator named the node` : reason)}</p>
+              <p>{sentence(decision.ordered ? `${reason}; an operator named the place` : reason)}</p>
               <DecisionTable decision={decision} />
             </div>
           )}

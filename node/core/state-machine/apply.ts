@@ -223,10 +223,12 @@ const appliers: Appliers = {
     if (moved) state.placementCount += 1;
     const left = preempted.map(({ id }) => id);
     const details = { agent: agent.id, host, epoch: index, holders, reason: command.reason, decision, migration };
+    const isNewPlace = registrant === undefined ? moved : agent.placement?.registrant !== registrant;
+    const chosen = isNewPlace ? whyChosen({ ...decision, ...decision.containers }, registrant ?? host) : '';
     const inside = registrant === undefined ? '' : ` in container ${registrantName(state, registrant)}`;
     return accepted(
       'agentPlaced',
-      `${agent.id}${inside} on ${nameOf(state, host)}: ${command.reason}${moved ? whyChosen(decision.containers ?? decision, registrant ?? host) : ''}${left.length > 0 ? `; it preempted ${left.join(', ')}` : ''}`,
+      `${agent.id}${inside} on ${nameOf(state, host)}: ${command.reason}${chosen}${left.length > 0 ? `; it preempted ${left.join(', ')}` : ''}`,
       {
         ...details,
         version,

@@ -48,7 +48,7 @@ function explanationText({
   // The decision for an agent that still waits is left out: it equals the current one, or is out of date.
   if (decision !== null && decision.node !== null) {
     const how = decision.ordered
-      ? `an operator chose the node; ${decision.strategy} rated`
+      ? `an operator chose the ${decision.containers ? 'place' : 'node'}; ${decision.strategy} rated`
       : `${decision.strategy} thought`;
     lines.push(
       `When it was decided, ${how} of the ${decision.containers ? 'containers' : 'nodes'}:`,
