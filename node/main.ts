@@ -133,6 +133,7 @@ async function redeemInvitation(environment: Environment, log: Logger): Promise<
   return joinByInvitation({
     ...environment,
     files: invitation.files,
+    lookup: namesAt(environment.dnsServers).lookup,
     readInvitation: (isNeeded) => readInvitation(invitation.file, isNeeded),
     log: (level, text) => log[level]({ step: 'join' }, text),
   });
@@ -518,7 +519,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
-  parts.sponsor.open({ host, keys: parts.keys, log });
+  parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type LookupFunction, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { addressText, endpointOf } from '../../core/primitives/invitation-text.ts';
 import { ListenFailed } from '../network/transport.ts';
@@ -50,10 +50,10 @@ function addressesOf({ address, family, port }: AddressInfo): string[] {
  * Connects to a newcomer at all its multiaddrs, and sends nothing. Returns an empty list when one of them answers with the
  * word, else each address with what went wrong there.
  */
-export async function callBack(addresses: readonly string[], word: string): Promise<string[]> {
+export async function callBack(addresses: readonly string[], word: string, lookup: LookupFunction): Promise<string[]> {
   const over = new AbortController();
   try {
-    await Promise.any(addresses.map((address) => expectWord(address, word, over.signal)));
+    await Promise.any(addresses.map((address) => expectWord(address, word, lookup, over.signal)));
     return [];
   } catch (error) {
     const causes = (error as AggregateError).errors as Error[];
@@ -63,10 +63,10 @@ export async function callBack(addresses: readonly string[], word: string): Prom
   }
 }
 
-async function expectWord(address: string, word: string, over: AbortSignal): Promise<void> {
+async function expectWord(address: string, word: string, lookup: LookupFunction, over: AbortSignal): Promise<void> {
   const endpoint = endpointOf(address);
   if (endpoint === undefined) throw new Error('not a host and a TCP port');
-  const socket = connect({ ...endpoint, signal: AbortSignal.any([over, AbortSignal.timeout(callMsMax)]) });
+  const socket = connect({ ...endpoint, lookup, signal: AbortSignal.any([over, AbortSignal.timeout(callMsMax)]) });
   let heard = '';
   for await (const chunk of socket.setEncoding('latin1')) {
     heard += chunk;

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -27,6 +28,7 @@ export interface InvitedStart {
   name: string;
   listen: readonly string[];
   announce: readonly string[];
+  lookup: LookupFunction;
   log(level: 'info' | 'warn', text: string): void;
 }
 
@@ -67,7 +69,7 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
 }
 
 async function redeem(start: InvitedStart, invitation: InvitationContent): Promise<ClusterKeys> {
-  const { name, listen, announce, files, log } = start;
+  const { name, listen, announce, files, lookup, log } = start;
   // The identity is on disk before it is used: a second try is then the same node, and spends no second use.
   const identity = await loadIdentity(files.directory);
   const listener = await listenForCallBack(listen);
@@ -76,7 +78,11 @@ async function redeem(start: InvitedStart, invitation: InvitationContent): Promi
   let reportedMs = Number.NEGATIVE_INFINITY;
   try {
     for (;;) {
-      const attempt = await askToJoin(invitation, identity, { name, addresses, callBackWord: listener.word });
+      const attempt = await askToJoin(
+        invitation,
+        { identity, lookup },
+        { name, addresses, callBackWord: listener.word },
+      );
       if (attempt.sponsor !== undefined && attempt.answer.outcome === 'admitted') {
         const clock = clockText(attempt.answer.leaderMs);
         if (clock !== undefined)

@@ -1,3 +1,4 @@
+import type { LookupFunction } from 'node:net';
 import { publicKeyFromRaw } from '@libp2p/crypto/keys';
 import type { MultiaddrConnection, PrivateKey, Upgrader } from '@libp2p/interface';
 import { defaultLogger } from '@libp2p/logger';
@@ -20,35 +21,37 @@ import {
 /** Time for a connection and the handshake. */
 const meetMsMax = 5_000;
 
-/** Why the node at an address was not sent the secret. Only `silent` may pass by itself. */
+/** Why the node at an address was not sent the secret. `later`: a node is there, but is busy or reaches no leader. */
 export type Miss = { address: string } & (
   | { kind: 'silent'; reason: string }
   | { kind: 'otherCluster'; cluster: string }
-  | { kind: 'unknown' }
-  | { kind: 'unproven' }
+  | { kind: 'later' | 'unknown' | 'unproven' }
 );
 
 /** The result of one exchange. Addresses are `host:port`. */
 export type Attempt = { sponsor: string; answer: JoinAnswer } | { sponsor: undefined; misses: Miss[] };
+
+export interface Newcomer {
+  /** Key of the node id for which the invitation is redeemed. */
+  identity: PrivateKey;
+  lookup: LookupFunction;
+}
 
 interface Met {
   address: string;
   messages: Messages;
 }
 
-/**
- * Greets all addresses of an invitation, and sends the request to the first node that proves the fingerprint. `identity`
- * is the key of the node id for which the invitation is redeemed.
- */
+/** Greets all addresses of an invitation, and sends the request to the first node that proves the fingerprint. */
 export async function askToJoin(
   invitation: InvitationContent,
-  identity: PrivateKey,
+  newcomer: Newcomer,
   request: Omit<JoinRequest, 'secret'>,
 ): Promise<Attempt> {
   const over = new AbortController();
   const signal = AbortSignal.any([over.signal, AbortSignal.timeout(exchangeMsMax)]);
   try {
-    const meetings = invitation.addresses.map((address) => meet(address, invitation, identity, signal));
+    const meetings = invitation.addresses.map((address) => meet(address, invitation, newcomer, signal));
     const met = await Promise.any(meetings).catch(({ errors }: AggregateError) => errors as Miss[]);
     if (Array.isArray(met)) return { sponsor: undefined, misses: met };
     try {
@@ -63,9 +66,15 @@ export async function askToJoin(
 }
 
 /** Opens a TCP connection without any of libp2p's upgrades. It is closed when `whole` is aborted. */
-async function dial(address: string, signal: AbortSignal, whole: AbortSignal): Promise<MultiaddrConnection> {
+async function dial(
+  address: string,
+  lookup: LookupFunction,
+  signal: AbortSignal,
+  whole: AbortSignal,
+): Promise<MultiaddrConnection> {
   const upgrader = { upgradeOutbound: async (connection: MultiaddrConnection) => connection } as unknown as Upgrader;
-  const dialed = await tcp()({ logger: defaultLogger() }).dial(multiaddr(address), { signal, upgrader });
+  const dialOpts = { noDelay: true, lookup };
+  const dialed = await tcp({ dialOpts })({ logger: defaultLogger() }).dial(multiaddr(address), { signal, upgrader });
   const connection = dialed as unknown as MultiaddrConnection;
   const close = (): void => connection.abort(new Error('the join exchange is over'));
   if (whole.aborted) close();
@@ -74,19 +83,24 @@ async function dial(address: string, signal: AbortSignal, whole: AbortSignal): P
 }
 
 /** Resolves when the node at an address has proven the fingerprint. Rejects with a `Miss`. */
-async function meet(at: string, invitation: InvitationContent, identity: PrivateKey, whole: AbortSignal): Promise<Met> {
+async function meet(
+  at: string,
+  invitation: InvitationContent,
+  { identity, lookup }: Newcomer,
+  whole: AbortSignal,
+): Promise<Met> {
   const address = addressText(at);
   const miss = (why: Miss): Promise<never> => Promise.reject(why);
   const silent = (reason: string): Promise<never> => miss({ address, kind: 'silent', reason });
   const signal = AbortSignal.any([whole, AbortSignal.timeout(meetMsMax)]);
-  const connection = await dial(at, signal, whole).catch((error: unknown) => silent(whyNoConnection(error)));
+  const connection = await dial(at, lookup, signal, whole).catch((error: unknown) => silent(whyNoConnection(error)));
   const { cluster, invitation: verdict } = await greet(connection, invitation.id, signal).catch(() =>
     silent(signal.aborted ? 'no answer in time' : 'no node that takes invitations answers there'),
   );
   if (typeof cluster === 'string' && cluster !== '' && cluster !== invitation.cluster)
     return miss({ address, kind: 'otherCluster', cluster: cluster.replace(/[^\w.]/g, '').slice(0, 32) });
   if (verdict === 'unknown') return miss({ address, kind: 'unknown' });
-  if (verdict !== 'known') return silent('the node there is busy, or reaches no leader');
+  if (verdict !== 'known') return miss({ address, kind: 'later' });
   const remotePeer = peerIdFromPublicKey(publicKeyFromRaw(invitation.fingerprint));
   try {
     const secured = await handshakeAs(identity, connection).secureOutbound(connection, { remotePeer, signal });

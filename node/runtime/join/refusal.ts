@@ -39,7 +39,6 @@ function whyRefused({ sponsor, answer }: Extract<Attempt, { sponsor: string }>):
   );
 }
 
-/** An address that was given to another machine must not end the wait for members that are merely down. */
 function whyMissed(misses: readonly Miss[], { cluster, expiresMs }: InvitationContent): string | undefined {
   const unknown = misses.find(({ kind }) => kind === 'unknown');
   if (unknown !== undefined) {
@@ -48,18 +47,21 @@ function whyMissed(misses: readonly Miss[], { cluster, expiresMs }: InvitationCo
       `(its end: ${new Date(expiresMs).toISOString()}). Nothing was changed. "conclave invite" makes a new one.`
     );
   }
-  if (misses.some(({ kind }) => kind === 'silent')) return undefined;
+  // One address may have passed to another cluster, while the node at another one is about to answer.
+  if (misses.some(({ kind }) => kind === 'later')) return undefined;
   const next =
     'The secret was not sent, and nothing was changed. Check the addresses, or get a new invitation with "conclave invite".';
   const other = misses.find((miss) => miss.kind === 'otherCluster');
   if (other !== undefined)
     return `The invitation is of another cluster, ${cluster}: the node at ${other.address} belongs to ${other.cluster}. ${next}`;
-  return `The node at ${misses[0]?.address} does not have the fingerprint in the invitation, so it only poses as the cluster. ${next}`;
+  const impostor = misses.find(({ kind }) => kind === 'unproven');
+  if (impostor === undefined) return undefined;
+  return `The node at ${impostor.address} does not have the fingerprint in the invitation, so it only poses as the cluster. ${next}`;
 }
 
 function missText(miss: Miss): string {
   if (miss.kind === 'silent') return miss.reason;
-  return miss.kind === 'otherCluster' ? `a node of another cluster, ${miss.cluster}` : 'not the right fingerprint';
+  return miss.kind === 'later' ? 'it is busy, or reaches no leader' : 'not a member of this cluster';
 }
 
 /** Says what the node waits for after an attempt that is repeated. */

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { LookupFunction } from 'node:net';
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { MultiaddrConnection } from '@libp2p/interface';
 import type { Operation, OperationType, Outcome } from '../../core/interface/operation.ts';
@@ -39,6 +40,7 @@ const refusals: Partial<Record<ErrorCode, string>> = {
 export interface SponsorNode {
   host: { ask(operation: Operation): Promise<Outcome> };
   keys: { currentKeys(): { networkKey: Uint8Array | undefined; tokenPublicKeysPem: string } };
+  names: { lookup: LookupFunction };
   log: { info(text: string): void };
 }
 
@@ -118,7 +120,7 @@ async function judge(
   const redemption = { type: 'redeemInvitation', id, secretHash, node, name } as const;
   const checked = await askNode(sponsor, { ...redemption, checksOnly: true });
   if (!checked.ok) return answerTo(checked.error, leaderMs);
-  const failures = await callBack(addresses, callBackWord);
+  const failures = await callBack(addresses, callBackWord, sponsor.names.lookup);
   if (failures.length > 0) return { outcome: 'unreachable', failures, seenAt };
   const redeemed = await askNode(sponsor, redemption);
   if (!redeemed.ok) return answerTo(redeemed.error, leaderMs);

@@ -1,0 +1,194 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { freePort } from '../../../docker/host-port.ts';
+import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import { type ConclaveError, errors, refusal } from '../../../node/core/model/errors.ts';
+import { endpointOf, type InvitationContent } from '../../../node/core/primitives/invitation-text.ts';
+import { joinByInvitation } from '../../../node/runtime/join/invited-start.ts';
+import { askToJoin } from '../../../node/runtime/join/newcomer.ts';
+import { clockText } from '../../../node/runtime/join/refusal.ts';
+import { Sponsor } from '../../../node/runtime/join/sponsor.ts';
+import { HostNames } from '../../../node/runtime/network/host-names.ts';
+import { joinPreamble } from '../../../node/runtime/network/join-preamble.ts';
+import { createTransport } from '../../../node/runtime/network/transport.ts';
+
+const networkKey = Buffer.from(`/key/swarm/psk/1.0.0/\n/base16/\n${randomBytes(32).toString('hex')}`);
+const dayMs = 86_400_000;
+/** Knows one name, and asks no server. */
+const names = new HostNames((name, _options, answer) =>
+  name === 'both.example'
+    ? answer(null, [{ address: '127.0.0.1', family: 4 }])
+    : answer(Object.assign(new Error(name), { code: 'ENOTFOUND' }), []),
+);
+const { lookup } = names;
+const nothing = (): void => {};
+
+/** A sponsor on a real peer port, in front of a leader that the test plays. */
+async function openSponsor() {
+  const seed = randomBytes(32);
+  const leader = {
+    cluster: 'ours',
+    clusterKey: seed.toString('base64url') as string | undefined,
+    /** The answers to the next redemptions, before one succeeds. */
+    errors: [] as ConclaveError[],
+    isSlow: undefined as Promise<void> | undefined,
+    greetings: 0,
+    checks: 0,
+    redeemedBy: [] as string[],
+  };
+  const ask = async (operation: Operation): Promise<Outcome> => {
+    if (operation.type === 'invitationKey') {
+      leader.greetings += 1;
+      await leader.isSlow;
+      return { ok: true, result: { cluster: leader.cluster, clusterKey: leader.clusterKey, nowMs: Date.now() } };
+    }
+    if (operation.type !== 'redeemInvitation') throw new Error(`a sponsor does not ask for ${operation.type}`);
+    if (operation.checksOnly) leader.checks += 1;
+    else leader.redeemedBy.push(operation.node);
+    const isRight = operation.secretHash === createHash('sha256').update('right').digest('hex');
+    const error = isRight
+      ? operation.checksOnly
+        ? undefined
+        : leader.errors.shift()
+      : errors.invitationUnknown(operation);
+    return error === undefined ? { ok: true, result: { invitedBy: 'operator', mayVote: true } } : refusal(error);
+  };
+  const sponsor = new Sponsor();
+  sponsor.open({
+    host: { ask },
+    names,
+    keys: { currentKeys: () => ({ networkKey, tokenPublicKeysPem: 'PEM' }) },
+    log: { info: nothing },
+  });
+  const identity = await generateKeyPair('Ed25519');
+  const listen = ['/ip4/127.0.0.1/tcp/0'];
+  const transport = await createTransport({ identity, listen, announce: [], networkKey, onJoin: sponsor.serve });
+  await transport.start({
+    connected: nothing,
+    disconnected: nothing,
+    dialFailed: nothing,
+    frame: nothing,
+    gossip: nothing,
+  });
+  onTestFinished(() => transport.stop());
+  const { publicKey } = await generateKeyPairFromSeed('Ed25519', seed);
+  const rights = { expiresMs: 0, site: '', labels: [], mayVote: true };
+  const where = { cluster: 'ours', fingerprint: publicKey.raw, addresses: transport.addresses() };
+  const invitation: InvitationContent = { ...where, ...rights, id: 'i1', secret: 'right' };
+  return { leader, invitation };
+}
+
+async function newHost() {
+  const dataDirectory = await mkdtemp(join(tmpdir(), 'conclave-join-'));
+  onTestFinished(() => rm(dataDirectory, { recursive: true, force: true }));
+  const directory = join(dataDirectory, 'invited');
+  const files = { directory, networkKey: join(directory, 'network.key'), tokenPublicKey: join(directory, 'token.pem') };
+  const lines: string[] = [];
+  const start = (invitation: InvitationContent | undefined, announce: string[] = []) =>
+    joinByInvitation({
+      dataDirectory,
+      files,
+      readInvitation: async () => invitation,
+      name: 'guest',
+      listen: ['/ip4/127.0.0.1/tcp/0'],
+      announce,
+      lookup,
+      log: (_level, text) => lines.push(text),
+    });
+  return { files, lines, start };
+}
+
+describe('the join exchange', () => {
+  test('gives a host the keys through the one address that answers, and is not repeated at later starts', async () => {
+    const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
+    const addresses = [
+      '/dns4/gone.example/tcp/7000',
+      ...invitation.addresses.map((one) => one.replace('ip4/127.0.0.1', 'dns4/both.example')),
+    ];
+    expect(await host.start({ ...invitation, addresses })).toEqual(addresses);
+    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+    expect(await readFile(host.files.tokenPublicKey, 'utf8')).toBe('PEM');
+    expect(await host.start(undefined)).toEqual(addresses);
+    await expect(host.start({ ...invitation, cluster: 'theirs' })).rejects.toThrow('of another cluster, theirs');
+    expect(leader.redeemedBy).toHaveLength(1);
+  });
+
+  test.each([
+    [
+      'lacks the key of the fingerprint',
+      { clusterKey: randomBytes(32).toString('base64url') },
+      'does not have the fingerprint',
+    ],
+    ['belongs to another cluster', { cluster: 'theirs' }, /of another cluster, ours: .* belongs to theirs/],
+    ['has forgotten the invitation', { clusterKey: undefined }, 'does not know this invitation'],
+  ])('sends no secret to a node that %s', async (_name, difference, message) => {
+    const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
+    Object.assign(leader, difference);
+    await expect(host.start(invitation)).rejects.toThrow(message);
+    expect([leader.checks, leader.redeemedBy]).toEqual([0, []]);
+  });
+
+  test('spends no use on a host that cannot be reached back, and names each address that was tried', async () => {
+    const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
+    const [closed, other] = [await freePort(), await freePort()];
+    const server = createServer((socket) => socket.on('error', nothing).end('HTTP/1.1 400\r\n'));
+    await once(server.listen(other, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+    let calls = 0;
+    server.on('connection', () => calls++);
+    const announce = [`/ip4/127.0.0.1/tcp/${closed}`, `/dns4/both.example/tcp/${other}`, '/dns4/gone.example/tcp/7000'];
+    await expect(host.start({ ...invitation, secret: 'wrong' }, announce)).rejects.toThrow('knows no invitation');
+    expect(calls, 'connections for a host without the secret').toBe(0);
+    await expect(host.start(invitation, announce)).rejects.toThrow(
+      `tried 127.0.0.1:${closed} (connection refused), both.example:${other} (another program listens there), gone.example:7000 (the name does not exist)`,
+    );
+    expect(leader.redeemedBy).toEqual([]);
+  });
+
+  test('is repeated for the same node id, after a change of the leader and at the next start', async () => {
+    const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
+    leader.errors = [errors.notLeader({ leader: '' }), errors.nodeNameTaken({ name: 'guest' })];
+    await expect(host.start(invitation)).rejects.toThrow(/has the name "guest".*--node-name/);
+    expect(host.lines).toContainEqual(expect.stringContaining('waiting for 127.0.0.1:'));
+    await host.start(invitation);
+    expect([leader.redeemedBy.length, new Set(leader.redeemedBy).size]).toEqual([3, 1]);
+  });
+
+  test('asks hosts beyond the sixteenth to come back later', async () => {
+    const { leader, invitation } = await openSponsor();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    Object.assign(leader, { isSlow: promise, clusterKey: undefined });
+    const identity = await generateKeyPair('Ed25519');
+    const knock = () => askToJoin(invitation, { identity, lookup }, { name: 'guest', addresses: [], callBackWord: '' });
+    const first = Array.from({ length: 16 }, knock);
+    await expect.poll(() => leader.greetings, { timeout: 10_000 }).toBe(16);
+    expect(await knock()).toMatchObject({ misses: [{ kind: 'later' }] });
+    resolve();
+    await Promise.all(first);
+    expect(await knock()).toMatchObject({ misses: [{ kind: 'unknown' }] });
+  });
+
+  test.each([
+    ['too long', [0xff, 0xff, 0x7f]],
+    ['no JSON', [1, 0x7b]],
+    ['without an id', [4, ...Buffer.from('null')]],
+  ])('ends without an answer when the greeting is %s', async (_name, greeting) => {
+    const { leader, invitation } = await openSponsor();
+    const socket = connect({ port: 0, ...endpointOf(invitation.addresses[0] ?? '') }).on('error', nothing);
+    socket.resume().write(Buffer.concat([joinPreamble, Buffer.from(greeting)]));
+    await new Promise((closed) => socket.on('close', closed));
+    expect([socket.bytesRead, leader.greetings]).toEqual([0, 0]);
+  });
+});
+
+test('a clock that is off is described with its side and amount, and a small difference is not', () => {
+  expect(clockText(0, dayMs)).toContain('24 hours ahead of');
+  expect(clockText(600_000, 0)).toContain('10 minutes behind');
+  expect(clockText(0, 60_000)).toBeUndefined();
+});
