@@ -219,7 +219,9 @@ export function readContainer(info: ContainerInfo): FleetNode | undefined {
     exitCode: exitCode === undefined ? undefined : Number(exitCode),
     admin: `${info.Labels[labels.adminScheme] ?? 'http'}://${info.Labels[labels.adminHost] ?? ownAddress.host}:${portFirst + number - 1}`,
     handle: info.Id,
-    connected: networkOf(info.Labels[labels.cluster] ?? '') in (info.NetworkSettings?.Networks ?? {}),
+    connected:
+      hostSettings.nodeName !== undefined ||
+      networkOf(info.Labels[labels.cluster] ?? '') in (info.NetworkSettings?.Networks ?? {}),
   };
 }
 

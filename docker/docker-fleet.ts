@@ -37,7 +37,7 @@ import {
 } from './fleet.ts';
 import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, imageOf, removeImages } from './image.ts';
-import { boundHostOf, checkPeerPorts, hasOtherSettings } from './join-address.ts';
+import { boundHostOf, checkPeerPorts, hasOtherSettings, isLoopback } from './join-address.ts';
 import { describeKept, type KeptNode } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
 import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
@@ -343,6 +343,8 @@ class ContainerFleet implements DockerFleet {
       }
     };
     const IPAM = { Driver: 'default', Config: [{ Subnet: subnet }] };
+    // The only node of a joined host has no neighbours.
+    if ((await home.hostSettings()).nodeName !== undefined) return ensureAdmin();
     await ensure(networkOf(this.name), { Internal: true, ...(subnet === undefined ? {} : { IPAM }) });
     await ensureAdmin();
   }
@@ -381,7 +383,7 @@ class ContainerFleet implements DockerFleet {
     };
     try {
       await this.#putSecrets(container.id, secrets);
-      await this.#attach(container.id, number);
+      if (plan.hostSettings.nodeName === undefined) await this.#attach(container.id, number);
       for (const name of new Set(programs.discover))
         await this.engine.getNetwork(name).connect({ Container: container.id });
       await container.start();
@@ -508,10 +510,7 @@ class ContainerFleet implements DockerFleet {
 
   async #attach(container: string, number: number): Promise<void> {
     const network = this.engine.getNetwork(networkOf(this.name));
-    // On a joined host the alias would hide a node of the host that founded the cluster, which announces the same name.
-    const { nodeName } = await this.#options.home.hostSettings();
-    const Aliases = nodeName === undefined ? [hostOf(this.name, number)] : [];
-    await network.connect({ Container: container, EndpointConfig: { Aliases } });
+    await network.connect({ Container: container, EndpointConfig: { Aliases: [hostOf(this.name, number)] } });
   }
 
   async address(node: string): Promise<string> {
@@ -555,13 +554,19 @@ class ContainerFleet implements DockerFleet {
 
 const isDown = ({ state }: FleetNode): boolean => state === 'exited' || state === 'created';
 
-/** Returns the address on which the peer ports of new nodes are published, if any. Throws `FleetError` for a taken port. */
+/** Returns the address on which the peer ports of new nodes are published, if any. Throws `FleetError`. */
 async function findPeerBind(
   { joinAddress }: HostSettings,
   numbers: readonly number[],
   { isThisMachine }: AdminAddress,
 ) {
   if (joinAddress === undefined) return undefined;
+  if (numbers.length > 0 && isLoopback(joinAddress)) {
+    throw new FleetError(
+      `Nodes in containers cannot meet others at ${joinAddress.host}, which is their own loopback. No node was started. Use ` +
+        '"--processes", or give "--join-address" with an address of this machine in a network.',
+    );
+  }
   await checkPeerPorts(joinAddress, numbers, isThisMachine);
   return boundHostOf(joinAddress, isThisMachine);
 }

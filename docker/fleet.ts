@@ -31,7 +31,7 @@ export interface FleetNode {
   admin: string;
   /** Container id, or process id. */
   handle: string;
-  /** Whether the node is attached to the cluster's network; always true for processes. */
+  /** Whether the node is attached to the cluster's network; always true for processes and on a joined host. */
   connected: boolean;
   /** The join address of the fleet when the node got its settings. */
   joinAddress?: JoinAddress;

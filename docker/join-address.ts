@@ -9,6 +9,9 @@ export const peerPortOf = ({ port }: JoinAddress, number: number): number => por
 
 export const joinAddressText = ({ host, port }: JoinAddress): string => `${isIPv6(host) ? `[${host}]` : host}:${port}`;
 
+/** Whether only programs of this machine, outside of containers, can reach the address. */
+export const isLoopback = ({ host }: JoinAddress): boolean => /^(localhost|::1|127\.[\d.]+)$/.test(host);
+
 /** Returns the multiaddr of a host, which may be a DNS name, and a TCP port. */
 export function multiaddrOf(host: string, port: number): string {
   const family = isIP(host);

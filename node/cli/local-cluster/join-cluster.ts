@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Fleet, FleetError, type FleetNode, type HostSettings } from '../../../docker/fleet.ts';
+import { type Fleet, FleetError, type FleetNode, type HostSettings, isRemoved } from '../../../docker/fleet.ts';
 import { hasOtherSettings } from '../../../docker/join-address.ts';
 import { formatInvitation, type InvitationContent, parseInvitation } from '../../core/primitives/invitation-text.ts';
 import { nodeNameOfHost } from '../../core/primitives/name-text.ts';
@@ -86,12 +86,12 @@ async function checkPlace(options: JoinClusterOptions, node: FleetNode | undefin
   if (invitation === undefined || node === undefined || !isMember) return;
   const stored = await storedInvitation(home);
   if (stored?.id === invitation.id) return;
-  const whose =
-    stored === undefined || stored.cluster === invitation.cluster
-      ? 'with an earlier invitation'
-      : `cluster ${stored.cluster}, and the invitation is of another cluster, ${invitation.cluster}`;
+  const isOther = stored !== undefined && stored.cluster !== invitation.cluster;
+  const which = isOther
+    ? `, and the invitation is of another cluster (${invitation.cluster}, not ${stored.cluster})`
+    : '';
   throw new FleetError(
-    `This host has joined already, as ${nodeName}: ${whose}. Nothing was changed. "conclave join" without an invitation starts ` +
+    `This host has joined already, as ${nodeName}${which}. Nothing was changed. "conclave join" without an invitation starts ` +
       `that node. To join anew, delete it with "conclave down --name ${fleet.name}" first; to add a node, give another "--name".`,
   );
 }
@@ -169,6 +169,13 @@ async function waitUntilMember(options: JoinClusterOptions, startedMs: number, i
 }
 
 async function whyEnded(fleet: Fleet, node: FleetNode, lines: readonly LogLine[], isNew: boolean): Promise<FleetError> {
+  if (isRemoved(node)) {
+    return new FleetError(
+      `${node.name} was removed from the cluster for good. Delete it with "conclave down --name ${fleet.name}", and join with a ` +
+        'new invitation.',
+      node.exitCode,
+    );
+  }
   const last = lines.findLast(({ code }) => code !== undefined);
   if (last?.level !== levels.fatal) return exitedEarly(fleet, node);
   // The node of an earlier try stays: an invitation may have been redeemed for its identity.
@@ -179,7 +186,7 @@ async function whyEnded(fleet: Fleet, node: FleetNode, lines: readonly LogLine[]
 function outOfTime(fleet: Fleet, { name }: FleetNode, lastLine: string | undefined, timeoutMs: number): FleetError {
   return new FleetError(
     `${name} is not a member after ${timeoutMs / 1_000} s${lastLine === undefined ? '' : `: ${lastLine}`}. It keeps trying, ` +
-      `and "conclave logs ${name} --name ${fleet.name}" shows how. A node that the cluster has removed cannot come back: ` +
+      `and "conclave logs ${name} --name ${fleet.name}" shows how. If the cluster has removed it, ` +
       `delete it with "conclave down --name ${fleet.name}", and join with a new invitation.`,
     124,
   );

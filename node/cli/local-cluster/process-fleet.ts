@@ -11,7 +11,7 @@ import {
   localEngineSocket,
   programVariables,
 } from '../../../docker/agent-programs.ts';
-import type { HealthCheck, HostSettings, OnProgress, UpResult } from '../../../docker/fleet.ts';
+import type { HealthCheck, OnProgress, UpResult } from '../../../docker/fleet.ts';
 import {
   checkClusterName,
   checkCount,
@@ -83,12 +83,18 @@ function compileCache(): Record<string, string> {
   return used === undefined ? {} : { NODE_COMPILE_CACHE: dirname(used) };
 }
 
-/** Returns the addresses of a node: those of the join address, else a port on loopback. */
-async function addressesOf({ number, peerPort }: ProcessRecord, { joinAddress }: HostSettings) {
-  if (joinAddress === undefined)
-    return { CONCLAVE_LISTEN: addressOf(peerPort), CONCLAVE_ANNOUNCE: addressOf(peerPort) };
-  const listen = multiaddrOf(await boundHostOf(joinAddress), peerPortOf(joinAddress, number));
-  return { CONCLAVE_LISTEN: listen, CONCLAVE_ANNOUNCE: announcedOf(joinAddress, number) };
+/**
+ * Returns the addresses of a node: those of the join address, else a port on loopback. `near` is for the other nodes of
+ * the fleet, since this machine may not know the name under which others reach it.
+ */
+async function addressesOf({ number, peerPort, hostSettings: { joinAddress, nodeName } = {} }: ProcessRecord) {
+  const alone = addressOf(peerPort);
+  if (joinAddress === undefined) return { listen: alone, near: alone, announce: [alone] };
+  const port = peerPortOf(joinAddress, number);
+  const bound = await boundHostOf(joinAddress);
+  const far = announcedOf(joinAddress, number);
+  const near = bound === '0.0.0.0' && nodeName === undefined ? addressOf(port) : far;
+  return { listen: multiaddrOf(bound, port), near, announce: [...new Set([far, near])] };
 }
 
 /** The name of a node in the cluster. `record.name` is that of its directory. */
@@ -295,7 +301,8 @@ class ProcessFleet implements Fleet {
     record.settings = kept.settings;
     record.settings = { ...(await engineSettings(record)), ...record.settings, ...settingsNow() };
     record.hostSettings = await home.hostSettings();
-    const addresses = await addressesOf(record, record.hostSettings);
+    const { listen, announce } = await addressesOf(record);
+    const addresses = { CONCLAVE_LISTEN: listen, CONCLAVE_ANNOUNCE: announce.join(',') };
     const variables = { ...this.#environment(record, directory), ...addresses, ...(await this.#meeting(record)) };
     const log = await open(join(directory, 'node.log'), 'a', 0o600);
     try {
@@ -330,9 +337,9 @@ class ProcessFleet implements Fleet {
     const hasStore = (other: ProcessRecord): boolean =>
       existsSync(join(this.#records.directoryOf(other.name), 'data', 'store'));
     const isFounded = (await this.#options.home.note())?.founded === true && others.some(hasStore);
-    const addresses = await Promise.all(others.map((other) => addressesOf(other, other.hostSettings ?? {})));
+    const addresses = await Promise.all(others.map(addressesOf));
     return {
-      CONCLAVE_JOIN: addresses.map((other) => other.CONCLAVE_ANNOUNCE).join(','),
+      CONCLAVE_JOIN: addresses.map(({ near }) => near).join(','),
       CONCLAVE_EXPECT: String(isFounded ? 0 : expect),
     };
   }

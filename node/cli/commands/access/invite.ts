@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { addressOf } from '../../../../docker/container.ts';
 import type { JoinAddress } from '../../../../docker/fleet.ts';
-import { announcedOf } from '../../../../docker/join-address.ts';
+import { announcedOf, isLoopback } from '../../../../docker/join-address.ts';
 import type { InviteAnswer } from '../../../api/routes/access/invitation-routes.ts';
 import {
   addressText,
@@ -90,13 +90,15 @@ function describe({ invitation: { id, uses, expires_ms: expiresMs }, text }: Inv
 async function findAddresses(client: Client, cluster: string): Promise<string[]> {
   const { nodes } = await client.getFromLeader<Pick<StatusJson, 'nodes'>>('/nodes');
   const { joinAddress } = await openHome(homeDirectory(cluster)).hostSettings();
+  // A join address on loopback is meant for nodes on this machine.
+  const takesLoopback = joinAddress !== undefined && isLoopback(joinAddress);
   const members = nodes
     .filter(({ membership }) => membership === 'alive')
     .map(({ name, addresses, voter }) => {
       const inContainers = addressOf(cluster, Number(/^node-(\d+)$/.exec(name)?.[1]));
       const isForOthers = (address: string): boolean => {
         const host = endpointOf(address)?.host;
-        return host !== undefined && address !== inContainers && (!loopback.has(host) || host === joinAddress?.host);
+        return host !== undefined && address !== inContainers && (takesLoopback || !loopback.has(host));
       };
       return { name, addresses, voter, address: addresses.find(isForOthers) };
     });
