@@ -1,4 +1,5 @@
 import type { Figure } from './figure.ts';
+import { joinContainer, joinProcess } from './figures/access/join_ms.ts';
 import { revoked } from './figures/access/revoked_ms.ts';
 import { agentFailover } from './figures/agent_failover_ms.ts';
 import { agentTasks, clusterTasks, taskLatency } from './figures/agent_tasks.ts';
@@ -40,6 +41,8 @@ export const figures: readonly Figure[] = [
   tracingCost,
   agentsPerGb,
   up5,
+  joinProcess,
+  joinContainer,
   discover,
   revoked,
   install,

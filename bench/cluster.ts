@@ -224,7 +224,7 @@ function describeUnwell({ name, membership, reachable, voter }: StatusJson['node
   return `${name} is ${membership}${reachable ? '' : ', out of reach'}${voter ? '' : ', without a vote'}`;
 }
 
-async function freePortsFrom(count: number): Promise<number> {
+export async function freePortsFrom(count: number): Promise<number> {
   for (let tries = 0; tries < portTries; tries++) {
     const first = await freePort();
     const ports = Array.from({ length: count }, (_, index) => first + index);
