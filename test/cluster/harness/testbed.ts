@@ -190,7 +190,7 @@ export class Testbed {
  * The first of several free ports, below those that the system gives to outgoing connections. Test files that run at the
  * same time have ranges of their own, because a port that was found free is taken only when the node listens.
  */
-async function freePortsFrom(count: number): Promise<number> {
+export async function freePortsFrom(count: number): Promise<number> {
   const range = Number(process.env.VITEST_POOL_ID ?? 0) % portRanges;
   for (let attempt = 0; attempt < 50; attempt++) {
     const first = 20_000 + range * portsOfRange + Math.floor(Math.random() * (portsOfRange - count));
