@@ -4,6 +4,7 @@ import { containerOf } from '../../../core/hub/inbox-name.ts';
 import type { PublicKey } from '../../../core/hub/inbox-state.ts';
 import { type Content, hubLimits } from '../../../core/hub/message.ts';
 import { errors } from '../../../core/model/errors.ts';
+import { whyNotJson } from '../../../core/primitives/plain-json.ts';
 import { toBytes } from '../../../core/primitives/text.ts';
 import { type Api, refuseAbove } from '../route.ts';
 import { readInbox } from './inbox.ts';
@@ -47,12 +48,25 @@ function isJwe(text: string): boolean {
   }
 }
 
+/** An inbox keeps numbers as doubles, and nests a payload in its state: these are the levels that it may add. */
+const wrappingLevels = 8;
+
+function whyNotStorable(payload: unknown): string | undefined {
+  try {
+    return whyNotJson(JSON.parse(JSON.stringify(payload)), Object.prototype, wrappingLevels);
+  } catch {
+    return ' is nested too deeply';
+  }
+}
+
 /** Throws `bodyMalformed` unless the content is either a payload or a JWE, so that no plaintext passes for encrypted. */
 export function checkContent({ payload, jwe, encrypt }: GivenContent): void {
   if ((payload === undefined) === (jwe === undefined) || (jwe !== undefined && encrypt === true)) {
     throw errors.bodyMalformed({ reason: 'give either "payload", perhaps with "encrypt", or "jwe"' });
   }
   if (jwe !== undefined && !isJwe(jwe)) throw errors.bodyMalformed({ reason: '"jwe" is not a JWE in compact form' });
+  const why = whyNotStorable(payload ?? null);
+  if (why !== undefined) throw errors.bodyMalformed({ reason: `"payload"${why}` });
 }
 
 /** The content as it is stored for one receiver. The plaintext of an encrypted one goes no further than this function. */
