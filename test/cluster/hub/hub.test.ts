@@ -34,7 +34,9 @@ const codeOf = ({ status, body }: Reply): string => `${status} ${body.error?.cod
 const tasksOfClerk = async (): Promise<unknown[]> => (await asAdmin('GET', '/agents/clerk/state')).body.state.tasks;
 const clerkSends = (...send: object[]) => asAdmin('POST', '/agents/clerk/tasks', { payload: { send } });
 const statistics = async () => (await asAdmin('GET', '/hub/stats')).body;
-const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 60_000 });
+const eventually = <T>(read: () => Promise<T>) => {
+  return expect.poll(read, { timeout: 60_000 });
+};
 
 async function conclave(...words: string[]): Promise<string> {
   const line = ['bin/conclave.js', ...words, '--admin', anna.admin, '--token', testbed.token];
@@ -195,7 +197,7 @@ describe('messages of the hub', { timeout: 120_000 }, () => {
     const asked = anna.send({ to, payload: byNode, encrypt: true, wait_ms: 60_000 });
     const { jwe, receipt } = await bert.next();
     expect(await opened(jwe, berts.privateKey)).toBe(`"${byNode}"`);
-    await expect(opened(jwe, annas.privateKey)).rejects.toThrow();
+    await expect(opened(jwe, annas.privateKey)).rejects.toThrow('decryption operation failed');
     await bert.inbox('POST', `/messages/${receipt}`, { payload: answer, encrypt: true });
     expect(await opened((await asked).body.receivers[0].jwe, annas.privateKey)).toBe(`"${answer}"`);
 
