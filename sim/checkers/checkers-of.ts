@@ -33,6 +33,7 @@ import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { RecalledFirst } from './anytime/recalled-first.ts';
+import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
 import { SameLog } from './anytime/same-log.ts';
 import { SameState } from './anytime/same-state.ts';
@@ -116,6 +117,7 @@ export function checkersOf({
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     ...(plan.registrants ? [new Leased({ nowMs: () => world.nowMs, proposedMs: (index) => proposals.of(index) })] : []),
+    ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     linearizable,
   ];
 }

@@ -38,6 +38,8 @@ export interface WorkloadSettings {
   sendChance: number;
   /** Probability that a client sends two tasks with the same id. */
   sharedIdChance: number;
+  /** The counters run in registrants, beside those of another workload. */
+  remote?: true;
 }
 
 export const defaultWorkload: WorkloadSettings = {
@@ -72,6 +74,9 @@ export interface ClientLog {
   leaveOut(agent: string): void;
 }
 
+/** The type of the counters that run in registrants. */
+export const remoteCounter = 'remote';
+
 /** Time beyond a task's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
 const decoder = new TextDecoder();
@@ -84,6 +89,7 @@ export class Workload {
   readonly #random: Random;
   readonly #log: ClientLog | undefined;
   readonly #sharing: Random;
+  readonly #type: string;
   #serial = 0;
   #isStopping = false;
   #isDeployed = false;
@@ -100,14 +106,15 @@ export class Workload {
     this.#world = world;
     this.#oracle = oracle;
     this.#settings = { ...defaultWorkload, ...settings };
-    this.#random = world.random.fork('workload');
+    this.#random = world.random.fork(settings.remote ? 'remote workload' : 'workload');
+    this.#type = settings.remote ? remoteCounter : 'counter';
     this.#log = log;
     this.#sharing = this.#random.fork('shared ids');
   }
 
   get agents(): string[] {
     const { agents } = this.#settings;
-    return agents === 1 ? ['counter'] : Array.from({ length: agents }, (_, i) => `counter-${i + 1}`);
+    return agents === 1 ? [this.#type] : Array.from({ length: agents }, (_, i) => `${this.#type}-${i + 1}`);
   }
 
   get isDeployed(): boolean {
@@ -126,10 +133,11 @@ export class Workload {
 
   /** Deploys the counters, with retries under the same request id as a user would do, and then starts the clients. */
   begin(): void {
-    const { agents: count, holders, strategy, isolation } = this.#settings;
+    const { agents: count, holders, strategy, isolation, remote } = this.#settings;
     const operation = {
-      ...deploymentOf('counter', count, holders),
-      request: 'deploy-counters',
+      ...deploymentOf(this.#type, count, holders),
+      ...(remote && { source: undefined, remote }),
+      request: `deploy-${this.#type}s`,
       strategy,
       ...(isolation && { isolation }),
     };

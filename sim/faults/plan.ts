@@ -210,7 +210,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     faultsMs,
     startSpreadMs: random.fork('spread').pick([0, 300, 300, 5_000]),
     faultsFromStart,
-    agentsMax: random.fork('capacity').chance(0.5) ? 100 : tightFor(agents + (wishes.guests?.count ?? 0)),
+    agentsMax: isRoomy(random, registrants) ? 100 : tightFor(agents + (wishes.guests?.count ?? 0)),
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
@@ -373,6 +373,10 @@ function drawTallies(random: Random): TallySettings {
     sendChance: random.pick([0, 0.2, 0.5]),
   };
 }
+
+/** Draws whether nodes have room to spare. Remote agents need that, as only a few nodes may reach their registrants. */
+const isRoomy = (random: Random, registrants: RegistrantSettings | undefined): boolean =>
+  random.fork('capacity').chance(0.5) || (registrants?.remoteAgents ?? 0) > 0;
 
 /** Draws the desks, which only half of the runs have, since they make a run longer. */
 function drawDesks(random: Random): DeskSettings | undefined {

@@ -23,8 +23,9 @@ import { Guests } from '../clients/guests.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
+import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { Tallies } from '../clients/tallies.ts';
-import { Workload } from '../clients/workload.ts';
+import { remoteCounter, Workload } from '../clients/workload.ts';
 import type { Checker, Observer } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import type { Program } from '../engine/program.ts';
@@ -70,6 +71,8 @@ export class Simulation {
   readonly tallies: Tallies | undefined;
   readonly desks: Desks | undefined;
   readonly registrants: RegistrantPrograms | undefined;
+  /** The agents in the registrants, from the start of these programs on. */
+  remoteCounters: RemoteCounters | undefined;
   readonly operators: Operators;
   readonly admissions: Admissions | undefined;
   readonly notes: Notes;
@@ -93,6 +96,7 @@ export class Simulation {
       ...worldOf(plan),
       programs: {
         counter: counterUntil(() => this.#isMended),
+        [remoteCounter]: counterUntil(() => true),
         tally,
         'plain-tally': plainTally,
         desk,
@@ -179,6 +183,12 @@ export class Simulation {
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
+    if (plan.registrants?.remoteAgents) {
+      const settings = { ...plan.workload, agents: plan.registrants.remoteAgents };
+      this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients);
+      this.remoteCounters.begin();
+      this.remoteCounters.moveUntil(world.nowMs + plan.faultsMs);
+    }
   }
 
   get #isDeployed(): boolean {
@@ -186,8 +196,8 @@ export class Simulation {
   }
 
   /** The workloads besides the counter agents. */
-  get #invited(): (Guests | Tallies | Desks)[] {
-    return [this.guests, this.tallies, this.desks].flatMap((each) => each ?? []);
+  get #invited(): (Guests | Tallies | Desks | RemoteCounters)[] {
+    return [this.guests, this.tallies, this.desks, this.remoteCounters].flatMap((each) => each ?? []);
   }
 
   /** Agents that must run wherever their state can be recovered. */
@@ -270,7 +280,9 @@ export class Simulation {
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
   #isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean {
     const needs = this.operators.needs(agent);
+    const isRemote = this.remoteCounters?.agents.includes(agent) === true;
     return [...nodes].some((node) => {
+      if (isRemote && !this.registrants?.serves(node)) return false;
       // A draining node keeps an agent that no other node can take, as long as the agent runs there, but accepts no new
       // ones.
       const record = this.ledger.agents.get(agent);
@@ -354,6 +366,7 @@ export class Simulation {
     world.runUntil(isRolledOut, rolledOutWithinMs, 'the end of every rollout', 'eventually-rolled-out');
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
+    if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
     this.#awaitCrew();
     this.#settleAll();
     this.#prompt.begin();
@@ -458,6 +471,7 @@ export class Simulation {
   judge(): void {
     const { world, workload, tallies, desks } = this;
     this.#drainOne();
+    this.remoteCounters?.finish(settleWithinMs);
     this.registrants?.judge(settleWithinMs);
     for (const [i, agent] of workload.agents.entries()) workload.poke([agent], world.nodes[i % world.nodes.length]);
     const all = [workload, ...this.#invited];

@@ -41,7 +41,15 @@ interface WaitingTask {
   deadlineMs: number;
 }
 
+/** An instance in a registrant. */
+export interface RemoteSession {
+  /** Why the registrant no longer serves the session; undefined while it does. */
+  whyOver(): string | undefined;
+}
+
 interface Instance {
+  /** Only remote agents have one, from their start on. */
+  session?: RemoteSession;
   agent: string;
   epoch: number;
   /** The agent type whose instances share a thread with this one; undefined when it has its own. */
@@ -75,6 +83,8 @@ export interface Process {
   began(agent: string, task: string): void;
   /** Starts a thread, which occupies a core of the machine. Returns how long that takes, ms. */
   threadMs(): number;
+  /** Opens the session of a remote agent in its registrant, or says why that is not possible. */
+  openSession?(order: EffectOf<'startAgent'>): RemoteSession | string | undefined;
 }
 
 const refusal = (reason: string, { isLate }: Instance): Uint8Array => reasonBytes(reason, isLate ? { late: true } : {});
@@ -173,6 +183,11 @@ export class SimRunner {
       : this.#random.between(startMsMin, startMsMax) + this.#process.threadMs();
     this.#process.later(startMs, () => {
       if (this.#instances.get(key) !== instance || program.stalls === true) return;
+      if (order.remote) {
+        const session = this.#process.openSession?.(order) ?? 'this node may call no containers';
+        if (typeof session === 'string') return this.fail(agent, epoch, session);
+        instance.session = session;
+      }
       this.#starts += 1;
       const random = this.#random.fork(`${key} ${this.#starts}`);
       const wallMs = (): number => this.#process.instant().wallMs;
@@ -369,6 +384,12 @@ export class SimRunner {
   #answer(instance: Instance, { task, payload, merges }: WaitingTask): void {
     const { agent, epoch, running } = instance;
     if (this.#instances.get(keyOf(agent, epoch)) !== instance || running === undefined) return;
+    const lost = instance.session?.whyOver();
+    if (lost !== undefined) {
+      this.stop(agent, epoch);
+      // As in production, only the first task of a session is blamed for its end.
+      return this.#failLater(agent, epoch, lost, instance.turn > 0);
+    }
     this.#endTask(instance);
     const answer = attempt(
       (): Answer =>

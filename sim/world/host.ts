@@ -15,7 +15,7 @@ import type { Program } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 import type { Timeline } from '../engine/timeline.ts';
 import { hashBytes, type Trace } from '../engine/trace.ts';
-import { type RunnerSettings, runnerEffects, SimRunner } from './agents.ts';
+import { type Process, type RunnerSettings, runnerEffects, SimRunner } from './agents.ts';
 import type { WorldKeys } from './keys.ts';
 
 /** The node as a host sees it: the production `Node`, or another state machine with the same interface. */
@@ -74,6 +74,7 @@ export interface HostParts {
 export interface RegistrantAccess {
   networks: readonly string[];
   probe(registrant: Registrant): { afterMs: number; failure?: ReachFailure };
+  openSession?: Process['openSession'];
 }
 
 type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
@@ -181,6 +182,7 @@ export class Host {
       instant: () => this.#instant(),
       began: (agent: string, task: string) => events.began(id, agent, task),
       threadMs: () => processor?.work(workMs.thread) ?? 0,
+      openSession: (order: EffectOf<'startAgent'>) => this.#registrantAccess?.openSession?.(order),
     };
     this.#runner = new SimRunner(process, lifeRandom.fork('runner'), programs, runner);
     network.attach(id, profile.addresses, this.#port());

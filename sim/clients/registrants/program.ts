@@ -1,6 +1,7 @@
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
 import type { Random } from '../../engine/random.ts';
+import type { RemoteSession } from '../../world/agents.ts';
 import type { World } from '../../world/world.ts';
 
 const beatsPerLease = 4;
@@ -14,6 +15,8 @@ export class RegistrantProgram {
   isUp = true;
   /** The program as the cluster last described it. */
   view: RegistrantView | undefined;
+  /** The latest session of each agent. The program forgets them when it goes down. */
+  readonly #sessions = new Map<string, { epoch: number }>();
   readonly #world: World;
   readonly #random: Random;
   #isEnded = false;
@@ -37,11 +40,29 @@ export class RegistrantProgram {
     this.#world.timeline.after(pauseMs, () => this.begin());
   }
 
+  /** Opens a session of an agent, which fences its earlier ones, or says why not. */
+  open(id: string, agent: string, epoch: number): RemoteSession | string {
+    const whyAbsent = (): string | undefined => (this.isUp && this.id === id ? undefined : `${id} does not answer`);
+    const isFenced = epoch < (this.#sessions.get(agent)?.epoch ?? 0);
+    const refusal = whyAbsent() ?? (isFenced ? `${id} has a later session of the agent` : undefined);
+    if (refusal !== undefined) return refusal;
+    const session = { epoch };
+    this.#sessions.set(agent, session);
+    const isLatest = (): boolean => this.#sessions.get(agent) === session;
+    return { whyOver: () => whyAbsent() ?? (isLatest() ? undefined : `${id} no longer has that session`) };
+  }
+
+  /** Goes down without a word. */
+  crash(): void {
+    this.isUp = false;
+    this.#sessions.clear();
+  }
+
   /** Deregisters and goes down; the program registers anew when it is up again. */
   leave(): void {
     const { id: registrant, registration } = this;
     if (registrant !== undefined) this.#ask({ type: 'deregister', registrant, owner: registration.name });
-    this.isUp = false;
+    this.crash();
     this.id = undefined;
   }
 

@@ -13,6 +13,8 @@ export interface RegistrantSettings {
   reach: 'all' | 'someAllowed' | 'someRouted';
   /** Whether programs fall silent and deregister while faults strike. */
   areFickle: boolean;
+  /** Number of counters that run in the programs; none when omitted. */
+  remoteAgents?: number;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -27,6 +29,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     leaseMs: random.pick([1_000, 2_000, 4_000]),
     reach: random.pick(['all', 'someAllowed', 'someRouted'] as const),
     areFickle: true,
+    remoteAgents: random.fork('remote agents').pick([0, 1, 2, 4]),
   };
 }
 
@@ -36,6 +39,7 @@ export class RegistrantPrograms {
   readonly #world: World;
   readonly #settings: RegistrantSettings;
   readonly #random: Random;
+  #haveEnded = false;
 
   constructor(world: World, settings: RegistrantSettings) {
     this.#world = world;
@@ -63,9 +67,22 @@ export class RegistrantPrograms {
     return this.#settings.reach === 'all' || addressIndexOf(this.#world.host(node).profile) % 2 === 0;
   }
 
+  /** Whether a node can be the host of remote agents: it reaches the programs, and these have not ended. */
+  serves(node: NodeId): boolean {
+    return !this.#haveEnded && this.reaches(node);
+  }
+
   #allow(node: NodeId): void {
     if (this.#settings.reach === 'someAllowed' && !this.reaches(node)) return;
-    this.#world.host(node).allowRegistrants({ networks, probe: (registrant) => this.#probe(node, registrant) });
+    this.#world.host(node).allowRegistrants({
+      networks,
+      probe: (registrant) => this.#probe(node, registrant),
+      openSession: ({ agent, epoch, target }) => {
+        const { id = '', url } = target?.registrant ?? {};
+        const program = this.programs.find(({ registration }) => registration.url === url);
+        return this.reaches(node) && program !== undefined ? program.open(id, agent, epoch) : `${url} does not answer`;
+      },
+    });
   }
 
   #probe(node: NodeId, { id, url }: Registrant): ReturnType<RegistrantAccess['probe']> {
@@ -88,7 +105,7 @@ export class RegistrantPrograms {
       const leaves = random.chance(0.25);
       world.act('fault', 'world', `${name} ${leaves ? 'deregisters' : 'falls silent'}`);
       if (leaves) program.leave();
-      else program.isUp = false;
+      else program.crash();
       world.timeline.after(random.between(0.2, 2.5) * leaseMs, () => {
         world.act('mend', 'world', `${name} is back`);
         program.isUp = true;
@@ -119,6 +136,7 @@ export class RegistrantPrograms {
     const random = this.#random;
     this.awaitActive(withinMs);
     for (const program of this.programs) program.end();
+    this.#haveEnded = true;
     const lead = (): unknown =>
       world.request(random.pick(world.running), { type: 'lead', node: random.pick(world.running) });
     if (random.chance(0.5)) world.timeline.after(random.between(0, 0.9) * this.#settings.leaseMs, lead);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { FullAgent } from '../../../node/api/json/views.ts';
 import type { RegistrantAnswer } from '../../../node/api/routes/registrants/registrant-routes.ts';
 import { findPython } from '../../python.ts';
-import { PythonRegistrant } from '../../runtime/remote/python-registrant.ts';
+import { PythonRegistrant, testedProgram } from '../../runtime/remote/python-registrant.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const python = findPython();
@@ -49,9 +49,9 @@ test.skipIf(python === undefined)(
     const story = async (testbed: Testbed): Promise<void> => {
       await testbed.up(3);
       const nodes = testbed.nodes.map(({ admin }) => admin).join(',');
-      const start = (name: string, ...more: string[]): PythonRegistrant => {
+      const start = (name: string, more: string[] = [], program = ['agent.py']): PythonRegistrant => {
         const options = ['--nodes', nodes, '--name', name, '--lease-ms', '4000', ...more];
-        programs.push(new PythonRegistrant(python?.program ?? '', ['agent.py'], testbed.token, options));
+        programs.push(new PythonRegistrant(python?.program ?? '', program, testbed.token, options));
         return programs.at(-1) as PythonRegistrant;
       };
       const registrants = async (): Promise<RegistrantAnswer[]> => {
@@ -59,7 +59,7 @@ test.skipIf(python === undefined)(
         return (body as { registrants?: RegistrantAnswer[] }).registrants ?? [];
       };
       const containers = async () => (await testbed.status()).agents.map((agent) => agent.container_name).sort();
-      const [one, two] = [start('one'), start('two', '--websocket')];
+      const [one, two] = [start('one'), start('two', ['--websocket'])];
       const areReached = async () => (await registrants()).filter(({ via }) => via.length === 3).length === 2;
       await testbed.until('all nodes reach both programs', areReached);
       expect(JSON.stringify(await registrants())).not.toContain('secret');
@@ -75,7 +75,7 @@ test.skipIf(python === undefined)(
       // The same name and port: the program is the same registrant, and has forgotten its agents.
       const port = new URL((await registrants()).find(({ name }) => name === 'two')?.url ?? '').port;
       await two.end();
-      start('two', '--port', port);
+      start('two', ['--port', port], ['-c', testedProgram]);
       await clients.getOn();
 
       const before: FullAgent | undefined = (await testbed.status()).agents[0];
@@ -85,10 +85,15 @@ test.skipIf(python === undefined)(
       const [after] = (await testbed.status()).agents;
       expect(after).toMatchObject({ id: before?.id, container_name: 'two' });
       expect(after?.host).not.toBe(before?.host);
-      for (const [agent, sum] of clients.sums) {
-        const last = { id: `${agent}-last`, payload: { add: 0 } };
-        expect(await testbed.ask('POST', `/agents/${agent}/tasks`, last)).toMatchObject({ result: sum });
-      }
+      const gainOf = async (agent: string): Promise<number> => {
+        const { result } = (await testbed.ask('POST', `/agents/${agent}/tasks`, { payload: {} })) as { result: number };
+        return result - (clients.sums.get(agent) ?? 0);
+      };
+      expect(await Promise.all(agents.map(gainOf))).toEqual([0, 0, 0, 0]);
+
+      await testbed.ask('POST', '/agents/tally-1/tasks', { id: 'send', payload: { send: 'tally-2' } });
+      const haveArrived = async () => (await gainOf('tally-1')) === 1_000 && (await gainOf('tally-2')) === 100;
+      await testbed.until('the timer and the message have arrived', haveArrived);
     };
     await Testbed.with('processes', story, { programs: { registrantNetworks: ['127.0.0.1'] } }).finally(() =>
       Promise.all(programs.map((program) => program.end())),

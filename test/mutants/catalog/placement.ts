@@ -51,4 +51,20 @@ export const placement: readonly Mutant[] = [
     ],
     foundAfter: 27,
   },
+  {
+    name: 'host-calls-a-closed-registrant',
+    area,
+    what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
+    file: 'node/core/hosting/hosting.ts',
+    edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
+    foundAfter: 11,
+  },
+  {
+    name: 'placed-in-an-inactive-registrant',
+    area,
+    what: 'The log takes a placement without looking at its registrant, which may have ended since the leader chose it.',
+    file: 'node/core/state-machine/apply.ts',
+    edits: [{ from: 'return whyNotRegistrant(state, agent, wanted.remote, command);', to: 'return undefined;' }],
+    test: 'test/core/state-machine/remote-placement.test.ts',
+  },
 ];

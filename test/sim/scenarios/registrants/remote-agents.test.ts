@@ -1,0 +1,221 @@
+import { describe, expect, test } from 'vitest';
+import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
+import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
+import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
+import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+const leaseMs = 2_000;
+const settings = { rebalanceCalmMs: 1_000, rebalanceCoolDownMs: 5_000, rebalanceEveryMs: 0 };
+const quiet = { agents: 1, clients: 1, thinkMsMin: 100, thinkMsMax: 300, strategy: 'least_loaded' };
+
+/** Remote counters under load, spread over programs that do only what the test says. */
+class Stage {
+  readonly cluster: Cluster;
+  readonly programs: readonly RegistrantProgram[];
+
+  constructor(seed: string, registrants: Partial<RegistrantSettings> = {}, nodes = 3) {
+    const all = { programs: 2, leaseMs, reach: 'all', areFickle: false, remoteAgents: 2, ...registrants } as const;
+    this.cluster = new Cluster(seed, { nodes, registrants: all, faultsMs: 0, settings }, quiet).begin();
+    this.programs = this.#all.programs;
+    this.#all.awaitActive(10_000);
+    this.getOn();
+  }
+
+  get #all(): RegistrantPrograms {
+    return this.cluster.simulation.registrants as RegistrantPrograms;
+  }
+
+  ask(operation: Operation) {
+    return this.cluster.ask(this.cluster.leader, operation);
+  }
+
+  view(agent = 'remote-1'): AgentView {
+    return (this.ask({ type: 'agent', agent, consistency: 'leader' }) as { result: AgentView }).result;
+  }
+
+  containerOf(agent = 'remote-1'): string | undefined {
+    return this.view(agent).remote?.containerName;
+  }
+
+  programOf(agent = 'remote-1'): RegistrantProgram {
+    const name = this.containerOf(agent);
+    return this.programs.find(({ registration }) => registration.name === name) as RegistrantProgram;
+  }
+
+  /** Waits until every remote agent has acknowledged more tasks. */
+  getOn(): void {
+    for (const agent of this.cluster.simulation.remoteCounters?.agents ?? []) this.cluster.progress(2, 30_000, agent);
+  }
+
+  until(what: string, condition: () => boolean): void {
+    for (let look = 0; !condition(); look++) {
+      if (look === 150) throw this.cluster.world.failure(`not in time: ${what}`);
+      this.cluster.world.runFor(200);
+    }
+  }
+
+  /** A program registers again with other properties. */
+  change(program: RegistrantProgram | undefined, changes: Partial<Registration>): void {
+    const registration = Object.assign(program?.registration as Registration, changes);
+    expect(this.ask({ type: 'register', registration, owner: registration.name })).toMatchObject({ ok: true });
+  }
+
+  deploy(name: string, changes: Partial<OperationOf<'deploy'>> = {}) {
+    return this.ask(deployment(name, { agentType: 'remote', remote: true, ...changes }));
+  }
+
+  /** All programs return, and every task and state is judged. */
+  finish(...deployed: string[]): void {
+    for (const agent of deployed) this.ask({ type: 'delete', agent });
+    for (const program of this.programs) program.isUp = true;
+    this.cluster.simulation.healAll();
+    this.cluster.simulation.judge();
+  }
+}
+
+describe('failures around remote agents', () => {
+  test('the agents of a silent registrant go on in another, and wait with a reason once all are silent', () => {
+    const stage = new Stage('silent');
+    const first = stage.programOf();
+    first.crash();
+    stage.getOn();
+    const second = stage.programOf();
+    expect(second).not.toBe(first);
+    second.crash();
+    const reason = 'no container can take it: program-1 is inactive; program-2 is inactive';
+    stage.until('that the agent waits', () => stage.view().reason === reason);
+    expect(stage.view()).toMatchObject({ status: 'pending', remote: { container: undefined } });
+    expect(stage.cluster.world.instances().filter(({ agent }) => agent.startsWith('remote'))).toEqual([]);
+    expect(stage.ask({ type: 'explain', agent: 'remote-1', consistency: 'leader' })).toMatchObject({
+      result: { text: 'it waits for a container: program-1 is inactive; program-2 is inactive' },
+    });
+    first.isUp = true;
+    stage.getOn();
+    expect(stage.programOf()).toBe(first);
+    stage.finish();
+  });
+
+  test('a registrant that deregisters while it still answers loses its agents at once', () => {
+    const stage = new Stage('deregister');
+    const { id: registrant = '', registration } = stage.programOf();
+    stage.ask({ type: 'deregister', registrant, owner: registration.name });
+    stage.getOn();
+    expect(stage.view().reason).toBe(`its container ${registration.name} deregistered`);
+    expect(stage.view().remote?.container).not.toBe(registrant);
+    stage.finish();
+  });
+
+  test('a registrant that has forgotten an agent gets it again in the same epoch', () => {
+    const stage = new Stage('forgotten');
+    const { epoch } = stage.view();
+    const program = stage.programOf();
+    program.crash();
+    program.isUp = true;
+    stage.getOn();
+    expect(stage.view()).toMatchObject({ epoch, status: 'active' });
+    stage.finish();
+  });
+
+  test('an agent stays in its registrant when its host is drained, dies or is cut off', () => {
+    const stage = new Stage('hosts', { reach: 'someRouted' }, 5);
+    const { world } = stage.cluster;
+    const container = stage.containerOf();
+    type Act = (node: string) => unknown;
+    const faults: [strike: Act, mend: Act][] = [
+      [(node) => stage.ask({ type: 'drain', node }), (node) => stage.ask({ type: 'undrain', node })],
+      [(node) => world.crash(node), (node) => world.restart(node)],
+      [(node) => world.partition([[node], world.nodes.filter((other) => other !== node)]), () => world.heal()],
+    ];
+    for (const [strike, mend] of faults) {
+      const { host = '' } = stage.view();
+      strike(host);
+      world.runFor(6_000);
+      stage.getOn();
+      expect(stage.view().host).not.toBe(host);
+      expect(stage.containerOf()).toBe(container);
+      mend(host);
+      world.runFor(5_000);
+    }
+    stage.finish();
+  });
+});
+
+describe('the placement of remote agents', () => {
+  test('capabilities, resources and room decide, and the preferred registrant goes first', () => {
+    const stage = new Stage('needs', { remoteAgents: 1 });
+    const [one, two] = stage.programs;
+    stage.change(one, { capabilities: ['gpu=2'], resources: { memory_limit: 1e9 } });
+    stage.change(two, { resources: { agents: 2 } });
+    const constraints = { resources: { memory: 600 } };
+    stage.deploy('large', { capabilities: ['gpu>=2'], constraints });
+    expect(stage.view('large')).toMatchObject({ capabilities: ['gpu>=2'], remote: { containerName: 'program-1' } });
+    expect(stage.deploy('larger', { constraints })).toMatchObject({
+      error: { code: 'agentUnplaceable', message: expect.stringContaining('program-1: lacks 200 MB of memory') },
+    });
+    expect(stage.deploy('old', { protocol: 'earlier' })).toMatchObject({ error: { code: 'agentUnplaceable' } });
+    expect(stage.deploy('lone', { partition: 'autonomous' })).toMatchObject({ error: { code: 'commandInvalid' } });
+    stage.deploy('fond', { count: 4, preferredContainer: 'program-2' });
+    const fond = ['fond-1', 'fond-2', 'fond-3', 'fond-4'];
+    const inSecond = ['remote', ...fond].filter((agent) => stage.containerOf(agent) === 'program-2');
+    expect(inSecond).toHaveLength(2);
+    stage.deploy('fonder', { preferredContainer: one?.id });
+    expect(stage.containerOf('fonder')).toBe('program-1');
+    stage.finish('large', 'fonder', ...fond);
+  });
+
+  test('an operator moves an agent to a named registrant or to any other, but not into a silent one', () => {
+    const stage = new Stage('moves');
+    const first = stage.programOf();
+    const move = (container?: string) =>
+      stage.ask({ type: 'migrate', agent: 'remote-1', ...(container && { container }) });
+    expect(move()).toMatchObject({ ok: true });
+    const second = stage.programOf();
+    expect(second).not.toBe(first);
+    expect(move(first.registration.name)).toMatchObject({ result: { agent: { remote: { container: first.id } } } });
+    second.crash();
+    // The lease still runs, so only the start shows that the registrant is gone.
+    expect(move(second.id)).toMatchObject({ error: { code: 'migrationFailed' } });
+    stage.getOn();
+    expect(stage.programOf()).toBe(first);
+    stage.cluster.world.runFor(2 * leaseMs);
+    expect(move()).toMatchObject({ error: { code: 'containerNotEligible' } });
+    stage.finish();
+  });
+
+  test('a rebalance gives a registrant that has returned its share', () => {
+    const stage = new Stage('rebalance', { remoteAgents: 4 });
+    const { registration } = stage.programOf();
+    const count = () => [1, 2, 3, 4].filter((n) => stage.containerOf(`remote-${n}`) === registration.name).length;
+    const program = stage.programOf();
+    program.crash();
+    stage.until('that its agents have left', () => count() === 0);
+    stage.getOn();
+    program.isUp = true;
+    stage.until('that a rebalance would move two', () => {
+      const view = stage.ask({ type: 'rebalance', consistency: 'leader' }) as Outcome<'rebalance'>;
+      return view.ok && view.result.containers?.moves.length === 2;
+    });
+    stage.ask({ type: 'orderRebalance', wish: 'now' });
+    stage.until('that both have two agents', () => count() === 2);
+    stage.finish();
+  });
+
+  test('the agents of a group move to a registrant that meets its new requirements', () => {
+    const stage = new Stage('group', { remoteAgents: 1 });
+    stage.change(stage.programs[0], { capabilities: ['disk'] });
+    stage.change(stage.programs[1], { capabilities: ['gpu'] });
+    const group = { type: 'setGroup', group: 'g', agentType: 'remote', replicas: 2, strategy: 'least_loaded' } as const;
+    const areIn = (...names: string[]) =>
+      ['g-1', 'g-2']
+        .map((agent) => stage.view(agent)?.remote?.containerName)
+        .sort()
+        .join() === names.join();
+    stage.ask({ ...group, holders: 3, capabilities: ['disk'] });
+    stage.until('that both are with the disk', () => areIn('program-1', 'program-1'));
+    stage.ask({ ...group, holders: 3, capabilities: ['gpu'] });
+    stage.until('that both are with the gpu', () => areIn('program-2', 'program-2'));
+    stage.ask({ type: 'deleteGroup', group: 'g' });
+    stage.finish();
+  });
+});
