@@ -1,11 +1,10 @@
 import { Planner } from '../../../strategies/planner/planner.ts';
 import { type Move, type MoveCost, planRebalance, type RebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { Scales } from '../../../strategies/planner/scales.ts';
-import { Usage } from '../../../strategies/usage.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
-import { registrantCandidate, registrantName } from '../state-machine/remote-placement.ts';
+import { registrantCandidate, registrantProfile } from '../state-machine/remote-placement.ts';
 
 const activeIn = ({ registrants }: ClusterState): Registrant[] =>
   [...registrants.values()].filter(({ state }) => state === 'active');
@@ -26,13 +25,11 @@ export function planRegistrantMoves(
   const planner = new Planner();
   const preferring = new Set<string>();
   for (const registrant of activeIn(state)) {
-    const { agents: _, used, portsUsed, byType, agentIds, ...profile } = registrantCandidate(registrant, new Usage());
-    planner.setNode(profile);
+    planner.setNode(registrantProfile(registrant));
     for (const { id, type, remote } of state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds)) {
       if (remote === undefined) continue;
       planner.reserve(id, registrant.id, registrantNeedOf(type, remote));
-      if ([registrant.id, registrantName(state, registrant.id)].includes(remote.preferredContainer ?? ''))
-        preferring.add(id);
+      if ([registrant.id, registrant.name].includes(remote.preferredContainer ?? '')) preferring.add(id);
     }
   }
   const costOf = costs();

@@ -20,7 +20,8 @@ export class Registry {
     this.#logUpgrade = logUpgrade;
   }
 
-  #view({ secret: _, ...registrant }: Registrant): RegistrantView {
+  #view(record: Registrant): RegistrantView {
+    const { secret: _, ...registrant } = record;
     const { state } = this.#decisions;
     const viaNames = registrant.via.map((node) => nameOf(state, node));
     const there = state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds);

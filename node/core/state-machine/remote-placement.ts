@@ -1,5 +1,6 @@
 import type { Amounts, Candidate } from '../../../strategies/candidate.ts';
 import { whyInfeasible } from '../../../strategies/feasibility.ts';
+import type { NodeProfile } from '../../../strategies/planner/slot.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Usage } from '../../../strategies/usage.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
@@ -26,19 +27,20 @@ const typePrefix = 'type:';
 export const registrantName = (state: ClusterState, id: string): string => state.registrants.get(id)?.name ?? id;
 
 /** Converts the resources of a registration to the units of nodes: thousandths of a core, and MB. */
-function capacityOf({ agents: _, cpu_count: cores, memory_limit: bytes, ...others }: Registrant['resources']): Amounts {
+function capacityOf(resources: Registrant['resources']): Amounts {
+  const { agents: _, cpu_count: cores, memory_limit: bytes, ...others } = resources;
   const all = { ...others, ...(cores && { cpu: cores * 1_000 }), ...(bytes && { memory: bytes / 1e6 }) };
   const whole = Object.entries(all).map(([name, amount]) => [name, Math.floor(amount)] as const);
   return Object.fromEntries(whole.filter(([, amount]) => amount > 0));
 }
 
 /** A registrant as the strategies see it, from the log alone. The texts in its metadata are its labels and its site. */
-export function registrantCandidate(registrant: Registrant, usage: Usage): Candidate {
+export function registrantProfile(registrant: Registrant): NodeProfile {
   const { id, name, protocol, capabilities, resources, metadata } = registrant;
   const texts = Object.entries(metadata).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
   const labels = Object.fromEntries(texts);
   const size = protocol === 'earlier' ? sizeCapabilities('=', resources['cpu_count'], resources['memory_limit']) : [];
-  const candidate = {
+  return {
     node: id,
     name,
     site: labels['site'] ?? '',
@@ -47,13 +49,14 @@ export function registrantCandidate(registrant: Registrant, usage: Usage): Candi
     labels,
     capacity: capacityOf(resources),
     agentsMax: Math.floor(resources['agents'] ?? agentsMaxDefault),
-    agents: 0,
     draining: false,
     cpu: 0,
-    holdsState: false,
   };
-  return withUsage(candidate, usage);
 }
+
+/** The same with the agents in it. */
+export const registrantCandidate = (registrant: Registrant, usage: Usage): Candidate =>
+  withUsage({ ...registrantProfile(registrant), agents: 0, holdsState: false }, usage);
 
 /** Why a registrant cannot take an agent with these requirements, according to the log; undefined when it can. */
 export function whyUnfit(state: ClusterState, agent: AgentRecord, wanted: RemoteSpec, registrant: Registrant) {

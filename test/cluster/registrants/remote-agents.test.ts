@@ -24,7 +24,10 @@ class Clients {
   async #work(agent: string): Promise<void> {
     for (let sum = 1; !this.#isOver; sum++, await delay(5)) {
       const task = { id: `${agent}-${sum}`, payload: { add: 1 } };
-      expect(await this.#testbed.ask('POST', `/agents/${agent}/tasks`, task, 60_000)).toMatchObject({ result: sum });
+      const { result } = (await this.#testbed.ask('POST', `/agents/${agent}/tasks`, task, 60_000)) as {
+        result: number;
+      };
+      if (result !== sum) throw new Error(`${agent} answered its task number ${sum} with ${result}`);
       this.sums.set(agent, sum);
     }
   }

@@ -58,7 +58,8 @@ class Stage {
   /** A program registers again with other properties. */
   change(program: RegistrantProgram | undefined, changes: Partial<Registration>): void {
     const registration = Object.assign(program?.registration as Registration, changes);
-    expect(this.ask({ type: 'register', registration, owner: registration.name })).toMatchObject({ ok: true });
+    const outcome = this.ask({ type: 'register', registration, owner: registration.name });
+    if (!outcome.ok) throw this.cluster.world.failure(outcome.error.message);
   }
 
   deploy(name: string, changes: Partial<OperationOf<'deploy'>> = {}) {
