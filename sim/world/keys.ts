@@ -100,7 +100,8 @@ export class WorldKeys implements Observer {
 
   #mayConnect(from: NodeId, to: NodeId): boolean {
     const [dialler, listener] = [this.#machine(from).inUse, this.#machine(to).inUse];
-    const { key = '' } = dialler.network.findLast((own) => listener.network.some((one) => one.key === own.key)) ?? {};
+    const known = [...listener.network.map(({ key }) => key), ...listener.former];
+    const { key = '' } = dialler.network.findLast((own) => known.includes(own.key)) ?? {};
     if (mayConnect(dialler, key, to) && mayConnect(listener, key, from)) {
       this.#connections.set(pairOf(from, to), key);
       return true;

@@ -448,7 +448,7 @@ export class FakeNode {
         ticketKeys: () => [new Uint8Array(32).fill(7)],
         currentKeys: () => ({ networkKey: undefined, tokenPublicKeysPem: tokenPublicKeyPem }),
         networkGeneration: 0,
-        origin: '',
+        origin: 'f'.repeat(64),
       },
       builtinTypes: new Map([['counter', 'export default { builtin: true };']]),
       log: (text, details) => void this.logged.push(JSON.stringify({ text, ...details })),

@@ -23,12 +23,13 @@ const pollMsMin = 50;
 const askedTogether = 3;
 const fleetPollMs = 400;
 const requestTimeoutMs = 1_000;
+const dismissedWithinMs = 10_000;
 export const timeoutMsDefault = 60_000;
 const logLinesShown = 15;
 
 /** The fields of `GET /api/v1/cluster/status` that are needed here. */
 export type StatusNode = Pick<StatusView['nodes'][number], 'id' | 'name' | 'admin' | 'status' | 'membership'> &
-  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents'> & { plain_api?: boolean };
+  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents' | 'removed'> & { plain_api?: boolean };
 export interface Status {
   cluster: string;
   mode: StatusView['mode'];
@@ -109,8 +110,26 @@ async function fetchNetworkKey({ fleet, home, count, signal }: BringUpOptions): 
   const mustWake = running === 0 && nodes.length > 0 && nodes.length === highest && count > highest;
   const revived = mustWake ? (await fleet.up(highest, undefined, signal, isHealthy)).revived : [];
   if (mustWake) await waitForMembers({ fleet, home, ...(signal && { signal }) });
+  await dismissRemoved(fleet, home);
   await refreshNetworkKey(home, await fleet.list());
   return revived;
+}
+
+/** Starts the nodes that were removed while they were down with the key that they have, so that they learn it and end. */
+async function dismissRemoved(fleet: Fleet, home: Home): Promise<void> {
+  const nodes = await fleet.list();
+  const unaware = nodes.filter((node) => node.state === 'exited' && !isRemoved(node));
+  if (unaware.length === 0 || (await home.tokenPrivateKey()) === undefined) return;
+  const members = (await askAny(nodes, await signToken(home)))?.nodes ?? [];
+  const isOut = (name: string): boolean => {
+    const namesakes = members.filter((member) => member.name === name);
+    return namesakes.some(({ removed }) => removed) && !namesakes.some(({ membership }) => membership === 'alive');
+  };
+  const names = unaware.map(({ name }) => name).filter(isOut);
+  for (const name of names) await fleet.start(name);
+  const deadline = performance.now() + dismissedWithinMs;
+  const isRunning = ({ name, state }: FleetNode): boolean => names.includes(name) && state === 'running';
+  while (performance.now() < deadline && (await fleet.list()).some(isRunning)) await delay(fleetPollMs);
 }
 
 /**

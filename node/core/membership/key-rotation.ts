@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { type KeyRing, newestOf, ringOfFile, verifyingKeys } from '../model/access/keys.ts';
+import { type KeyRing, newestOf, removedInRingMax, ringOfFile, verifyingKeys } from '../model/access/keys.ts';
 import { hasUnusedKeys, isKeyHolder, keyHolders, lackingNetworkKey } from '../state-machine/access/key-apply.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
@@ -71,11 +71,11 @@ export class KeyRotation {
     const { held: _, due: __, ...keys } = state.keys;
     const { origin, network } = keys.network.length > 0 ? keys : this.#ring;
     const behind = lackingNetworkKey(state);
-    const ring: KeyRing = { ...keys, origin, network, cluster: out.cluster, index: state.index, behind };
+    const removed = [...state.admissions.removals.keys()].slice(-removedInRingMax);
+    const ring: KeyRing = { ...keys, origin, network, cluster: out.cluster, index: state.index, behind, removed };
     if (contentOf(ring) === contentOf(this.#ring)) return;
     this.#ring = ring;
-    // A removed node is shut out by other means, which tell it why.
-    out.push({ type: 'keepKeys', ring, members: [...keyHolders(state), ...state.admissions.removals.keys()] });
+    out.push({ type: 'keepKeys', ring, members: [...keyHolders(state), ...removed] });
   }
 
   /** A node that reads the log from its beginning passes keys that were retired long ago. */

@@ -13,6 +13,7 @@ import {
   type KeyFiles,
   networkKeyFile,
   newNetworkKey,
+  originOf,
   publicKeysFile,
   readNetworkKey,
   readPublicKeys,
@@ -59,7 +60,7 @@ export class KeyStore {
   }
 
   get origin(): string {
-    return this.#ring.origin;
+    return this.#ring.origin || originOf(undefined);
   }
 
   get forNode(): KeysInit {

@@ -52,7 +52,8 @@ export class KeyGuard {
       protect: (stream, options) => {
         const connection = stream as MultiaddrConnection;
         if (connection.direction === 'outbound') return encryptWith(this.#keyToDial(connection), connection, options);
-        return encryptWithAny(this.#newestFirst, connection, options, (key) => this.#keyOf.set(connection, key));
+        const keys = [...this.#newestFirst, ...this.#ring.former];
+        return encryptWithAny(keys, connection, options, (key) => this.#keyOf.set(connection, key));
       },
     });
   }

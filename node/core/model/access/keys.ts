@@ -8,6 +8,7 @@ export const networkKeysMax = 16;
 /** A forged token is checked against every signing key. */
 export const signingKeysMax = 4;
 export const retiredKeysMax = 256;
+export const removedInRingMax = 64;
 
 /** An Ed25519 public key: SPKI in base 64, as in the body of its PEM. */
 export const publicKeyPattern = /^MCowBQYDK2VwAyEA[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
@@ -29,6 +30,8 @@ export interface KeySet {
   /** Fingerprint of the first network key, by which a data directory recognises the later ones. */
   readonly origin: string;
   readonly network: readonly Key[];
+  /** Retired network keys that a removed node may have. They only serve to tell it that it is removed. */
+  readonly former: readonly string[];
   /** Earlier generations of the network key may be in the hands of a removed node or a thief. */
   readonly trustedFrom: number;
   /** Empty until the first rotation of this kind: the nodes' files decide until then. */
@@ -49,6 +52,7 @@ export const noKeys: ClusterKeys = {
   revision: 0,
   origin: '',
   network: [],
+  former: [],
   trustedFrom: 0,
   signing: [],
   retired: [],
@@ -61,12 +65,14 @@ export interface KeyRing extends KeySet {
   readonly index: number;
   /** The members that may still lack the newest network key. Only they may connect with an older one. */
   readonly behind: readonly NodeId[];
+  /** The nodes that were removed last. They may end a handshake, after which the transport shuts them out. */
+  readonly removed: readonly NodeId[];
 }
 
 /** The ring of a node that knows only its key file; without `network`, that of a cluster that is open to all. */
 export function ringOfFile(network?: { origin: string; generation: number; key: string }): KeyRing {
   const { held: _, ...none } = noKeys;
-  const ring = { ...none, cluster: '', index: 0, behind: [] };
+  const ring = { ...none, cluster: '', index: 0, behind: [], removed: [] };
   if (network === undefined) return ring;
   const { origin, generation, key } = network;
   return { ...ring, origin, network: [{ generation, key, revision: 0, madeMs: 0 }] };
@@ -83,8 +89,9 @@ export function withKeyFile(stored: KeyRing | undefined, file: KeyRing): KeyRing
 }
 
 /** Whether a node with this ring accepts a connection that a peer has made with this network key. */
-export function mayConnect({ network, behind }: KeyRing, key: string, peer: NodeId): boolean {
+export function mayConnect({ network, behind, former, removed }: KeyRing, key: string, peer: NodeId): boolean {
   const at = network.findIndex((one) => one.key === key);
+  if (removed.includes(peer)) return at !== -1 || former.includes(key);
   return at !== -1 && (at === network.length - 1 || behind.includes(peer));
 }
 

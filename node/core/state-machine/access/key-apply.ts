@@ -63,6 +63,11 @@ function withinLimit(state: ClusterState, network: readonly Key[]): readonly Key
   return network.filter((key) => key !== dropped);
 }
 
+function withNewestNetworkKey({ keys, admissions }: ClusterState): ClusterKeys {
+  const older = admissions.removals.size === 0 ? [] : keys.network.slice(0, -1).map(({ key }) => key);
+  return { ...keys, network: keys.network.slice(-1), former: [...keys.former, ...older].slice(-networkKeysMax) };
+}
+
 /** Adds the signing keys that only a file has to those of the log, as the oldest. */
 function withFileKeys({ signing, retired }: ClusterKeys, inUse: readonly string[]): Key[] {
   const fromFile = inUse.filter((key) => !retired.includes(key) && !signing.some((one) => one.key === key));
@@ -127,7 +132,7 @@ export const keyAppliers = {
     const { generation } = newest;
     const revision = keys.revision + 1;
     if (kind === 'network') {
-      state.keys = { ...keys, revision, network: [newest], trustedFrom: generation };
+      state.keys = { ...withNewestNetworkKey(state), revision, trustedFrom: generation };
       return retiredEvent(kind, generation, 'no node connects with them');
     }
     const older = withFileKeys(keys, inUse).slice(0, -1);
@@ -146,7 +151,7 @@ export const keyAppliers = {
     const held = keyHolders(state).map((node) => [node, confirmed.has(node) ? revision : (keys.held[node] ?? 0)]);
     state.keys = { ...keys, held: Object.fromEntries(held) };
     if (hasUnusedKeys(state)) {
-      state.keys = { ...state.keys, network: keys.network.slice(-1) };
+      state.keys = withNewestNetworkKey(state);
       return retiredEvent('network', newestOf(keys.network), 'every member has the newest');
     }
     const behind = holdersBelow(state, revision).length;
