@@ -65,6 +65,27 @@ export const membership: readonly Mutant[] = [
     foundAfter: 37,
   },
   {
+    name: 'old-key-retired-without-the-absent',
+    area,
+    what: 'An older network key is retired when the living members have the newest, so one that is down is locked out.',
+    file: 'node/core/state-machine/access/key-apply.ts',
+    edits: [
+      {
+        from: '(node) => (state.keys.held[node] ?? 0) < revision',
+        to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
+      },
+    ],
+    foundAfter: 1,
+  },
+  {
+    name: 'removal-keeps-the-network-key',
+    area,
+    what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
+    file: 'node/core/state-machine/access/removal-apply.ts',
+    edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
+    foundAfter: 1,
+  },
+  {
     name: 'uses-checked-before-the-log',
     area,
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',

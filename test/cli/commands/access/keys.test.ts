@@ -1,0 +1,71 @@
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { type Home, keyFiles, openHome } from '../../../../node/cli/local-cluster/home.ts';
+import { publicHalfOf } from '../../../../node/cli/local-cluster/home-keys.ts';
+import type { KeysView } from '../../../../node/core/model/access/keys.ts';
+import { atNode } from '../../run.ts';
+
+const here = atNode();
+let home: Home;
+let view: KeysView;
+
+/** The fake node lists the signing key of a new home, and adds those that it is sent. */
+beforeEach(async ({ task }) => {
+  vi.stubEnv('CONCLAVE_HOME', join(here.directory, task.id));
+  home = openHome(join(here.directory, task.id, 'conclave'));
+  expect((await here.conclave('keys', 'make')).out).toContain(join(home.directory, 'secrets', 'network.key'));
+  const publicKey = publicHalfOf((await home.tokenPrivateKey()) ?? '');
+  view = { network: [], signing: [{ generation: 1, madeMs: 0, publicKey }], due: undefined, behind: [] };
+  here.node.answers.keys = () => view;
+  here.node.answers.rotateKey = (asked) => {
+    if (asked.kind === 'signing') view.signing.push({ generation: 2, madeMs: 1, publicKey: asked.publicKey });
+    return view;
+  };
+});
+afterEach(() => vi.unstubAllEnvs());
+
+const changes = (): string[] => here.node.asked.map(({ type }) => type).filter((type) => type !== 'keys');
+
+test('an interrupted rotation of the signing key is completed with the same key', async () => {
+  const before = await home.tokenPrivateKey();
+  view.behind = [{ node: 'n3', name: 'node-3', isAlive: true, lacks: ['signing'] }];
+  const late = await here.conclave('keys', 'rotate', '--timeout', '1');
+  expect([late.code, late.err]).toEqual([124, expect.stringContaining('not confirmed by node-3')]);
+  expect(await home.tokenPrivateKey()).toBe(before);
+  expect((await here.conclave('keys')).out).toMatch(
+    /signing +2 +\S+ +newest +node-3\n.*signing +1 +from a file +accepted/,
+  );
+
+  view.behind = [];
+  // The fake node goes on accepting only the tests' own key, so the last look at the keys fails.
+  await here.conclave('keys', 'rotate');
+  expect(changes()).toEqual(['rotateKey']);
+  expect(publicHalfOf((await home.tokenPrivateKey()) ?? '')).toBe(view.signing[1]?.publicKey);
+  expect(await home.readSecret(keyFiles.nextPrivateKey)).toBeUndefined();
+});
+
+test('an operator without the newest signing key cannot retire their own', async () => {
+  view.signing.push({ generation: 2, madeMs: 1, publicKey: 'of somebody else' });
+  const { code, err } = await here.conclave('keys', 'retire', 'signing');
+  expect([code, changes()]).toEqual([1, []]);
+  expect(err).toMatch(/newest signing key is not in .*Nothing was changed/);
+});
+
+test('no command writes over the keys of another cluster', async () => {
+  const other = join(home.directory, 'other');
+  await mkdir(other);
+  await writeFile(join(other, 'network.key'), 'theirs');
+  const secrets = () => Promise.all(Object.values(keyFiles).map((file) => home.readSecret(file)));
+  const before = await secrets();
+  view.signing = [];
+  for (const words of [['make'], ['rotate'], ['export'], ['export', other]]) {
+    const { code, err } = await here.conclave('keys', ...words);
+    expect([code, err], words.join(' ')).toEqual([1, expect.stringContaining('Nothing was changed')]);
+  }
+  expect([await secrets(), changes()]).toEqual([before, []]);
+  expect([await readdir(other), await readFile(join(other, 'network.key'), 'utf8')]).toEqual([
+    ['network.key'],
+    'theirs',
+  ]);
+});
