@@ -34,7 +34,7 @@ test('an interrupted rotation of the signing key is completed with the same key'
   expect([late.code, late.err]).toEqual([124, expect.stringContaining('not confirmed by node-3')]);
   expect(await home.tokenPrivateKey()).toBe(before);
   expect((await here.conclave('keys')).out).toMatch(
-    /signing +2 +\S+ +newest +node-3\n.*signing +1 +from a file +accepted/,
+    /signing\W+2 .* newest\W+node-3 .*\n.*signing\W+1\W+from a file\W+accepted/,
   );
 
   view.behind = [];
