@@ -45,6 +45,8 @@ import { inParallel } from './parallel.ts';
 import { explainRefusal } from './refusal.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
 
+/** The host name at which agent containers of the earlier system look for their manager. */
+const earlierManagerName = 'app';
 const inFlightMax = 8;
 const portFirstDefault = 8_000;
 /** Exit code of a node that rejected its settings. */
@@ -384,8 +386,9 @@ class ContainerFleet implements DockerFleet {
     try {
       await this.#putSecrets(container.id, secrets);
       if (plan.hostSettings.nodeName === undefined) await this.#attach(container.id, number);
+      const EndpointConfig = { Aliases: programs.earlierApi ? [earlierManagerName] : [] };
       for (const name of new Set(programs.discover))
-        await this.engine.getNetwork(name).connect({ Container: container.id });
+        await this.engine.getNetwork(name).connect({ Container: container.id, EndpointConfig });
       await container.start();
     } catch (error) {
       // The node never ran, so no other node relies on it.

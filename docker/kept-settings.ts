@@ -45,7 +45,8 @@ export function describeKept({ cluster, programs, kept, taking, remedy }: KeptSe
   const told = [...options, ...Object.entries(given(settingNames))];
   const isKeptBy = ({ variables }: KeptNode, [name, value]: [string, string]): boolean =>
     sorted(variables[name]) !== sorted(value);
-  const wordOf = ([name]: [string, string]): string => optionOf[name] ?? name;
+  const wordOf = ([name, value]: [string, string]): string =>
+    optionOf[name]?.replace('--', value === 'off' ? '--no-' : '--') ?? name;
   const nodes = kept.filter((node) => node.hasBase === false || told.some((one) => isKeptBy(node, one)));
   if (nodes.length === 0) return '';
   const more = nodes.length > toldMax ? ` and ${nodes.length - toldMax} more` : '';
