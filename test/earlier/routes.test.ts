@@ -147,6 +147,7 @@ describe('agents', () => {
     [{ deployment_strategy: 'capability_based', agent_type: 'risk' }, 'least_loaded', undefined],
     [{ deployment_strategy: 'capability_based', constraints: { min_cpu: 8 } }, 'least_loaded', undefined],
     [{ deployment_strategy: 'affinity_based', agent_type: 'risk' }, 'affinity_based', 'plain'],
+    [{ preferred_container: 'long-gone' }, 'least_loaded', undefined],
     [{ resource_requirements: { preferred_gpu: true } }, 'least_loaded', 'gpu'],
     [{ deployment_strategy: 'resource_based', preferred_container: 'plain' }, 'least_loaded', 'plain'],
   ])('%j is placed by %s, and prefers %s', async (body, strategy, preferredContainer) => {

@@ -34,7 +34,8 @@ async function send({ api, caller, query, body }: Call) {
   const payload = objectIn(body, parseExactly);
   const to = target === '' ? { broadcast: true as const } : await addressOf(api, target);
   const { id } = await sendMessage(api, caller, { from, to, type, payload });
-  return { message_id: type === 'event' ? 'event_broadcast' : id };
+  // The hub's id is a time and a UUID.
+  return { message_id: type === 'event' ? 'event_broadcast' : id.slice(id.indexOf('-') + 1) };
 }
 
 /** The routes of the hub. */

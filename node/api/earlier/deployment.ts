@@ -91,7 +91,11 @@ function fits(container: RegistrantView, { capabilities }: Deployment): boolean 
 
 /** The container that the request prefers; undefined if all that fit are equally good. Throws a `Refusal`. */
 function preferenceOf(deployment: Deployment, containers: readonly RegistrantView[]): string | undefined {
-  if (deployment.preferred_container) return deployment.preferred_container;
+  const { preferred_container: wish } = deployment;
+  // The earlier system ignored the field, so its clients may send an id that is long gone.
+  const preferred =
+    containers.find(({ id }) => id === wish) ?? containers.find((one) => isActive(one) && one.name === wish);
+  if (preferred !== undefined) return preferred.id;
   const { score = () => 0 } = earlierStrategies.get(deployment.deployment_strategy) ?? {};
   const fitting = containers.filter((container) => fits(container, deployment));
   const scored = fitting.flatMap((container) => {

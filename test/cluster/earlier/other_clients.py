@@ -2,6 +2,7 @@
 
 from collections import Counter
 from urllib.parse import urlencode
+from uuid import UUID
 
 from manager import CLUSTER, Session, call, check, ok
 
@@ -30,7 +31,7 @@ def live_distributed():
     check(all(answer["success"] for answer in answers), "both deployments")
     source, target = (answer["agent_id"] for answer in answers)
     query = urlencode({"source_container": source, "target_container": target, "message_type": "analysis_request"})
-    check(session.post(f"/communication/message?{query}", {"symbol": "MSFT"})["message_id"], "the message's id")
+    UUID(session.post(f"/communication/message?{query}", {"symbol": "MSFT"})["message_id"])
 
 
 def distributed_integration():
