@@ -32,6 +32,7 @@ describe('the routes', () => {
       machine: 'm1',
       capabilities: ['gpu'],
       membership: 'alive',
+      removed: false,
       reachable: true,
       status: 'active',
       voter: true,
