@@ -62,7 +62,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
-    foundAfter: 37,
+    foundAfter: 6,
   },
   {
     name: 'old-key-retired-without-the-absent',
