@@ -1,7 +1,6 @@
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { originOf } from './runtime/network/key-files.ts';
 
 /** Thrown when the data directory cannot be used; the directory is unchanged. */
 export class DataDirectoryError extends Error {
@@ -48,13 +47,12 @@ const unusable = (what: string, error: unknown): DataDirectoryError =>
  * Makes sure that the directory exists and belongs to this cluster's network: the directory keeps a fingerprint of the
  * cluster's first network key, which the later ones name. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
  */
-export async function claimDataDirectory(directory: string, networkKey: Uint8Array | undefined): Promise<void> {
+export async function claimDataDirectory(directory: string, fingerprint: string): Promise<void> {
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 });
   } catch (error) {
     throw unusable(`The data directory ${directory} cannot be made`, error);
   }
-  const fingerprint = originOf(networkKey);
   const file = join(directory, 'network');
   const known = await readIfThere(file);
   if (known === seal(fingerprint)) return;

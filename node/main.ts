@@ -5,6 +5,7 @@ import { basename, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
+import { checkPublicKeys } from './api/bearer.ts';
 import type { earlierApi } from './api/earlier/earlier-api.ts';
 import type { Extension } from './api/earlier/extension.ts';
 import { reportJson } from './api/json/views.ts';
@@ -22,13 +23,14 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { readInvitation } from './invitation-settings.ts';
-import { readKeyFiles, warnOfRefusedKey } from './key-settings.ts';
+import { readKeyFiles } from './key-settings.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
 import { KeyStore } from './runtime/keys/key-store.ts';
+import { warnOfRefusedKey } from './runtime/keys/refusal-log.ts';
 import { KeyRingDamaged } from './runtime/keys/ring-file.ts';
 import { LiveHost } from './runtime/live-host.ts';
 import { LoadProbe } from './runtime/load-probe.ts';
@@ -38,6 +40,7 @@ import { checkNoOriginalRuns, OriginalRuns } from './runtime/network/copied-dire
 import { namesAt } from './runtime/network/dns-servers.ts';
 import { IdentityDamaged, identityFileName, loadIdentity } from './runtime/network/identity.ts';
 import { attemptText } from './runtime/network/join-attempt.ts';
+import { originOf, readNetworkKey } from './runtime/network/key-files.ts';
 import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-message.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
@@ -149,13 +152,13 @@ const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
   const { dataDirectory, onDamage, join: joinAddresses } = environment;
-  const keyFiles = await readKeyFiles(environment);
+  const keyFiles = await readKeyFiles(environment, { networkKey: readNetworkKey, publicKeys: checkPublicKeys });
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
-  await claimDataDirectory(dataDirectory, keyFiles.networkKey);
+  await claimDataDirectory(dataDirectory, originOf(keyFiles.networkKey));
   const keys = await KeyStore.open(dataDirectory, keyFiles);
   const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
   const rejoins = onDamage === 'rejoin';
@@ -295,6 +298,14 @@ function reportEngine(reason: string | undefined, reportEvent: ReportEvent): voi
   });
 }
 
+function capabilitiesOf(environment: Environment): string[] {
+  const { interpreters, containers } = environment;
+  const programs = [...interpreters.keys()].map(interpreterCapability);
+  const images = (containers?.images ?? []).map(imageCapability);
+  const places = environment.discovery ? placesOf(environment.discovery).map((place) => `discovery:${place}`) : [];
+  return [...environment.capabilities, ...programs, ...images, ...places];
+}
+
 function createHost(
   environment: Environment,
   parts: Parts,
@@ -304,11 +315,8 @@ function createHost(
 ): LiveHost {
   const { transport, store, keys, records, rejoin } = parts;
   const { name, announce, site, machine, adminUrl: admin, agentsMax, join: addresses, expect } = environment;
-  const { interpreters, containers, offer } = environment;
-  const programs = [...interpreters.keys()].map(interpreterCapability);
-  const images = (containers?.images ?? []).map(imageCapability);
-  const places = environment.discovery ? placesOf(environment.discovery).map((place) => `discovery:${place}`) : [];
-  const capabilities = [...environment.capabilities, ...programs, ...images, ...places];
+  const { offer } = environment;
+  const capabilities = capabilitiesOf(environment);
   const host: LiveHost = new LiveHost({
     transport,
     store,
@@ -365,6 +373,7 @@ function createHost(
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
   });
+  warnOfRefusedKey(keys, environment.networkKeyFile, () => readinessOf(host, rejoin).ready, log);
   return host;
 }
 
@@ -539,7 +548,6 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     }, leaveWithinMs).unref();
   };
   await server.listen({ host: environment.adminHost, port: environment.adminPort });
-  warnOfRefusedKey(environment, parts.keys, () => readinessOf(host, rejoin).ready, log);
   await host.start();
   registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);

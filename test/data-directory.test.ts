@@ -3,6 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from '../node/data-directory.ts';
+import { originOf } from '../node/runtime/network/key-files.ts';
+
+const claim = (directory: string, key: Uint8Array | undefined) => claimDataDirectory(directory, originOf(key));
 
 const key = Buffer.from('one network');
 let directory: string;
@@ -14,7 +17,7 @@ beforeEach(async () => {
 afterEach(() => rm(join(directory, '..'), { recursive: true, force: true }));
 
 const claimed = () =>
-  claimDataDirectory(directory, key).then(
+  claim(directory, key).then(
     () => undefined,
     (error: Error) => error,
   );
@@ -30,7 +33,7 @@ describe('a data directory', () => {
   test('a data directory of another network is refused as such', async () => {
     await claimed();
     for (const other of [Buffer.from('another network'), undefined]) {
-      const error = await claimDataDirectory(directory, other).catch((thrown: Error) => thrown);
+      const error = await claim(directory, other).catch((thrown: Error) => thrown);
       expect(error).toBeInstanceOf(DataDirectoryError);
       expect((error as Error).message).toMatch(/another cluster.*Nothing was changed/);
     }

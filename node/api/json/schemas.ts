@@ -3,6 +3,7 @@ import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../core/interface/operation.ts';
 import { taskPattern } from '../../core/interface/operation-check.ts';
 import { accountNamePattern } from '../../core/model/access/account.ts';
+import { publicKeyPattern } from '../../core/model/access/keys.ts';
 import { isolations, partitions } from '../../core/model/agent-spec.ts';
 import { eventLevels } from '../../core/model/event-codes.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../core/model/settings.ts';
@@ -19,6 +20,7 @@ export const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
 /** What each pattern of the schemas asks for, in the words of an error message. */
 export const patternWords: ReadonlyMap<string, string> = new Map([
+  [publicKeyPattern.source, 'an Ed25519 public key: the line between the two markers of its PEM'],
   [idPattern, idWords],
   [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],

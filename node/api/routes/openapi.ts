@@ -17,7 +17,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
   ['Cluster and nodes', /\/cluster\/(status|nodes|invitations|rebalance|plan)/],
   ['Accounts', /\/cluster\/accounts/],
-  ['Tokens', /\/cluster\/token/],
+  ['Tokens and keys', /\/cluster\/(token|keys)/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],

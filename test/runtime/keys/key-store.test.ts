@@ -25,20 +25,20 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true }));
 
 test('a restart keeps retired keys out, and takes a key file that is newer than the ring', async () => {
-  await claimDataDirectory(directory, files.networkKey);
+  await claimDataDirectory(directory, originOf(files.networkKey));
   await (await KeyStore.open(directory, files)).keep(ring({ signing: [keyOf(2, newKey)], retired: [oldKey] }), []);
   const restarted = await KeyStore.open(directory, files);
   expect([restarted.networkGeneration, restarted.tokenKeysPem()]).toEqual([2, publicKeysFile([newKey])]);
 
   const networkKey = networkKeyFile(third.key, { generation: 3, origin });
-  await claimDataDirectory(directory, networkKey);
+  await claimDataDirectory(directory, originOf(networkKey));
   const helped = await KeyStore.open(directory, {
     networkKey,
     tokenPublicKeysPem: publicKeysFile([oldKey, rescueKey]),
   });
   expect(helped.currentKeys()).toEqual({ networkKey, tokenPublicKeysPem: publicKeysFile([rescueKey, newKey]) });
   const foreign = networkKeyFile(third.key, { generation: 3, origin: 'f'.repeat(64) });
-  await expect(claimDataDirectory(directory, foreign)).rejects.toThrow('another cluster');
+  await expect(claimDataDirectory(directory, originOf(foreign))).rejects.toThrow('another cluster');
 });
 
 test('a damaged ring is reported without its content', async () => {

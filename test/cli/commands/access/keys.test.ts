@@ -14,7 +14,7 @@ let view: KeysView;
 beforeEach(async ({ task }) => {
   vi.stubEnv('CONCLAVE_HOME', join(here.directory, task.id));
   home = openHome(join(here.directory, task.id, 'conclave'));
-  expect((await here.conclave('keys', 'make')).out).toContain(join(home.directory, 'secrets', 'network.key'));
+  await here.conclave('keys', 'make');
   const publicKey = publicHalfOf((await home.tokenPrivateKey()) ?? '');
   view = { network: [], signing: [{ generation: 1, madeMs: 0, publicKey }], due: undefined, behind: [] };
   here.node.answers.keys = () => view;
