@@ -28,7 +28,7 @@ export class WaitLog {
     if (lines <= this.#waiting.lines) return;
     this.#waiting.lines = lines;
     const attempts = [...this.#attempts.values()].slice(0, attemptsToldMax);
-    const tried = attempts.length === 0 ? '' : `. Join addresses: ${attempts.join(', ')}`;
+    const tried = attempts.length === 0 ? '' : `. Join addresses: ${attempts.join('; ')}`;
     this.#log(`this node has waited ${(lines * intervalMs) / 1_000} s for ${waitsFor}${tried}`);
   }
 }
