@@ -37,7 +37,10 @@ async function answerOf(server: FastifyInstance, call: CallRequest): Promise<Cal
       if (bytes > callLimits.answerBytesMax) throw tooLarge();
       chunks.push(chunk);
     }
-    const kept = headersIn(response.headers, /^(content-type|allow|retry-after|www-authenticate|etag|conclave-.*)$/);
+    const kept = headersIn(
+      response.headers,
+      /^(content-type|allow|retry-after|www-authenticate|etag|x-request-id|conclave-.*)$/,
+    );
     return { status: response.statusCode, headers: kept, body: Buffer.concat(chunks) };
   } finally {
     response.raw.res.destroy();
