@@ -141,6 +141,11 @@ const admin = [
 ];
 
 describe('roles', () => {
+  it('the server has no route beside those that this matrix tries', () => {
+    const methods = served.server.printRoutes().match(/\b(GET|POST|PUT|PATCH|DELETE)\b/g);
+    expect(methods).toHaveLength(allRoutes.length + kvRoutes.length);
+  });
+
   it('a request without a token has the open routes and no others', async () => {
     const answered: string[] = [];
     for (const route of [...allRoutes, ...kvRoutes]) {
