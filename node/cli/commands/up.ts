@@ -149,7 +149,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
 /** Shows the progress of `work`. `again`: the command that continues after an interruption. */
 async function showing<T>(
   chosen: ChosenFleet,
-  { json, timeoutMs, joinAddress, https = false }: UpOptions,
+  { json, timeoutMs, joinAddress, https }: UpOptions,
   console: Console,
   again: string,
   work: (shared: Omit<BringUpOptions, 'count'>) => Promise<T>,
@@ -161,7 +161,7 @@ async function showing<T>(
   const stopListening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
-    const result = await withHttps(chosen, https, () =>
+    const result = await withHttps(chosen, { https, joinAddress }, () =>
       work({
         fleet,
         home,

@@ -83,7 +83,8 @@ export const members: Phase = {
       return warning(`${up}; several are called ${someOf(twice)}`, 'Give each node its own CONCLAVE_NAME.');
     const hidden = tried.filter(({ id }) => !reached.has(id)).map(({ name, admin }) => `${name} at ${admin}`);
     if (hidden.length > 0) {
-      const advice = 'If clients here are to use these nodes, set CONCLAVE_ADMIN_URL of each to an address that works.';
+      const advice =
+        'If clients here are to use these nodes, set CONCLAVE_ADMIN_URL of each to an address that works. A node with a certificate of its own needs --tls-fingerprint.';
       return warning(`${up}; not reached from here: ${someOf(hidden)}`, advice);
     }
     const drained = nodes.filter(({ status }) => status === 'draining').map(({ name }) => name);

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { findAdminAddress } from '../../../../docker/admin-address.ts';
-import { FleetError } from '../../../../docker/fleet.ts';
+import { FleetError, type JoinAddress } from '../../../../docker/fleet.ts';
 import type * as SelfSigned from '../../../api/self-signed.ts';
 import type { ChosenFleet } from '../../local-cluster/fleet.ts';
 import {
@@ -14,15 +14,15 @@ import { fingerprintOf } from '../../local-cluster/trust.ts';
 import { loadBundle } from '../load-bundle.ts';
 
 /**
- * Runs `start`, which starts nodes. With `isWanted`, a new cluster gets a certificate first, which is removed again if no
+ * Runs `start`, which starts nodes. With `https`, a new cluster gets a certificate first, which is removed again if no
  * node comes of it. Throws `FleetError` for an existing cluster without HTTPS.
  */
 export async function withHttps<T>(
   { fleet, home }: ChosenFleet,
-  isWanted: boolean,
+  { https, joinAddress }: { https?: boolean | undefined; joinAddress?: JoinAddress | undefined },
   start: () => Promise<T>,
 ): Promise<T> {
-  if (!isWanted) return start();
+  if (!https) return start();
   if ((await fleet.list()).some(({ admin }) => admin.startsWith('http:'))) {
     throw new FleetError(
       `Cluster "${fleet.name}" has nodes without HTTPS, which keep the settings that they were created with. Nothing was ` +
@@ -32,7 +32,10 @@ export async function withHttps<T>(
   if (hasCertificate(home.directory)) return start();
   const { makeSelfSigned } = await loadBundle<typeof SelfSigned>('self-signed.mjs');
   const published = 'engine' in fleet ? [(await findAdminAddress(fleet.engine)).host] : [];
-  await writeCertificate(home.directory, await makeSelfSigned([hostname(), ...published]));
+  await writeCertificate(
+    home.directory,
+    await makeSelfSigned([hostname(), ...(joinAddress ? [joinAddress.host] : []), ...published]),
+  );
   await trustHome(home.directory);
   try {
     return await start();
