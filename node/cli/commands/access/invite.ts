@@ -20,6 +20,7 @@ import { CommandRefused } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { printable } from '../../output/printable.ts';
 import type { StatusJson } from '../status.ts';
+import { clusterNameDefault } from '../up.ts';
 
 const validMsDefault = 3_600_000;
 const loopback = new Set(['127.0.0.1', '::1', 'localhost']);
@@ -108,10 +109,11 @@ async function findAddresses(client: Client, cluster: string): Promise<string[]>
     const votersFirst = members.sort((a, b) => Number(b.voter) - Number(a.voter));
     return votersFirst.flatMap(({ address }) => address ?? []).slice(0, invitationAddressesMax);
   }
+  const option = cluster === clusterNameDefault ? '' : ` --name ${cluster}`;
   throw new CommandRefused(
     `Other hosts cannot reach ${hidden.map(({ name }) => name).join(', ')}: ${first.name} is only at ` +
       `${first.addresses.map(addressText).join(', ')}. No invitation was made. Start a new cluster with "conclave up ${members.length} ` +
-      `--join-address <this host>:7000". To keep this one, run "conclave kill ${first.name}" and then that command, for one ` +
+      `--join-address <this host>:7000${option}". To keep this one, run "conclave kill ${first.name}${option}" and then that command, for one ` +
       'node after the other. Nodes that "up" did not start need CONCLAVE_LISTEN and CONCLAVE_ANNOUNCE.',
   );
 }
