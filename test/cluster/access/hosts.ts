@@ -86,18 +86,18 @@ class StrictLoad {
     }
   }
 
-  /** Resolves when every agent has answered a task that was sent after this call. */
-  async goesOn(): Promise<void> {
-    const before = new Map(this.counts);
-    const hasGoneOn = () => [...this.counts].filter(([agent, count]) => count > (before.get(agent) ?? 0) + 1).length;
-    await expect.poll(() => this.problems.length > 0 || hasGoneOn() === this.#clients.length, patience).toBe(true);
-    expect(this.problems).toEqual([]);
-  }
-
   async end(): Promise<void> {
     this.#isOver = true;
     await Promise.all(this.#clients);
   }
+}
+
+/** Resolves when every agent has answered a task that was sent after this call. */
+async function goesOn({ counts, problems }: StrictLoad): Promise<void> {
+  const before = new Map(counts);
+  const hasGoneOn = () => [...counts].filter(([agent, count]) => count > (before.get(agent) ?? 0) + 1).length;
+  await expect.poll(() => problems.length > 0 || hasGoneOn() === agentsCount, patience).toBe(true);
+  expect(problems).toEqual([]);
 }
 
 /** Two hosts join, one is replaced, both keys change, and one host is removed, while clients send tasks. */
@@ -119,20 +119,20 @@ export async function changeHostsUnderLoad(hosts: Hosts): Promise<void> {
     const joined = { site: 'eu', labels: { disk: 'ssd' } };
     expect((await activeNodes()).filter(({ name }) => name.startsWith('host-'))).toMatchObject([joined, joined]);
     await Promise.all([moveTo('host-2', agents[0]), moveTo('host-3', agents[1])]);
-    await load.goesOn();
+    await goesOn(load);
 
     await hosts.kill('host-2');
     await conclave('nodes', 'remove', 'host-2');
     const second = await hosts.join('host-2', await conclave('invite', '--no-vote'));
     await moveTo('host-2', agents[0]);
-    await load.goesOn();
+    await goesOn(load);
 
     const before = JSON.parse(await conclave('keys', '--json'));
     const after = JSON.parse(await conclave('keys', 'rotate', '--json'));
     for (const kind of ['network', 'signing'])
       expect(after[kind].at(-1).generation).toBeGreaterThan(before[kind].at(-1).generation);
     load.token = (await conclave('token')).trim();
-    await load.goesOn();
+    await goesOn(load);
     await conclave('keys', 'retire', 'signing');
     for (const admin of [second, third]) {
       expect((await call(admin, load.token, '/status')).status).toBe(200);
@@ -141,7 +141,7 @@ export async function changeHostsUnderLoad(hosts: Hosts): Promise<void> {
 
     await conclave('nodes', 'remove', 'host-3');
     await expect.poll(() => hosts.hasEnded('host-3'), patience).toBe(true);
-    await load.goesOn();
+    await goesOn(load);
     const left = await activeNodes();
     expect(left.map(({ name }) => name).sort()).toEqual(['host-2', 'node-1', 'node-2', 'node-3']);
     expect(left.find(({ name }) => name === 'host-2')).toMatchObject({ voter: false, site: 'default' });
