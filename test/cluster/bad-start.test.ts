@@ -32,10 +32,10 @@ const unusable = [
 describe('a node that cannot start says why, what is unchanged, and what to do', () => {
   test('a missing setting is named', async () => {
     const { env } = await newNode();
-    const { CONCLAVE_NAME: _, ...rest } = env;
+    const { CONCLAVE_DATA: _, ...rest } = env;
     expect(await start(rest).ended).toEqual({
       code: 64,
-      text: expect.stringMatching(/CONCLAVE_NAME is missing. Nothing was started. Set it, for example/),
+      text: expect.stringMatching(/CONCLAVE_DATA is missing. Nothing was started. Set it, for example/),
     });
   });
 
