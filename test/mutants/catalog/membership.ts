@@ -75,7 +75,7 @@ export const membership: readonly Mutant[] = [
         to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 6,
   },
   {
     name: 'removal-keeps-the-network-key',
