@@ -15,7 +15,7 @@ export interface KeysInit {
 
 const withoutKeys: KeysInit = { ring: ringOfFile(), fileKeys: [], newKey: () => '' };
 
-const contentOf = ({ index: _, ...content }: KeyRing): string => JSON.stringify(content);
+const contentOf = (ring: KeyRing): string => JSON.stringify({ ...ring, index: 0 });
 
 /**
  * Has the host keep the keys of the log, and confirms them to the leader. On the leader, it also replaces the network key
