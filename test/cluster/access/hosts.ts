@@ -6,7 +6,7 @@ import type { StatusJson } from '../../../node/cli/commands/status.ts';
 
 const cli = fileURLToPath(new URL('../../../dist/cli.mjs', import.meta.url));
 const agentsCount = 4;
-const taskPauseMs = 20;
+const taskPauseMs = 75;
 const patience = { timeout: 120_000, interval: 50 };
 
 export interface Ran {
