@@ -332,7 +332,7 @@ const defaults: Required<Answers> = {
   }),
   applyPlan: ({ moves }) => ({ index: 43, moves: moves.length }),
   undrain: ({ node }) => ({ node: nodeView(3, { id: node }) }),
-  invite: ({ invitation: { secretHash: _, clusterKey: _key, ...invitation }, validMs }) => ({
+  invite: ({ invitation: { secretHash: _hash, clusterKey: _key, ...invitation }, validMs }) => ({
     ...invitationView,
     ...invitation,
     expiresMs: validMs,
