@@ -53,14 +53,21 @@ export function requireNetworkKey(state: ClusterState, index: number, reason: st
   state.keys = { ...state.keys, due };
 }
 
-/** Keeps the limit of network keys. The first to go is one that is no node's newest. */
+/**
+ * Keeps the limit of network keys. A node has the key that it confirmed, and perhaps the next few, of which it takes the
+ * last for the newest and accepts no other from everybody. So the key that is farthest above a confirmed one goes.
+ */
 function withinLimit(state: ClusterState, network: readonly Key[]): readonly Key[] {
   if (network.length <= networkKeysMax) return network;
-  const newestHeld = (node: NodeId): Key | undefined =>
+  const confirmedBy = (node: NodeId): Key | undefined =>
     network.findLast(({ revision }) => revision <= (state.keys.held[node] ?? 0)) ?? network[0];
-  const needed = new Set(keyHolders(state).map(newestHeld));
-  const dropped = network.slice(0, -1).find((key) => !needed.has(key)) ?? network[0];
-  return network.filter((key) => key !== dropped);
+  const confirmed = new Set(keyHolders(state).map(confirmedBy));
+  let below = Number.NEGATIVE_INFINITY;
+  const distances = network.slice(0, -1).map((key) => {
+    if (confirmed.has(key)) below = key.generation;
+    return key.generation - below;
+  });
+  return network.toSpliced(distances.indexOf(Math.max(...distances)), 1);
 }
 
 function withNewestNetworkKey({ keys, admissions }: ClusterState): ClusterKeys {

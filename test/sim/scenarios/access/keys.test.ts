@@ -25,8 +25,14 @@ describe('changes of keys', () => {
   test('a member that is away for more rotations than keys are kept returns, and the old keys retire then', () => {
     const { cluster, world, view, generations, until, rotate, follower } = begin('away');
     rotate();
+    // The member ends with a key on its disk that it has not confirmed.
+    world.drop([[follower, cluster.leader]], 'its confirmation is lost');
+    world.request(cluster.leader, { type: 'rotateKey', kind: 'network' });
+    until('the member has the key', () => generations(follower).includes(3));
     world.crash(follower);
-    for (let n = 0; n < networkKeysMax + 2; n++) rotate();
+    world.heal();
+    for (let n = 0; n < networkKeysMax + 1; n++) rotate();
+    expect(generations(cluster.leader).slice(0, 2)).toEqual([2, 3]);
     expect(view().network).toHaveLength(networkKeysMax);
     expect(view().behind).toMatchObject([{ node: follower, isAlive: false, lacks: ['network'] }]);
     world.restart(follower);
