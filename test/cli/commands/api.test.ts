@@ -64,7 +64,7 @@ describe('conclave api', () => {
     [['tokenMising'], 'tokenMissing'],
     [['GET /api/v1/cluster/statsu'], 'GET /api/v1/cluster/status'],
     [['POST', '/api/v1/cluster/agent/deploy'], '/api/v1/cluster/agents/deploy'],
-    [['get', 'statsu'], 'status'],
+    [['get', 'sttaus'], 'status'],
   ])('a mistyped name gets a suggestion: %j', async (words, similar) => {
     const { code, err } = await api(...words);
     expect([code, err]).toEqual([2, expect.stringContaining(`". Did you mean ${similar}? "conclave api" lists`)]);

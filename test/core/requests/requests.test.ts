@@ -156,6 +156,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
+    hub: { inboxes: { create: () => undefined } },
     peers: { canReach: () => true },
   };
   const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);

@@ -10,13 +10,13 @@ import { type Kept, keptByEach } from './heap.ts';
 const settings = { compactEntries: 20, keptEntries: 10, auditEntriesMax: 0 };
 const agentsAtOnce = 100;
 
-/** The generator of a world would keep the whole world alive. */
+/** The generator or the keys of a world would keep the whole world alive. */
 const random = (): number => 0.5;
 
 /** A class of its own, by which the nodes are found in the heap. */
 class NodeUnderTest extends Node {
   constructor(init: NodeInit) {
-    super({ ...init, random, settings });
+    super({ ...init, random, keys: undefined, settings });
   }
 }
 
