@@ -205,7 +205,8 @@ export class Storm {
 
   async #nodeOf(node: string) {
     const { nodes } = await this.#weather.testbed.status();
-    return nodes.find(({ name, status }) => name === node && status !== 'left');
+    // After a lost disk, a dead member has the same name.
+    return nodes.find(({ name, membership }) => name === node && membership === 'alive');
   }
 
   /** An agent that cannot move there now stays, since the target may be leaving. */
