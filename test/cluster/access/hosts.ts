@@ -18,7 +18,8 @@ export interface Ran {
 
 /** Starts the command line on the host whose state directories are in `home`. */
 export function startConclave(home: string, args: readonly string[], input = '') {
-  const child = spawn(process.execPath, [cli, ...args], { env: { PATH: process.env['PATH'], CONCLAVE_HOME: home } });
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
+  const child = spawn(process.execPath, [cli, ...args], { env: { PATH, NODE_COMPILE_CACHE, CONCLAVE_HOME: home } });
   const texts = { out: '', err: '' };
   child.stdout.setEncoding('utf8').on('data', (text) => (texts.out += text));
   child.stderr.setEncoding('utf8').on('data', (text) => (texts.err += text));
