@@ -1,3 +1,4 @@
+import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { delayAfter } from '../../core/primitives/backoff.ts';
 import type { Fields } from '../../core/primitives/plain-json.ts';
@@ -17,19 +18,23 @@ const candidatesMax = 1_024;
 const reconnectPauses = { msMin: 250, msMax: 5_000 };
 /** A proxy in front of the engine may keep a stream open that brings no more events. */
 const listEveryMs = 30_000;
+/** The engine reports some changes before its list shows them. */
+const listAgainMs = 500;
 const changes = {
   type: ['container', 'network'],
   event: ['start', 'die', 'pause', 'unpause', 'rename', 'health_status', 'connect', 'disconnect', 'create', 'destroy'],
 };
 
 /**
- * Keeps the list of the containers on some Docker networks. An event of the engine only causes a new listing, so events
+ * Keeps the list of the containers on some Docker networks. Each event of the engine causes a new listing, so events
  * that were missed while the engine was away do no harm.
  */
 export class NetworkWatch {
   readonly #init: NetworkWatchInit;
   /** Details of the offered containers, by id. */
   #inspected = new Map<string, Fields>();
+  /** Containers whose end was reported. The engine lists them as running until it has cleaned up after them. */
+  readonly #ended = new Set<string>();
   readonly #missing = new Set<string>();
   #engineProblem: string | undefined;
   #listing: Promise<void> = Promise.resolve();
@@ -47,18 +52,31 @@ export class NetworkWatch {
   /** Follows the engine until the signal ends that. Never rejects. */
   async follow(signal: AbortSignal): Promise<void> {
     const timer = setInterval(() => void this.list(), listEveryMs).unref();
+    const again = setTimeout(() => void this.list(), listAgainMs).unref();
     for (let failures = 1; !signal.aborted; failures += 1) {
       try {
         const events = await this.#init.engine.events(changes, signal);
         failures = 1;
+        this.#ended.clear();
         void this.list();
-        for await (const _ of events) void this.list();
+        for await (const line of createInterface({ input: events })) {
+          this.#onEvent(fieldsOf(JSON.parse(line)));
+          again.refresh();
+        }
       } catch (error) {
         this.#engineProblem = (error as Error).message;
       }
       await delay(delayAfter(failures, reconnectPauses), undefined, { ref: false });
     }
     clearInterval(timer);
+    clearTimeout(again);
+  }
+
+  #onEvent({ Action: action, Actor: actor }: Fields): void {
+    const id = String(fieldsOf(actor)['ID']);
+    if (action === 'die') this.#ended.add(id);
+    else if (action === 'start') this.#ended.delete(id);
+    void this.list();
   }
 
   /** Lists the containers after the listing that is under way; calls that wait share one. Never rejects. */
@@ -80,7 +98,10 @@ export class NetworkWatch {
 
   async #candidates(): Promise<Candidate[]> {
     const { engine, networks } = this.#init;
-    const running = await engine.running(networks);
+    const all = await engine.running(networks);
+    const ids = new Set(all.map((listed) => listed['Id']));
+    for (const id of this.#ended) if (!ids.has(id)) this.#ended.delete(id);
+    const running = all.filter((listed) => !this.#ended.has(String(listed['Id'])));
     await Promise.all(networks.map((network) => this.#readSubnets(network)));
     const offered = running.filter((listed) => isOffered(labelsOf(listed)));
     const others = running.filter((listed) => !isOffered(labelsOf(listed)));

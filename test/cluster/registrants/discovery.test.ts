@@ -69,6 +69,8 @@ test.skipIf(!(await dockerAvailable()))(
       await testbed.until('the ended container is deregistered', async () => {
         return !JSON.stringify(await get('/registrants')).includes(`${name}-before`);
       });
+      // The engine's event has done that, not the end of the lease.
+      expect(await testbed.fleet.logs('node-1')).not.toContain('registrantInactive');
     };
     await Testbed.with('docker', story, { programs: { discover: [name] } });
   },

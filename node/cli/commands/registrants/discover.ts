@@ -67,8 +67,8 @@ export async function discover(client: Client, place: string, console: Console, 
   }
   const surveys = isWatched ? ofNodes : [await askEngine(place)];
   const advice =
-    `No node watches this network, so the cluster uses none of these. "conclave up ${nodes.length + 1} --discover ` +
-    `${printable(place)}" adds a node that does.`;
+    `No node watches this network, so the cluster uses none of these. New nodes do that with ` +
+    `"conclave up <count> --discover ${printable(place)}"; one is enough.`;
   const needsAdvice = !isWatched && surveys.some(({ found }) => found.length > 0);
   print(console, json, { place, watched: isWatched, surveys }, () =>
     [...surveys.map((one) => surveyText(one, place)), ...(needsAdvice ? [advice] : [])].join('\n\n'),
