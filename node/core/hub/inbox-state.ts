@@ -36,17 +36,29 @@ export interface Sent {
   bytes: number;
 }
 
+/**
+ * A step replicates all bytes between its first and its last change (ADR 19). So the fields are stored in this order,
+ * with each count beside the end of the list that changes with it.
+ */
 export interface InboxState {
-  key?: PublicKey;
-  /** Ordered by the time in their ids. */
-  sent: Sent[];
-  /** In the order of their arrival. */
-  waiting: Waiting[];
   /** Messages whose ids have this time or an earlier one may have been forgotten, ms since 1970. */
   horizonMs: number;
-  receipts: number;
+  /** Ordered by the time in their ids. */
+  sent: Sent[];
+  /** Without the arrivals: `countsOf` has the totals. */
   counts: Counts;
+  /** In the order of their arrival. */
+  waiting: Waiting[];
+  /** `all` is also the latest receipt. `direct`: from agents and clients, which have no inbox that counts them as sent. */
+  arrivals: { all: number; direct: number };
+  key?: PublicKey;
 }
+
+export const countsOf = ({ counts, arrivals }: InboxState): Counts => ({
+  ...counts,
+  sent: counts.sent + arrivals.direct,
+  routed: counts.routed + arrivals.all,
+});
 
 /** What the API asks of an inbox. The API has checked the caller's rights. */
 export type InboxCommand =

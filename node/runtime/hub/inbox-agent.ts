@@ -1,11 +1,12 @@
 import { isCommandTask, isInbox } from '../../core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState, InboxStatus } from '../../core/hub/inbox-state.ts';
-import { hubLimits, type Message, madeMsOf, type Post, priorityOf } from '../../core/hub/message.ts';
+import { type Message, type Post, priorityOf } from '../../core/hub/message.ts';
 import { answeredLateBy, isReplyTask } from '../../core/model/message-id.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
 import { defineAgent } from '../agent-api/agent.ts';
 import { answer, expire, receive } from './receiving.ts';
-import { forget, onAnswer, onReply, type Reply, send } from './sending.ts';
+import { forget, nextForgettingMs, onAnswer, onReply, type Reply, send } from './sending.ts';
 import type { Step } from './step.ts';
 
 /** The timer repeats, in case its task is refused because the inbox has too many messages under way. */
@@ -22,17 +23,15 @@ function onPost(step: Step, { from, task, priority, expiresMs, topic, reply }: P
   const agent = 'agent' in from ? from.agent : '';
   const asker = reply === undefined ? undefined : { agent, reply };
   if (!isInbox(agent)) {
-    // The sender has no inbox that would count the message.
-    step.state.counts.sent += 1;
+    step.state.arrivals.direct += 1;
     receive(step, { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } }, asker);
   } else if (asker === undefined) onAnswer(step, task as Reply);
   else receive(step, task as Message, asker);
 }
 
 /** The timer for the next message that expires or is to be forgotten. */
-function sweepTimer({ waiting, sent: [oldest] }: InboxState): TimerSetting {
-  const forgottenMs = oldest === undefined ? Number.POSITIVE_INFINITY : madeMsOf(oldest.id) + hubLimits.rememberedMs;
-  const atMs = Math.min(forgottenMs, ...waiting.map(({ message }) => message.expiresMs));
+function sweepTimer(state: InboxState): TimerSetting {
+  const atMs = Math.min(nextForgettingMs(state), ...state.waiting.map(({ message }) => message.expiresMs));
   if (atMs === Number.POSITIVE_INFINITY) return { name: 'sweep', cancel: true };
   return { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null };
 }
@@ -40,12 +39,15 @@ function sweepTimer({ waiting, sent: [oldest] }: InboxState): TimerSetting {
 /** An inbox tells its tasks apart by their ids, which no sender can forge, and never by their content. */
 export default defineAgent<InboxState, unknown, InboxStatus>({
   init: () => ({
-    sent: [],
-    waiting: [],
     horizonMs: 0,
-    receipts: 0,
+    sent: [],
     counts: { sent: 0, routed: 0, received: 0, failed: 0, expired: 0 },
+    waiting: [],
+    arrivals: { all: 0, direct: 0 },
   }),
+  // The default checkpoint checks every stored message again at each step, which takes longer than to encode them.
+  checkpoint: (state) => toBytes(JSON.stringify(state)),
+  restore: (bytes) => JSON.parse(fromBytes(bytes)) as InboxState,
   handle(state, task, { agent, taskId }) {
     const step: Step = { agent, state, nowMs: Date.now(), send: [] };
     let result: InboxStatus = 'done';

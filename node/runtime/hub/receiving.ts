@@ -1,6 +1,7 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import type { InboxStatus, Waiting } from '../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Message } from '../../core/hub/message.ts';
+import { whyNotJson } from '../../core/primitives/plain-json.ts';
 import { bytesOf, type Step, totalBytes } from './step.ts';
 
 /** Each expiry may send a reply, and one task sends only so many messages. The timer fires again for the rest. */
@@ -9,14 +10,15 @@ const expiredAtOnceMax = 64;
 /** Keeps a message for the container. Throws if there is no room, which the sender gets as its answer. */
 export function receive({ state }: Step, message: Message, asker: Waiting['asker']): void {
   const { waitingMax, waitingBytesMax } = hubLimits;
-  const entry = { receipt: state.receipts + 1, message, ...(asker && { asker }), bytes: 0 };
+  const entry = { receipt: state.arrivals.all + 1, message, ...(asker && { asker }), bytes: 0 };
+  // Throws for a message that is nested too deeply: the checkpoint of an inbox does not look.
+  whyNotJson(entry);
   entry.bytes = bytesOf(entry);
   if (state.waiting.length >= waitingMax || totalBytes(state.waiting) + entry.bytes > waitingBytesMax) {
     throw new Error(`the inbox is full: at most ${waitingMax} messages and ${waitingBytesMax} bytes wait in it`);
   }
-  state.receipts = entry.receipt;
+  state.arrivals.all = entry.receipt;
   state.waiting.push(entry);
-  state.counts.routed += 1;
 }
 
 /** Takes a message out of the inbox, and sends the container's answer if the sender waits for one. */

@@ -1,5 +1,5 @@
 import { containerOf, isInbox } from '../../core/hub/inbox-name.ts';
-import type { Answer, InboxCommand, InboxStatus, Sent } from '../../core/hub/inbox-state.ts';
+import type { Answer, InboxCommand, InboxState, InboxStatus, Sent } from '../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Message, madeMsOf, taskPriorities } from '../../core/hub/message.ts';
 import { bytesOf, type Step, totalBytes } from './step.ts';
 
@@ -10,6 +10,12 @@ export type Reply = { reply: { id: string; to: string } } & (
 );
 
 const keyLengthMax = 128;
+/**
+ * A step that forgets changes both ends of the list, and so replicates all of it. An inbox therefore forgets in batches:
+ * down to this share of its limits, and old ids only once the oldest is overdue by this time.
+ */
+const keptShare = 0.9;
+const overdueMs = 60_000;
 const dropped: Answer = {
   ok: false,
   error: { code: 'resultDropped', message: 'The receiver answered, and newer answers have taken the room.' },
@@ -81,10 +87,18 @@ function measured(sent: Sent): Sent {
   return sent;
 }
 
+/** When the oldest ids are forgotten for their age, ms since 1970. */
+export const nextForgettingMs = ({ sent: [oldest] }: InboxState): number =>
+  oldest === undefined ? Number.POSITIVE_INFINITY : madeMsOf(oldest.id) + hubLimits.rememberedMs + overdueMs;
+
 /** Keeps the sent messages within their limits: first the oldest answers go, then the oldest ids. */
 export function forget({ state, nowMs }: Step): void {
   const { sentMax, sentBytesMax, rememberedMs } = hubLimits;
-  let excess = totalBytes(state.sent) - sentBytesMax;
+  const bytes = totalBytes(state.sent);
+  const isFull = bytes > sentBytesMax || state.sent.length > sentMax;
+  if (!isFull && nowMs < nextForgettingMs(state)) return;
+  const share = isFull ? keptShare : 1;
+  let excess = bytes - sentBytesMax * share;
   for (const sent of state.sent) {
     if (excess <= 0) break;
     const before = sent.bytes;
@@ -94,7 +108,7 @@ export function forget({ state, nowMs }: Step): void {
   }
   for (let [oldest] = state.sent; oldest !== undefined; [oldest] = state.sent) {
     const madeMs = madeMsOf(oldest.id);
-    if (excess <= 0 && state.sent.length <= sentMax && madeMs > nowMs - rememberedMs) return;
+    if (excess <= 0 && state.sent.length <= sentMax * share && madeMs > nowMs - rememberedMs) return;
     state.sent.shift();
     state.horizonMs = Math.max(state.horizonMs, madeMs);
     excess -= oldest.bytes;

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { commandTaskId, inboxOf } from '../../../node/core/hub/inbox-name.ts';
-import type { InboxCommand, InboxState } from '../../../node/core/hub/inbox-state.ts';
+import { countsOf, type InboxCommand, type InboxState } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { changeBetween } from '../../../node/core/model/state-change.ts';
 import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
 import inbox from '../../../node/runtime/hub/inbox-agent.ts';
 
@@ -45,8 +46,9 @@ describe('replay protection', () => {
 
   test('a forgotten id stays refused when the clock is set back', async () => {
     const { timers } = await send(`${startMs}-a`);
-    expect(timers).toMatchObject([{ atMs: startMs + hubLimits.rememberedMs }]);
-    vi.setSystemTime(startMs + hubLimits.rememberedMs);
+    const atMs = startMs + hubLimits.rememberedMs + 60_000;
+    expect(timers).toMatchObject([{ atMs }]);
+    vi.setSystemTime(atMs);
     expect(await sweep()).toMatchObject({ state: { sent: [] }, timers: [{ cancel: true }] });
     vi.setSystemTime(startMs);
     expect((await send(`${startMs}-a`)).result).toBe('tooOld');
@@ -54,8 +56,8 @@ describe('replay protection', () => {
 
   test('an id that newer ones have displaced is refused', async () => {
     for (let at = hubLimits.sentMax; at >= 0; at--) await send(`${startMs - at}-a`);
-    expect((await send(`${startMs - hubLimits.sentMax}-a`)).result).toBe('tooOld');
-    expect((await send(`${startMs - hubLimits.sentMax + 1}-a`)).result).toBe('repeated');
+    expect((await send(`${startMs - 900}-a`)).result).toBe('tooOld');
+    expect((await send(`${startMs - 899}-a`)).result).toBe('repeated');
   });
 
   test('an id from the future is refused, as it would move the horizon there', async () => {
@@ -78,11 +80,51 @@ describe('limits of an inbox', () => {
     expect(Buffer.byteLength(JSON.stringify(state))).toBeLessThan(limits.readStateBytesMax);
   });
 
+  test('a message that is nested too deeply is refused', async () => {
+    await expect(post(JSON.parse('['.repeat(300) + ']'.repeat(300)))).rejects.toThrow('nested more than');
+  });
+
   test('an expired message cannot be answered, and many expire in steps that an agent may take', async () => {
     for (let at = 0; at < 300; at++) await post(at, { reply: at });
     vi.setSystemTime(startMs + 1_000);
     expect((await obey({ kind: 'answer', receipt: 1, content: { payload: 1 } })).result).toBe('unknown');
     while (state.waiting.length > 0) expect((await sweep()).send?.length).toBeLessThanOrEqual(limits.messagesMax);
-    expect(state.counts).toEqual({ sent: 300, routed: 300, received: 0, failed: 0, expired: 300 });
+    expect(countsOf(state)).toEqual({ sent: 300, routed: 300, received: 0, failed: 0, expired: 300 });
+  });
+});
+
+describe('the bytes that the steps of a full inbox replicate', () => {
+  /** The mean over 200 steps, as a share of the whole state. */
+  async function replicatedShare(step: (at: number) => Promise<unknown>): Promise<number> {
+    const checkpoint = () => inbox.checkpoint?.(state) as Uint8Array;
+    let before = checkpoint();
+    let bytes = 0;
+    for (let at = 0; at < 200; at++) {
+      await step(at);
+      const after = checkpoint();
+      bytes += changeBetween(before, after)?.inserted.byteLength ?? 0;
+      before = after;
+    }
+    return bytes / 200 / before.byteLength;
+  }
+
+  function sendAfter(ms: number) {
+    vi.advanceTimersByTime(ms);
+    return send(`${Date.now()}-a`);
+  }
+
+  test.each([
+    ['number', 1],
+    ['age', 2_000],
+  ])('are few while it forgets ids for their %s', async (_, everyMs) => {
+    for (let at = 0; at < hubLimits.sentMax; at++) await sendAfter(everyMs);
+    expect(await replicatedShare(() => sendAfter(everyMs))).toBeLessThan(0.05);
+  });
+
+  test('are few while messages arrive and the oldest are acknowledged', async () => {
+    for (let at = 1; at < hubLimits.waitingMax; at++) await post(at);
+    const acknowledge = (receipt: number) => obey({ kind: 'answer', receipt, content: { payload: null } });
+    expect(await replicatedShare((at) => (at % 2 === 0 ? post(at) : acknowledge((at + 1) / 2)))).toBeLessThan(0.05);
+    expect(countsOf(state)).toMatchObject({ routed: 1_099, received: 100 });
   });
 });

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { containerOf } from '../../../core/hub/inbox-name.ts';
-import { type Counts, countNames } from '../../../core/hub/inbox-state.ts';
+import { type Counts, countNames, countsOf } from '../../../core/hub/inbox-state.ts';
 import { counter, type Metric, type MetricValue } from '../../../core/interface/metric.ts';
 import { type Api, perform } from '../route.ts';
 import { readInbox } from './inbox.ts';
@@ -21,9 +21,9 @@ export async function askEach<T, R>(all: readonly T[], ask: (one: T) => Promise<
   return answers;
 }
 
-async function countsOf(api: Api, agent: string, ttlMs: number): Promise<Counts & { waiting: number }> {
-  const { counts, waiting } = (await readInbox(api, agent, ttlMs)).state;
-  return { ...counts, waiting: waiting.length };
+async function readCounts(api: Api, agent: string, ttlMs: number): Promise<Counts & { waiting: number }> {
+  const { state } = await readInbox(api, agent, ttlMs);
+  return { ...countsOf(state), waiting: state.waiting.length };
 }
 
 /** The sums of what all inboxes have counted. The counts are part of their states, so they outlast restarts. */
@@ -31,7 +31,7 @@ export async function messageStatistics(api: Api) {
   const { inboxes } = await perform(api, { type: 'inboxes', consistency: 'leader' }).catch(() =>
     perform(api, { type: 'inboxes' }),
   );
-  const counts = await askEach(inboxes, ({ agent }) => countsOf(api, agent, answerMsMax));
+  const counts = await askEach(inboxes, ({ agent }) => readCounts(api, agent, answerMsMax));
   const sums = { sent: 0, routed: 0, received: 0, failed: 0, expired: 0, waiting: 0 };
   for (const one of counts) for (const name of [...countNames, 'waiting'] as const) sums[name] += one?.[name] ?? 0;
   const subscribed = inboxes.filter(({ topics }) => topics.length > 0);
@@ -50,7 +50,7 @@ const gauges = (name: string, help: string, values: MetricValue[]): Metric => ({
 /** The metrics of the inboxes that this node hosts, and of its breakers. Their sums over all nodes are the cluster's. */
 export async function hubMetrics(api: Api): Promise<Metric[]> {
   const inboxes = (await perform(api, { type: 'inboxes' })).inboxes.filter(({ isHere }) => isHere);
-  const reading = askEach(inboxes, ({ agent }) => countsOf(api, agent, scrapeMsMax));
+  const reading = askEach(inboxes, ({ agent }) => readCounts(api, agent, scrapeMsMax));
   const counts = inboxes.length === 0 ? [] : await Promise.race([reading, delay(scrapeMsMax, [], { ref: false })]);
   const read = inboxes.flatMap(({ agent, topics }, at) => {
     const one = counts[at];

@@ -113,7 +113,7 @@ test.each([1, 2])('each message and answer arrives once and in order while hosts
   for (const node of cluster.world.nodes) cluster.world.crash(node);
   for (const node of cluster.world.nodes) cluster.world.restart(node);
   expect(hub.send(anna, bert, 0)).toBe('repeated');
-  expect(hub.read(bert)).toMatchObject({ waiting: [], counts: { routed: 6, received: 6 } });
+  expect(hub.read(bert)).toMatchObject({ waiting: [], arrivals: { all: 6 }, counts: { received: 6 } });
 });
 
 test('a reader that waits is answered at the next step of the inbox, also on its next host', () => {
