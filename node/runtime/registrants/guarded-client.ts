@@ -17,6 +17,8 @@ export interface CallOptions {
 export interface Call extends CallOptions {
   method?: string;
   body?: Uint8Array | string;
+  /** By default only `GET` and `HEAD` do: a body goes where it was meant to. */
+  followsRedirects?: boolean;
 }
 
 export interface Answer {
@@ -107,9 +109,9 @@ export class GuardedClient {
     this.guard = guard;
   }
 
-  /** Resolves with an answer of any status. Only `GET` and `HEAD` follow redirects: a body goes where it was meant to. */
+  /** Resolves with an answer of any status. */
   async request(url: string, call: Call = {}): Promise<Answer> {
-    const follows = ['GET', 'HEAD'].includes(call.method ?? 'GET');
+    const follows = call.followsRedirects ?? ['GET', 'HEAD'].includes(call.method ?? 'GET');
     let target = parsed(url);
     return limited(target, call, async (signal) => {
       for (let hops = 0; hops <= redirectsMax; hops++) {
@@ -130,7 +132,7 @@ export class GuardedClient {
    */
   async stream(
     url: string,
-    call: Omit<Call, 'timeoutMs' | 'bytesMax'> & { signal: AbortSignal },
+    call: Omit<Call, 'timeoutMs' | 'bytesMax' | 'followsRedirects'> & { signal: AbortSignal },
   ): Promise<IncomingMessage> {
     const target = parsed(url);
     return this.#send(target, call, call.signal).catch((error: unknown) => {

@@ -53,6 +53,7 @@ export class Container {
       if (url !== '/health') this.requests += 1;
       if (url === '/held') await this.#held;
       if (url === '/page') outgoing.writeHead(200, { 'content-type': 'text/html', 'set-cookie': 'a=b' });
+      else if (url?.startsWith('/to?')) outgoing.writeHead(307, { location: url.slice('/to?'.length) });
       else outgoing.writeHead(this.isBusy && url !== '/health' ? 503 : 200, { 'content-type': 'application/json' });
       outgoing.end(
         url === '/large' ? Buffer.alloc(3 * 1024 * 1024) : JSON.stringify({ id: this.id, method, url, headers, body }),

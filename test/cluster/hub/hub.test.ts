@@ -283,6 +283,12 @@ describe('the proxy', { timeout: 120_000 }, () => {
     expect(codeOf(await anna.call('GET', '/proxy/containers/bert/large'))).toBe('422 proxyRefused');
   });
 
+  test("a container's redirect is followed neither by the node nor by the client", async () => {
+    const before = cleo.requests;
+    const { status, headers } = await anna.call('GET', `/proxy/containers/anna/to?${cleo.url}/private`);
+    expect([status, headers.get('location'), cleo.requests]).toEqual([307, null, before]);
+  });
+
   test('after five failures the breaker of that target is open, which every node shows', async () => {
     cleo.isBusy = true;
     const before = cleo.requests;

@@ -5,7 +5,12 @@ import { Breakers, breakerLimits } from './breakers.ts';
 /** Calls a container through the guarded client. Rejects with an error whose `kind` is `tooLarge` if the answer is. */
 export type CallContainer = (
   url: string,
-  call: Pick<CallRequest, 'method' | 'headers'> & { body?: Uint8Array; timeoutMs: number; bytesMax: number },
+  call: Pick<CallRequest, 'method' | 'headers'> & {
+    body?: Uint8Array;
+    timeoutMs: number;
+    bytesMax: number;
+    followsRedirects: false;
+  },
 ) => Promise<Omit<CallAnswer, 'headers'> & { headers: Record<string, unknown> }>;
 
 /** What the hub's routes need of their node. */

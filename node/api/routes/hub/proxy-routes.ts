@@ -66,7 +66,8 @@ async function callContainer(api: Api, container: RegistrantView, caller: Caller
     'conclave-caller': encodeURIComponent(caller.name.toWellFormed()),
     'conclave-role': caller.role,
   };
-  const limits = { timeoutMs: containerCallMs, bytesMax: callLimits.answerBytesMax };
+  // With a redirect, a container could have the node read any server in the allowed networks for it.
+  const limits = { timeoutMs: containerCallMs, bytesMax: callLimits.answerBytesMax, followsRedirects: false } as const;
   try {
     const sent = { method, headers, ...limits, ...(method !== 'GET' && { body }) };
     const answer = await api.hub.callContainer(`${container.url}${call.url}`, sent);
