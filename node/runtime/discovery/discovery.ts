@@ -91,7 +91,12 @@ export class Discovery implements DiscoverySource {
   async #scanOnce(): Promise<void> {
     const { settings, client } = this.#init;
     await this.#networks?.list();
-    for (const [id, watch] of this.#scanned) if (watch.silentMs > scanEveryMs) this.#drop(this.#scanned, id);
+    for (const [id, watch] of this.#scanned) {
+      if (watch.silentMs <= scanEveryMs) continue;
+      // The lease is left to expire: another node may still reach the program, and renew it.
+      watch.stop();
+      this.#scanned.delete(id);
+    }
     for (const subnet of settings.subnets) client.guard.allow(subnetText(subnet));
     await scanSubnets({
       subnets: settings.subnets,
@@ -110,8 +115,11 @@ export class Discovery implements DiscoverySource {
 
   #takeContainers(candidates: readonly Candidate[], engine: DockerEngine): void {
     const described = new Map(candidates.map((candidate) => [candidate.id, JSON.stringify(candidate)]));
-    for (const [id, { candidate }] of this.#containers)
-      if (described.get(id) !== JSON.stringify(candidate)) this.#drop(this.#containers, id);
+    for (const [id, watch] of this.#containers) {
+      if (described.get(id) === JSON.stringify(watch.candidate)) continue;
+      void watch.withdraw();
+      this.#containers.delete(id);
+    }
     for (const candidate of candidates.filter(({ id }) => !this.#containers.has(id))) {
       const usage = new ContainerUsage(engine, candidate.id);
       const read = () => usage.read(candidate.resources['cpu_count']);
@@ -130,11 +138,6 @@ export class Discovery implements DiscoverySource {
     });
     watches.set(found.candidate.id, watch);
     void watch.run();
-  }
-
-  #drop(watches: Map<string, CandidateWatch>, id: string): void {
-    void watches.get(id)?.withdraw();
-    watches.delete(id);
   }
 
   #watches(): CandidateWatch[] {
