@@ -17,11 +17,12 @@ function objectIn(body: Buffer): Fields | undefined {
 /**
  * Whether the program that answers is the one that registered. A program that a node found has claimed nothing. The
  * earlier agent container does not repeat its id, but names the same `agent_id` when it registers and when it is asked.
+ * Clients that register such a container name none, and then at least the program has to be of that kind.
  */
 function confirms({ id, source, protocol, metadata }: Registrant, health: Fields): boolean {
   if (source !== 'registered') return true;
   if (protocol === 'conclave') return health.id === id;
-  return metadata.agent_id === undefined || metadata.agent_id === health.agent_id;
+  return health.agent_id !== undefined && (metadata.agent_id ?? health.agent_id) === health.agent_id;
 }
 
 /** Reads a program's `/health`. A reason repeats nothing of the answer, which may be a neighbour's. Throws `CallFailed`. */
@@ -40,7 +41,7 @@ export async function probe(client: GuardedClient, registrant: Registrant): Prom
     const answer = await askHealth(client, registrant.url);
     if ('reason' in answer) return answer;
     if (confirms(registrant, answer.health)) return undefined;
-    const field = registrant.protocol === 'conclave' ? `the "id" ${registrant.id}` : 'the "agent_id" of the metadata';
+    const field = registrant.protocol === 'conclave' ? `the "id" ${registrant.id}` : 'its "agent_id"';
     return { reason: `the program at ${url} does not confirm this registration: its answer lacks ${field}` };
   } catch (error) {
     return { reason: (error as Error).message, isOutside: error instanceof CallFailed && error.kind === 'outside' };

@@ -41,6 +41,7 @@ test('a program registers, is reached, keeps its address against others, expires
     expect(await as('worker', '', { ...said, url: leader?.admin })).toMatchObject(
       refusal('addressRefused', 'is a port of a node'),
     );
+    expect(await as('other', '', { ...said, protocol: 'earlier' })).toMatchObject(refusal('roleForbids', 'operate'));
     const { id, state } = await as('worker', '', said);
     expect(state).toBe('registering');
     await untilShown(

@@ -127,6 +127,8 @@ describe('the probe of a registrant', () => {
     ['no id, as it was discovered', { source: 'discovered' }, '{}', undefined],
     ['its own agent_id', earlier, '{"agent_id":"a"}', undefined],
     ["a neighbour's agent_id", earlier, '{"agent_id":"b"}', /does not confirm this registration/],
+    ['an agent_id, where none was named', { protocol: 'earlier' }, '{"agent_id":"b"}', undefined],
+    ['no agent_id, where none was named', { protocol: 'earlier' }, '{"id":"other-3"}', /does not confirm/],
   ] as const)('judges a program that answers with %s', async (_, more, body, reason) => {
     const { url } = await serve((_request, response) => response.end(body));
     const failure = await probe(clientOf(), registrantView({ url, ...more }));

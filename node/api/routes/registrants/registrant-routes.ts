@@ -8,6 +8,7 @@ import {
   registrantProtocols,
 } from '../../../core/model/registrants/registrant.ts';
 import { list, mapOf, number, orNull, text } from '../../json/fields.ts';
+import { type Caller, checkRole } from '../access.ts';
 import { base, perform, type Route, read } from '../route.ts';
 
 const RegistrantAnswer = Type.Object({
@@ -46,7 +47,7 @@ const RegisterBody = Type.Object(
   {
     name: Name,
     url: Type.String({ maxLength: most.urlLengthMax, description: 'its own server, such as `http://10.0.0.7:8001`' }),
-    protocol: Type.Optional(Type.Enum([...registrantProtocols])),
+    protocol: Type.Optional(Type.Enum([...registrantProtocols], { description: '`earlier` needs the role `operate`' })),
     capabilities: Type.Optional(Type.Array(Name, { maxItems: most.capabilitiesMax })),
     resources: Type.Optional(Amounts('what it has, such as `cpu_count` and `memory_limit` in bytes')),
     metadata: Type.Optional(mapOf(Type.Unknown(), 'every token may read it')),
@@ -153,6 +154,8 @@ export const registrantRoutes: readonly Route[] = [
     errors: ['addressRefused', 'addressTaken', 'registrantsTooMany'],
     async handle(api, request) {
       const { lease_ms: leaseMs = most.leaseMsDefault, url, ...said } = request.body as Static<typeof RegisterBody>;
+      // An agent container of the earlier system cannot confirm who registered it, so anybody could claim a neighbour.
+      if (said.protocol === 'earlier') checkRole(request.caller as Caller, { method: 'POST', role: 'operate' });
       const defaults = { protocol: 'conclave', capabilities: [], resources: {}, metadata: {} } as const;
       const registration = {
         ...defaults,
