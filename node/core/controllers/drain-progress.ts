@@ -189,7 +189,8 @@ function comingText(state: ClusterState, { lacking }: DrainFacts, agents: readon
 
 function whyStill(state: ClusterState, { preview, taskBefore, withoutRoom }: DrainFacts, agent: AgentRecord): string {
   const isActive = agent.active?.epoch === agent.placement?.epoch;
-  if (!isActive && agent.crashLoop === undefined && agent.gaveWay === undefined) return 'it is being placed right now';
+  const hasLostContainer = agent.placement?.lost !== undefined && agent.remote !== undefined;
+  if (!isActive && !isHeldUp(agent) && !hasLostContainer) return 'it is being placed right now';
   const target = agent.migration?.target;
   const task = taskBefore(agent);
   if (target !== undefined && task !== undefined) return waitsForTaskText(task);

@@ -97,6 +97,16 @@ describe('failures around remote agents', () => {
     stage.finish();
   });
 
+  test('a drain says that it waits for a container, also for an agent that never started in its last one', () => {
+    const stage = new Stage('silent', {}, 5);
+    for (const program of stage.programs) program.crash();
+    stage.cluster.world.runFor(3 * leaseMs);
+    for (const agent of ['remote-1', 'remote-2']) {
+      const drain = () => JSON.stringify(stage.ask({ type: 'drain', node: stage.view(agent).host ?? '' }));
+      stage.until('that it says why', () => drain().includes(`agent ${agent}: no other container can take it`));
+    }
+  });
+
   test('a registrant that deregisters while it still answers loses its agents at once', () => {
     const stage = new Stage('deregister');
     const { id: registrant = '', registration } = stage.programOf();
