@@ -32,7 +32,7 @@ export class Lease {
   }
 
   /** Whether the program has registered by itself. Its own heartbeats then decide, and this node only looks on. */
-  get #isPrograms(): boolean {
+  get #isSelfRegistered(): boolean {
     return this.#view?.source === 'registered';
   }
 
@@ -42,7 +42,9 @@ export class Lease {
     this.#refusal = wrong && `its description is invalid (${wrong})`;
     if (wrong !== undefined) return;
     if (this.#view !== undefined) await this.#refresh(this.#view.id, load);
-    const isCurrent = this.#isPrograms ? this.#view?.state === 'active' : this.#registered === JSON.stringify(found);
+    const isCurrent = this.#isSelfRegistered
+      ? this.#view?.state === 'active'
+      : this.#registered === JSON.stringify(found);
     if (this.#view !== undefined && isCurrent) return;
     await this.#take({ type: 'register', registration, ...ownership });
     if (this.#view === undefined || this.#refusal !== undefined) return;
@@ -51,7 +53,7 @@ export class Lease {
   }
 
   #refresh(registrant: string, load: RegistrantLoad): Promise<void> {
-    if (this.#isPrograms) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
+    if (this.#isSelfRegistered) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
     return this.#take({ type: 'heartbeat', registrant, ...load, ...ownership });
   }
 
@@ -64,7 +66,7 @@ export class Lease {
 
   /** If the cluster cannot be asked, the lease expires by itself. */
   async end(): Promise<void> {
-    if (this.#view === undefined || this.#isPrograms) return;
+    if (this.#view === undefined || this.#isSelfRegistered) return;
     await this.#ask({ type: 'deregister', registrant: this.#view.id, ...ownership });
   }
 }

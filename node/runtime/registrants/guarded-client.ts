@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { isIP, type LookupFunction } from 'node:net';
 import type { WebSocket } from 'ws';
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import { type AddressGuard, CallFailed } from './address-guard.ts';
 
 export interface CallOptions {
@@ -25,6 +26,16 @@ export interface Answer {
   status: number;
   headers: IncomingHttpHeaders;
   body: Buffer;
+}
+
+/** The JSON object in the body of an answer; undefined if it has anything else. */
+export function objectIn(body: Buffer, parse: (text: string) => unknown = JSON.parse): Fields | undefined {
+  try {
+    const value = parse(body.toString('utf8'));
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 const timeoutMsDefault = 5_000;

@@ -1,18 +1,9 @@
 import type { ReachFailure, Registrant } from '../../core/model/registrants/registrant.ts';
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import type { Fields } from '../../core/primitives/plain-json.ts';
 import { CallFailed } from './address-guard.ts';
-import type { GuardedClient } from './guarded-client.ts';
+import { type GuardedClient, objectIn } from './guarded-client.ts';
 
 const probeLimits = { timeoutMs: 2_000, bytesMax: 65_536 };
-
-function objectIn(body: Buffer): Fields | undefined {
-  try {
-    const value: unknown = JSON.parse(body.toString('utf8'));
-    return isObject(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 /**
  * Whether the program that answers is the one that registered. A program that a node found has claimed nothing. The

@@ -8,7 +8,7 @@ import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import type { LineChannel, LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { protocolVersion } from '../json-rpc/process-protocol.ts';
-import type { GuardedClient } from '../registrants/guarded-client.ts';
+import { type GuardedClient, objectIn } from '../registrants/guarded-client.ts';
 import { defaultLineLimits } from '../runner/line-limits.ts';
 import type { Dialect, RemoteOrder } from './dialect.ts';
 import { Session } from './session.ts';
@@ -25,15 +25,6 @@ interface Answer {
   status: number;
   /** Undefined unless the status is 200 and the body is a JSON object. */
   fields: Fields | undefined;
-}
-
-function objectIn(body: Buffer): Fields | undefined {
-  try {
-    const value = parseExactly(body.toString('utf8'));
-    return isObject(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function refusal(what: string, { status, fields }: Answer): Refused {
@@ -141,7 +132,7 @@ class EarlierChannel implements LineChannel {
       bytesMax: defaultLineLimits.lineBytesMax / 2,
       signal: this.#session.signal,
     });
-    return { status, fields: status === 200 ? objectIn(bytes) : undefined };
+    return { status, fields: status === 200 ? objectIn(bytes, parseExactly) : undefined };
   }
 
   /** The route that stops an agent is optional. The container's own `/stop` would end all of its agents. */
