@@ -45,3 +45,12 @@ test('an event that an operator must act on is logged as an error', () => {
   const { error, warn, info } = pino.levels.values;
   expect(lines.map(({ level }) => level)).toEqual([error, warn, info]);
 });
+
+test('the events of a rotation are logged under their codes', () => {
+  const cluster = new Cluster('a rotation in the log', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  cluster.ask(leader, { type: 'rotateKey', kind: 'network' });
+  world.runFor(1_000);
+  const reports = (world.reports.get(leader) ?? []).filter(({ kind }) => /^key(Rotated|sRetired)$/.test(kind));
+  expect(linesOf(reports).map(({ kind }) => kind)).toEqual(['keyRotated', 'keysRetired']);
+});

@@ -5,7 +5,7 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { KeyRotation } from '../../membership/key-rotation.ts';
 import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
 import { type ErrorBody, errors, refusal } from '../../model/errors.ts';
-import { holdersBelow } from '../../state-machine/access/key-apply.ts';
+import { holdersBelow, withFileKeys } from '../../state-machine/access/key-apply.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import type { Operator } from '../operator.ts';
 
@@ -25,13 +25,9 @@ export const checkRetireKeys: Check = ({ kind }) => (keyKinds.includes(kind as K
 export function keysView({ decisions: { state }, keys: { inUse } }: KeyParts): KeysView {
   const { keys } = state;
   const network = keys.network.length > 0 ? keys.network : inUse.ring.network;
-  const isInLog = (key: string): boolean => keys.retired.includes(key) || keys.signing.some((one) => one.key === key);
-  const fromFile = inUse.verifying
-    .filter((key) => !isInLog(key))
-    .map((key) => ({ generation: keys.signing.length === 0 ? 1 : 0, madeMs: 0, key }));
   return {
     network: network.map(({ generation, madeMs }) => ({ generation, madeMs })),
-    signing: [...fromFile, ...keys.signing].map(({ generation, madeMs, key }) => ({
+    signing: withFileKeys(keys, inUse.verifying).map(({ generation, madeMs, key }) => ({
       generation,
       madeMs,
       publicKey: key,

@@ -76,7 +76,7 @@ function withNewestNetworkKey({ keys, admissions }: ClusterState): ClusterKeys {
 }
 
 /** Adds the signing keys that only a file has to those of the log, as the oldest. */
-function withFileKeys({ signing, retired }: ClusterKeys, inUse: readonly string[]): Key[] {
+export function withFileKeys({ signing, retired }: ClusterKeys, inUse: readonly string[]): Key[] {
   const fromFile = inUse.filter((key) => !retired.includes(key) && !signing.some((one) => one.key === key));
   const generation = signing.length === 0 ? 1 : 0;
   return [...fromFile.map((key) => ({ generation, key, revision: 0, madeMs: 0 })), ...signing];
@@ -84,7 +84,7 @@ function withFileKeys({ signing, retired }: ClusterKeys, inUse: readonly string[
 
 const retiredEvent = (kind: string, generation: number, effect: string): Applied =>
   accepted('keysRetired', `the ${kind} keys before generation ${generation} are retired: ${effect}`, {
-    kind,
+    key: kind,
     generation,
   });
 
@@ -114,7 +114,7 @@ export const keyAppliers = {
       trustedFrom: due.isExposed ? generation : keys.trustedFrom,
     };
     return accepted('keyRotated', `the network key has generation ${generation}: ${due.reason}`, {
-      kind: 'network',
+      key: 'network',
       generation,
     });
   },
@@ -129,7 +129,7 @@ export const keyAppliers = {
     const revision = keys.revision + 1;
     const generation = Math.max(1, newestOf(before)) + 1;
     state.keys = { ...keys, revision, signing: [...before, { generation, key, revision, madeMs: atMs }] };
-    return accepted('keyRotated', `the signing key has generation ${generation}`, { kind: 'signing', generation });
+    return accepted('keyRotated', `the signing key has generation ${generation}`, { key: 'signing', generation });
   },
 
   keysRetire(state: ClusterState, { keys: kind, inUse }: Of<'keysRetire'>): Applied {

@@ -40,7 +40,7 @@ export class SoundKeys implements Checker {
     if (kind === 'memberJoined' && !this.#members.has(about)) this.#members.set(about, index);
     if (kind === 'membersForgotten') for (const gone of details.nodes as NodeId[]) this.#members.delete(gone);
     if (kind === 'memberRemoved') this.#removals.set(about, index);
-    if (kind === 'keyRotated' && details.kind === 'network') this.#generations.set(Number(details.generation), index);
+    if (kind === 'keyRotated' && details.key === 'network') this.#generations.set(Number(details.generation), index);
   }
 
   happened(node: NodeId, event: Event): void {

@@ -32,7 +32,7 @@ test('a removal must be followed by a key that the removed node never receives',
   const { checker, report, keep } = begin();
   report(3, 'memberRemoved', { node: 'n2' });
   expect(() => checker.finish()).toThrow('n2 was removed and still has the network key');
-  report(4, 'keyRotated', { kind: 'network', generation: 2 });
+  report(4, 'keyRotated', { key: 'network', generation: 2 });
   keep(ring([1, 2], ['n1']));
   checker.finish();
   const message = { type: 'appendRequest', body: { entries: [{ data: new TextEncoder().encode(key(2).key) }] } };
