@@ -4,6 +4,7 @@ import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
+import { registerInvitations } from './commands/access/invitations.ts';
 import { registerInvite } from './commands/access/invite.ts';
 import { registerJoin } from './commands/access/join.ts';
 import { registerKeys } from './commands/access/keys.ts';
@@ -66,7 +67,7 @@ Examples:
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
-  'Several hosts': ['invite', 'join'],
+  'Several hosts': ['invite', 'invitations', 'join'],
   'Cluster and nodes': [
     'status',
     'top',
@@ -127,6 +128,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   addTrustOptions(program);
   registerFleetCommands(program, session);
   registerInvite(program, session);
+  registerInvitations(program, session);
   registerJoin(program, session);
   registerViewCommands(program, session);
   registerAudit(program, session);

@@ -14,7 +14,7 @@ const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',
   task: 'also send, retry and cancel tasks, and register a container',
   operate: 'also deploy code, move, delete, drain, and write keys',
-  admin: 'also accept the loss of data, and list and revoke tokens',
+  admin: 'also accept the loss of data, manage access, and read the audit trail',
 };
 
 /** The option `--role` of commands that sign a token. */
