@@ -41,17 +41,23 @@ export class LogUpgrade {
     const version = logVersionFor[feature];
     if (decisions.state.logVersion >= version || decisions.isProposed('logVersion', `${version}`)) return undefined;
     if (decisions.countProposed('memberJoin') > 0 || decisions.state.members.size === 0) return 'a node is joining';
+    const reason = this.whoIsTooOld(feature, leaving);
+    if (reason === undefined) decisions.proposeOnce('logVersion', `${version}`, { kind: 'logVersionRaise', version });
+    return reason;
+  }
+
+  /** Says which members need an upgrade before the feature can be used; undefined when none does. */
+  whoIsTooOld(feature: LogFeature, leaving?: NodeId): string | undefined {
+    const { logVersion, members } = this.#decisions.state;
+    const version = logVersionFor[feature];
     // A dead member counts, since it may come back with the program that it had.
-    const older = [...decisions.state.members.values()].filter(
+    const older = [...members.values()].filter(
       (member) => this.#versionOf(member) < version && member.membership !== 'left' && member.node !== leaving,
     );
-    if (older.length > 0) {
-      const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);
-      const more = older.length > namesToldMax ? ` and ${older.length - namesToldMax} more` : '';
-      return `every member needs a program of log version ${version}, so upgrade ${names.join(', ')}${more} first`;
-    }
-    decisions.proposeOnce('logVersion', `${version}`, { kind: 'logVersionRaise', version });
-    return undefined;
+    if (logVersion >= version || older.length === 0) return undefined;
+    const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);
+    const more = older.length > namesToldMax ? ` and ${older.length - namesToldMax} more` : '';
+    return `every member needs a program of log version ${version}, so upgrade ${names.join(', ')}${more} first`;
   }
 
   /** An older leader leaves the version out of the entry that admits a node, so the node's load reports have it as well. */

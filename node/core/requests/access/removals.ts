@@ -49,7 +49,9 @@ export class Removals {
     if (this.#asked.size >= askedMax) return done(refusal(errors.backlogFull({ what: 'removals', max: askedMax })));
     const order = { node, removedBy, force };
     const asked = { order, by, done, deadlineMs: this.#context.nowMs + demotedWithinMs, isProposed: false };
-    const error = whyNotRemove(this.#decisions.state, order);
+    // A removal that cannot follow must not cost the node its vote.
+    const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
+    const error = reason === undefined ? whyNotRemove(this.#decisions.state, order) : errors.commandInvalid({ reason });
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
     this.#onChanged();

@@ -63,6 +63,20 @@ describe('the version of the log', () => {
     expect(ask({ type: 'removeNode', node: first, removedBy: 'operator' }).ok).toBe(true);
   });
 
+  test('a removal that has to wait for the upgrade of another member takes no vote', () => {
+    const { world, startAs, ask, first, followers } = oldCluster();
+    const [old = '', node = ''] = followers;
+    for (const one of [node, first]) startAs(one, 'new');
+    ask({ type: 'lead', node: first });
+    world.runFor(12_000);
+    const kinds: string[] = [];
+    world.watch({ reported: (_node, { kind }) => void kinds.push(kind) });
+    expect(ask({ type: 'removeNode', node, removedBy: 'operator' })).toMatchObject({
+      error: { message: expect.stringContaining(`upgrade ${old} first`) },
+    });
+    expect(kinds).not.toContain('votersChanged');
+  });
+
   test('the version rises after a rolling upgrade in which an old leader admitted the new nodes, and not before', () => {
     const { seen, startAs, ask, first, followers } = oldCluster();
     for (const node of followers) startAs(node, 'new');
