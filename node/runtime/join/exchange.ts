@@ -30,7 +30,7 @@ export interface JoinRequest {
 }
 
 /** The contents of the two key files of a node. */
-export interface ClusterKeys {
+export interface JoinKeys {
   /** In base64. */
   networkKey: string;
   tokenPublicKeysPem: string;
@@ -38,7 +38,7 @@ export interface ClusterKeys {
 
 /** 4. From the sponsor, encrypted. `leaderMs`: the time on the leader's clock. */
 export type JoinAnswer =
-  | { outcome: 'admitted'; keys: ClusterKeys; leaderMs: number }
+  | { outcome: 'admitted'; keys: JoinKeys; leaderMs: number }
   | { outcome: 'refused'; reason: string; leaderMs?: number }
   | { outcome: 'unreachable'; failures: string[]; seenAt: string }
   | { outcome: 'later'; reason: string };

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,8 +11,9 @@ import {
 } from '../../core/primitives/invitation-text.ts';
 import { names } from '../../store/quarantine.ts';
 import { loadIdentity } from '../network/identity.ts';
+import { writeDurably } from '../store/durable-file.ts';
 import { listenForCallBack } from './call-back.ts';
-import type { ClusterKeys } from './exchange.ts';
+import type { JoinKeys } from './exchange.ts';
 import { askToJoin } from './newcomer.ts';
 import { clockText, JoinRefused, refusalOf, waitText } from './refusal.ts';
 
@@ -68,7 +69,7 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   return addresses;
 }
 
-async function redeem(start: InvitedStart, invitation: InvitationContent): Promise<ClusterKeys> {
+async function redeem(start: InvitedStart, invitation: InvitationContent): Promise<JoinKeys> {
   const { name, listen, announce, files, lookup, log } = start;
   // The identity is on disk before it is used: a second try is then the same node, and spends no second use.
   const identity = await loadIdentity(files.directory);
@@ -101,9 +102,4 @@ async function redeem(start: InvitedStart, invitation: InvitationContent): Promi
   } finally {
     await listener.close();
   }
-}
-
-async function writeDurably(file: string, content: string | Uint8Array): Promise<void> {
-  await writeFile(`${file}.new`, content, { mode: 0o600, flush: true });
-  await rename(`${file}.new`, file);
 }

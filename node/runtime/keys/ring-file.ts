@@ -1,8 +1,8 @@
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { KeyRing } from '../../core/model/access/keys.ts';
-import { syncDirectory } from '../store/quarantine.ts';
+import { writeDurably } from '../store/durable-file.ts';
 
 /** The key ring of a data directory is damaged. It was not changed. */
 export class KeyRingDamaged extends Error {
@@ -29,10 +29,5 @@ export async function readRing(directory: string): Promise<KeyRing | undefined> 
   );
 }
 
-/** Writes the ring atomically and durably, readable by its owner only. */
-export async function writeRing(directory: string, ring: KeyRing): Promise<void> {
-  const file = join(directory, ringFileName);
-  await writeFile(`${file}.new`, seal(JSON.stringify(ring)), { mode: 0o600, flush: true });
-  await rename(`${file}.new`, file);
-  await syncDirectory(directory);
-}
+export const writeRing = (directory: string, ring: KeyRing): Promise<void> =>
+  writeDurably(join(directory, ringFileName), seal(JSON.stringify(ring)));

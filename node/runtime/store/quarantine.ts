@@ -1,9 +1,10 @@
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { names, type Step, stepsAside, whyMissing } from '../../store/quarantine.ts';
 import { loadIdentity } from '../network/identity.ts';
 import type { Store } from '../runner/ports.ts';
+import { syncDirectory, writeDurably } from './durable-file.ts';
 import { isUnmade } from './level-files.ts';
 import { openStore } from './store.ts';
 import { StoreBusy, StoreDamaged, StoreUnavailable } from './store-errors.ts';
@@ -111,12 +112,8 @@ interface Note {
 }
 
 async function carryOut(dataDirectory: string, step: Step): Promise<void> {
-  if (step.type === 'move') await renameIfThere(join(dataDirectory, step.from), join(dataDirectory, step.to));
-  else {
-    const file = join(dataDirectory, step.name);
-    await writeFile(`${file}.new`, step.text, { mode: 0o600, flush: true });
-    await rename(`${file}.new`, file);
-  }
+  if (step.type !== 'move') return writeDurably(join(dataDirectory, step.name), step.text);
+  await renameIfThere(join(dataDirectory, step.from), join(dataDirectory, step.to));
   await syncDirectory(dataDirectory);
 }
 
@@ -149,14 +146,4 @@ async function renameIfThere(from: string, to: string): Promise<void> {
   await rename(from, to).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
   });
-}
-
-/** Syncs a directory: without that, a power failure may undo a rename. */
-export async function syncDirectory(directory: string): Promise<void> {
-  const handle = await open(directory, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }
