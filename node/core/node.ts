@@ -231,7 +231,8 @@ export class Node {
     this.#requests = new Requests({ ...parts, keys: this.#keys, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
-    this.#removed = new RemovedNodes(context, state, peers, (removal) => this.#requests.onOwnRemoval(removal));
+    const { removed } = this.#keys.inUse.ring;
+    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);
   }
 

@@ -22,9 +22,18 @@ export class RemovedNodes {
   readonly #state: ClusterState;
   readonly #peers: Peers;
   readonly #onOwnRemoval: (removal: RemovedNode) => void;
+  /** The removed nodes in the key ring. The ring lets them connect, and outlives a store that is lost with its log. */
+  readonly #inRing: ReadonlySet<NodeId>;
   #isSelfRemoved = false;
 
-  constructor(context: Context, state: ClusterState, peers: Peers, onOwnRemoval: (removal: RemovedNode) => void) {
+  constructor(
+    context: Context,
+    state: ClusterState,
+    peers: Peers,
+    inRing: readonly NodeId[],
+    onOwnRemoval: (removal: RemovedNode) => void,
+  ) {
+    this.#inRing = new Set(inRing);
     this.#context = context;
     this.#state = state;
     this.#peers = peers;
@@ -36,7 +45,11 @@ export class RemovedNodes {
   }
 
   has(node: NodeId): boolean {
-    return this.#state.admissions.removals.has(node);
+    return this.#state.admissions.removals.has(node) || this.#inRing.has(node);
+  }
+
+  get #isEmpty(): boolean {
+    return this.#state.admissions.removals.size === 0 && this.#inRing.size === 0;
   }
 
   /** Has the host shut out these removed nodes; all of them when omitted, as after a start or a snapshot. */
@@ -54,7 +67,7 @@ export class RemovedNodes {
 
   /** A message without the parts that come from removed nodes; undefined when nothing of it is left. */
   filterMessage(from: NodeId, message: Message): Message | undefined {
-    if (this.#state.admissions.removals.size === 0) return message;
+    if (this.#isEmpty) return message;
     if (this.has(from)) return undefined;
     const stays = ({ node }: { node: NodeId }): boolean => !this.has(node);
     const { type, body } = message;
@@ -65,7 +78,7 @@ export class RemovedNodes {
 
   /** The effects without messages and dials to removed nodes, which placements and Raft may name for a while. */
   filterEffects(effects: Effect[]): Effect[] {
-    if (this.#state.admissions.removals.size === 0) return effects;
+    if (this.#isEmpty) return effects;
     return effects.filter((effect) => {
       if (effect.type === 'send' || effect.type === 'sendBeside') return !this.has(effect.to);
       return effect.type !== 'dial' || !this.has(effect.node);

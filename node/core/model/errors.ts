@@ -269,8 +269,10 @@ const definitions = {
   ),
   invitationWithdrawn: define<{ id: string }>(
     410,
-    'an operator withdrew the invitation',
-    (d) => `The invitation ${d.id} was withdrawn. Nothing was changed. "conclave invite" makes a new one.`,
+    'an operator withdrew the invitation, or removed a node that had used it',
+    (d) =>
+      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a node that had used it. Nothing was ` +
+      'changed. "conclave invite" makes a new one.',
   ),
   siteUnknown: define<{ site: string }>(
     404,

@@ -26,7 +26,7 @@ export interface Invitation extends InvitationDraft {
   expiresMs: number;
   /** The nodes that have used it, in their order. */
   admitted: NodeId[];
-  /** When an operator withdrew it, ms since 1970. */
+  /** When an operator withdrew it, or removed a node that had used it, ms since 1970. */
   withdrawnMs?: number;
 }
 
@@ -46,6 +46,8 @@ export interface InvitationKey {
 /** The rights that an invitation has bound to one node id. They outlive the invitation. */
 export interface Grant extends Rights {
   name: string;
+  /** Id of the invitation. */
+  invitation: string;
   invitedBy: string;
   /** When the node was given the keys, by the leader's clock, ms since 1970. */
   redeemedMs: number;

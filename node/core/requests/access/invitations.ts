@@ -2,6 +2,7 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
+import type { KeyRotation } from '../../membership/key-rotation.ts';
 import {
   type Invitation,
   type InvitationKey,
@@ -18,6 +19,7 @@ interface Leader {
   context: Context;
   decisions: Decisions;
   operator: Operator;
+  keys: KeyRotation;
 }
 
 function viewOf(invitation: Invitation, wallMs: number): InvitationView {
@@ -43,7 +45,10 @@ function outcomeOf({ context, decisions }: Leader, id: string): Outcome<'invite'
 }
 
 export function invite(at: Leader, { invitation, validMs }: OperationOf<'invite'>, by: Serial, done: Done<'invite'>) {
-  const reason = at.operator.raiseLogVersion('access');
+  const reason =
+    at.keys.inUse.ring.network.length === 0
+      ? 'the cluster runs without a network key and takes no invitations: any node can join with CONCLAVE_JOIN'
+      : at.operator.raiseLogVersion('access');
   if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
   at.decisions.propose({ kind: 'invitationCreate', invitation, validMs, by }, (result) =>
     done(result.ok ? outcomeOf(at, invitation.id) : result),

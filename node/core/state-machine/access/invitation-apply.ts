@@ -50,7 +50,7 @@ export const invitationAppliers = {
     admissions.invitations.set(id, { ...invitation, admitted: [...invitation.admitted, node] });
     // A member only fetches the keys again. It may be a voter, so its rights do not change.
     const isNew = !state.members.has(node) && !state.voters.has(node);
-    if (isNew) bind(state, node, { name, invitedBy, redeemedMs: atMs, site, labels, mayVote });
+    if (isNew) bind(state, node, { name, invitation: id, invitedBy, redeemedMs: atMs, site, labels, mayVote });
     const text = `${invitedBy} invited ${name} (invitation ${id})${isNew ? rightsText(invitation) : ''}`;
     return accepted('invitationRedeemed', text, { id, node, name, invitedBy });
   },
@@ -74,6 +74,16 @@ export function whyNotRedeem(
     return errors.invitationExpired({ id, agoS: Math.ceil((atMs - invitation.expiresMs) / 1_000) });
   const isTaken = state.alive().some((member) => member.profile.name === name && member.node !== node);
   return isTaken ? errors.nodeNameTaken({ name }) : undefined;
+}
+
+/** Withdraws the open invitations whose secret a node knows, since it could use them under a new id. Returns their ids. */
+export function withdrawKnownTo({ admissions }: ClusterState, node: NodeId, atMs: number): string[] {
+  const { invitations, grants } = admissions;
+  const known = [...invitations.values()]
+    .filter(({ id, admitted }) => admitted.includes(node) || grants.get(node)?.invitation === id)
+    .filter((invitation) => statusAt(invitation, atMs) === 'open');
+  for (const invitation of known) invitations.set(invitation.id, { ...invitation, withdrawnMs: Math.floor(atMs) });
+  return known.map(({ id }) => id);
 }
 
 const bind = (state: ClusterState, node: NodeId, grant: Grant): void =>

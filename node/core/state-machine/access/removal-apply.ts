@@ -6,6 +6,7 @@ import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { nameOf } from '../member-name.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
+import { withdrawKnownTo } from './invitation-apply.ts';
 import { requireNetworkKey } from './key-apply.ts';
 
 const agentsNamedMax = 8;
@@ -23,6 +24,7 @@ export const removalAppliers = {
     const error = whyNotRemove(state, command);
     if (error !== undefined) return { ok: false, error };
     const { agents, count } = agentsThatNeed(state, node);
+    const withdrawn = withdrawKnownTo(state, node, atMs);
     admissions.remove(node, { name, removedBy, removedMs: Math.max(0, Math.floor(atMs)) });
     if (member !== undefined) {
       // The member stays listed as long as placements name it, like one that left.
@@ -33,8 +35,10 @@ export const removalAppliers = {
     if (state.voterNote?.node === node) state.voterNote = undefined;
     const loss =
       count === 0 ? '' : `, although it had state of ${count} ${count === 1 ? 'agent' : 'agents'} that others lack`;
-    const details = { node, name, removedBy, ...(count > 0 && { neededBy: agents }) };
-    return accepted('memberRemoved', `${removedBy} removed ${name} for good${loss}`, details);
+    const ended = withdrawn.map((id) => `; its invitation ${id} is withdrawn`).join('');
+    const more = { ...(count > 0 && { neededBy: agents }), ...(withdrawn.length > 0 && { withdrawn }) };
+    const text = `${removedBy} removed ${name} for good${loss}${ended}`;
+    return accepted('memberRemoved', text, { node, name, removedBy, ...more });
   },
 };
 

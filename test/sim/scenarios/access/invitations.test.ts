@@ -1,11 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeView, Operation } from '../../../../node/core/interface/operation.ts';
 import { type InvitationDraft, invitationLimits } from '../../../../node/core/model/access/invitation.ts';
+import { ringOfFile } from '../../../../node/core/model/access/keys.ts';
+import { Node } from '../../../../node/core/node.ts';
 import { apply } from '../../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';
+import type { NodeFactory } from '../../../../sim/world/host.ts';
+import { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';
 
 const dayMs = 86_400_000;
@@ -86,6 +91,17 @@ describe('invitations in a cluster', () => {
     expect(listed).toMatchObject({ result: statuses, asOf: { index } });
     expect(JSON.stringify([listed, world.reports.get(leader)])).not.toContain(secretHash);
   });
+
+  test('a cluster without a network key makes no invitation, since no host could use it', () => {
+    const createNode: NodeFactory = (init) =>
+      new Node({ ...init, keys: { ring: ringOfFile(), fileKeys: [], newKey: () => '' } });
+    const world = new World({ seed: 'open', nodes: 1, createNode });
+    awaitSettled(world, [], 30_000);
+    const asked = world.request('n1', { type: 'invite', invitation: draft('i'), validMs: 60_000 });
+    world.runUntil(() => asked.outcome !== undefined, 5_000, 'an answer');
+    expect(asked.outcome).toMatchObject({ error: { message: expect.stringContaining('without a network key') } });
+    expect(world.reports.get('n1')?.map(({ kind }) => kind)).not.toContain('logVersionRaised');
+  });
 });
 
 describe('invitations in the state', () => {
@@ -117,7 +133,7 @@ describe('invitations in the state', () => {
       profile: { ...profileOf(name, address), logVersion: 3 },
     });
     const commands: Draft[] = [
-      create('i', { site: 'eu', mayVote: false }),
+      create('i', { uses: 2, site: 'eu', mayVote: false }),
       { kind: 'invitationRedeem', id: 'i', secretHash, node: 'first', name: 'host' },
       join('first', 'host', 1),
       join('heir', 'host', 1),
@@ -130,5 +146,8 @@ describe('invitations in the state', () => {
     isAccepted(copy, join('first', 'other', 3));
     const rights = copy.alive().map(({ node, profile }) => `${node} ${profile.site} ${copy.admissions.mayVote(node)}`);
     expect(rights).toEqual(['heir eu false', 'namesake site-1 true', 'first eu false']);
+    // The heir has the data directory, and perhaps the invitation beside it.
+    isAccepted(copy, { kind: 'memberRemove', node: 'heir', removedBy: 'bob' });
+    expect(copy.admissions.invitations.get('i')).toMatchObject({ withdrawnMs: 0 });
   });
 });

@@ -70,4 +70,36 @@ describe('the removal of a node', () => {
     expect(world.reports.get(absent)?.map(({ kind }) => kind)).toContain('logPassedOver');
     expect(world.host(thief).state).toBe('running');
   });
+
+  test('a node that has lost its store knows from its key ring whom to ignore', () => {
+    const cluster = new Cluster('ring', { nodes: 4 }, idle).begin();
+    const { world, leader } = cluster;
+    const [thief = '', member = ''] = world.nodes.filter((node) => node !== leader);
+    expect(cluster.ask(leader, remove(thief, true)).ok).toBe(true);
+    world.runUntil(() => world.keys.onDisk(member).removed.includes(thief), 1_000, 'that the ring is on the disk');
+    for (const node of world.running) world.crash(node);
+    const heir = world.addNode(100, undefined, 0);
+    world.keys.inherit(heir, member);
+    world.runFor(1_000);
+    const greeted = new Set<string | undefined>();
+    world.watch({ sent: (_node, _cluster, _message, to) => void greeted.add(to) });
+    for (const node of [thief, leader]) world.host(heir).feed({ type: 'connected', node });
+    world.runFor(100);
+    expect([greeted.has(thief), greeted.has(leader)]).toEqual([false, true]);
+  });
+
+  test('a removal withdraws the open invitations whose secret the node knows, and no others', () => {
+    const cluster = new Cluster('secret', { nodes: 3 }, idle).begin();
+    const { leader } = cluster;
+    const secretHash = 'a'.repeat(64);
+    const redeem = (id: string, node: string) =>
+      cluster.ask(leader, { type: 'redeemInvitation', id, secretHash, node, name: node });
+    for (const id of ['known', 'other']) {
+      const invitation = { id, secretHash, uses: 2, mayVote: true, invitedBy: 'alice' };
+      cluster.ask(leader, { type: 'invite', invitation, validMs: 60_000 });
+    }
+    expect([redeem('known', 'guest').ok, cluster.ask(leader, remove('guest')).ok]).toEqual([true, true]);
+    expect(redeem('known', 'disguised')).toMatchObject({ error: { code: 'invitationWithdrawn' } });
+    expect(redeem('other', 'honest').ok).toBe(true);
+  });
 });
