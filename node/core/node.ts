@@ -76,7 +76,7 @@ export interface NodeInit {
   /** Seeded generator, [0, 1). */
   random: () => number;
   /** Omitted for a node without keys. */
-  keys?: KeysInit;
+  keys?: KeysInit | undefined;
   /** Time of the start. */
   at: Instant;
   settings?: Partial<Settings>;
