@@ -5,6 +5,8 @@ export type KeyKind = (typeof keyKinds)[number];
 
 /** A dialling node may have to try each network key. */
 export const networkKeysMax = 16;
+/** An operator's rotation is refused from this many on. The rest is for removals, which cannot wait. */
+export const orderedKeysMax = 12;
 /** A forged token is checked against every signing key. */
 export const signingKeysMax = 4;
 export const retiredKeysMax = 256;

@@ -4,6 +4,7 @@ import {
   type KeyCommand,
   networkKeysMax,
   newestOf,
+  orderedKeysMax,
   retiredKeysMax,
   signingKeysMax,
 } from '../../model/access/keys.ts';
@@ -91,6 +92,13 @@ const retiredEvent = (kind: string, generation: number, effect: string): Applied
 /** Applies the commands about keys. Deterministic, like `apply`. No event contains a key. */
 export const keyAppliers = {
   networkKeyOrder(state: ClusterState, _: Of<'networkKeyOrder'>, index: number): Applied {
+    // An absent member may have any of these keys as its newest, so dropping one could lock it out.
+    if (state.keys.network.length >= orderedKeysMax) {
+      return refuse(
+        `${orderedKeysMax} network keys are in use for members that lack the newest; "conclave keys" names them. Start or ` +
+          'remove those, or run "conclave keys retire network"',
+      );
+    }
     requireNetworkKey(state, index, 'an operator asked for it', false);
     return accepted('networkKeyOrdered', 'an operator asked for a new network key', {});
   },

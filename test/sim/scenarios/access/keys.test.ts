@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type KeysView, networkKeysMax } from '../../../../node/core/model/access/keys.ts';
+import { type KeysView, networkKeysMax, orderedKeysMax } from '../../../../node/core/model/access/keys.ts';
 import { signingKey } from '../../../../sim/world/keys.ts';
 import { Cluster } from '../../cluster.ts';
 
@@ -22,8 +22,8 @@ function begin(seed: string, nodes = 3) {
 }
 
 describe('changes of keys', () => {
-  test('a member that is away for more rotations than keys are kept returns, and the old keys retire then', () => {
-    const { cluster, world, view, generations, until, rotate, follower } = begin('away');
+  test('rotations stop at a limit while a member is away; it returns also after further removals, and the old keys retire then', () => {
+    const { cluster, world, view, generations, until, rotate, follower } = begin('away', 8);
     rotate();
     // The member ends with a key on its disk that it has not confirmed.
     world.drop([[follower, cluster.leader]], 'its confirmation is lost');
@@ -31,13 +31,25 @@ describe('changes of keys', () => {
     until('the member has the key', () => generations(follower).includes(3));
     world.crash(follower);
     world.heal();
-    for (let n = 0; n < networkKeysMax + 1; n++) rotate();
+    while (view().network.length < orderedKeysMax) rotate();
+    expect(cluster.ask(cluster.leader, { type: 'rotateKey', kind: 'network' })).toMatchObject({
+      error: { message: expect.stringContaining('12 network keys are in use') },
+    });
+    const staying = [follower, cluster.leader];
+    const removed = world.nodes.filter((node) => !staying.includes(node)).slice(1);
+    for (const node of removed) {
+      world.runFor(3_000);
+      expect(cluster.ask(cluster.leader, { type: 'removeNode', node, removedBy: 'ada', force: true })).toMatchObject({
+        ok: true,
+      });
+    }
+    world.runFor(5_000);
     expect(generations(cluster.leader).slice(0, 2)).toEqual([2, 3]);
     expect(view().network).toHaveLength(networkKeysMax);
     expect(view().behind).toMatchObject([{ node: follower, isAlive: false, lacks: ['network'] }]);
     world.restart(follower);
-    until('only the newest key is left', () => world.nodes.every((node) => generations(node).length === 1));
-    expect(generations(follower)).toEqual([networkKeysMax + 4]);
+    until('only the newest key is left', () => staying.every((node) => generations(node).length === 1));
+    expect(generations(follower)).toEqual([1 + orderedKeysMax + removed.length]);
     cluster.progress(5, 30_000);
   });
 
