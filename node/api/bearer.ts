@@ -1,8 +1,8 @@
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
 import { signingKeysMax } from '../core/model/access/keys.ts';
+import { roles } from '../core/model/access/listed-token.ts';
 import { errors } from '../core/model/errors.ts';
-import { roles } from '../core/model/listed-token.ts';
 import type { Caller } from './routes/access.ts';
 
 const tokensRememberedMax = 256;

@@ -5,7 +5,7 @@ import { earlierApi } from '../../node/api/earlier/earlier-api.ts';
 import { keyOfPassword, randomSalt } from '../../node/api/routes/access/password-key.ts';
 import type { ServerInit } from '../../node/api/server.ts';
 import type { Account } from '../../node/core/model/access/account.ts';
-import type { Role } from '../../node/core/model/listed-token.ts';
+import type { Role } from '../../node/core/model/access/listed-token.ts';
 import { FakeNode } from '../api/fake-node.ts';
 
 export const password = 'correct horse';

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import type { Role } from '../../node/core/model/listed-token.ts';
+import type { Role } from '../../node/core/model/access/listed-token.ts';
 
 /** What the node says about the page's token. */
 export interface Caller {

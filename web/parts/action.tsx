@@ -2,7 +2,7 @@ import './action.css';
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Role } from '../../node/core/model/listed-token.ts';
+import type { Role } from '../../node/core/model/access/listed-token.ts';
 import { may } from '../client/caller.ts';
 import { notReady } from '../client/nodes.ts';
 

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import project from '../../../package.json' with { type: 'json' };
-import { roles } from '../../core/model/listed-token.ts';
+import { roles } from '../../core/model/access/listed-token.ts';
 import { problemOf } from '../json/problem.ts';
 import { type Caller, roleOf } from '../routes/access.ts';
 import { type Api, base } from '../routes/route.ts';

@@ -1,6 +1,6 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
+import { type Role, roles } from '../../core/model/access/listed-token.ts';
 import { errors } from '../../core/model/errors.ts';
-import { type Role, roles } from '../../core/model/listed-token.ts';
 
 /** The sender of a request, as its token describes it. */
 export interface Caller {

@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import { type ListedToken, roles, tokenNameLengthMax } from '../../core/model/listed-token.ts';
+import { type ListedToken, roles, tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
 import { list, number, orNull, text } from '../json/fields.ts';
 import { idPattern } from '../json/schemas.ts';
 import type { Caller } from './access.ts';

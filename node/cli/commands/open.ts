@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Role } from '../../core/model/listed-token.ts';
+import type { Role } from '../../core/model/access/listed-token.ts';
 import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { TokensAnswer } from '../../api/routes/token-routes.ts';
-import type { Role } from '../../core/model/listed-token.ts';
+import type { Role } from '../../core/model/access/listed-token.ts';
 import { partOf } from '../client/agent-path.ts';
 import { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';

@@ -1,6 +1,6 @@
 import { importPKCS8, SignJWT } from 'jose';
 import { FleetError } from '../../../docker/fleet.ts';
-import type { Role } from '../../core/model/listed-token.ts';
+import type { Role } from '../../core/model/access/listed-token.ts';
 import { type Home, openHome, othersText } from './home.ts';
 
 export const validMsDefault = 12 * 3_600_000;

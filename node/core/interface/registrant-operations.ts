@@ -1,4 +1,4 @@
-import { tokenNameLengthMax } from '../model/listed-token.ts';
+import { tokenNameLengthMax } from '../model/access/listed-token.ts';
 import {
   type AllowedNetworks,
   registrantLimits as most,

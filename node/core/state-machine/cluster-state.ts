@@ -1,11 +1,11 @@
 import { Sessions } from '../../../consensus/sessions.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
+import type { ListedToken } from '../model/access/listed-token.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupRecord } from '../model/group.ts';
-import type { ListedToken } from '../model/listed-token.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
 import type { Rollout, RolloutEnd } from '../model/rollout.ts';

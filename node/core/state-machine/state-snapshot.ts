@@ -1,9 +1,9 @@
 import type { Report } from '../interface/effect.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
+import type { ListedToken } from '../model/access/listed-token.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
-import type { ListedToken } from '../model/listed-token.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';

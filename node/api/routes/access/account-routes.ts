@@ -1,7 +1,7 @@
 import { type Static, Type } from 'typebox';
 import { type Account, accountNamePattern } from '../../../core/model/access/account.ts';
+import { roles } from '../../../core/model/access/listed-token.ts';
 import { errors } from '../../../core/model/errors.ts';
-import { roles } from '../../../core/model/listed-token.ts';
 import { list, number, text } from '../../json/fields.ts';
 import { type Api, base, perform, type Route, read } from '../route.ts';
 import { verifierOf } from './password-key.ts';

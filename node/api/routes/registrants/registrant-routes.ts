@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { tokenNameLengthMax } from '../../../core/model/listed-token.ts';
+import { tokenNameLengthMax } from '../../../core/model/access/listed-token.ts';
 import {
   registrantLimits as most,
   type Ownership,

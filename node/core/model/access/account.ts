@@ -1,5 +1,5 @@
 import { type Fields, isObject } from '../../primitives/plain-json.ts';
-import { type Role, roles } from '../listed-token.ts';
+import { type Role, roles } from './listed-token.ts';
 
 /**
  * What the cluster keeps of a password: the public half of a key pair that is derived from it (ADR 62). It checks a

@@ -1,5 +1,5 @@
+import type { ListedToken, TokenCommand } from '../../model/access/listed-token.ts';
 import { errors } from '../../model/errors.ts';
-import type { ListedToken, TokenCommand } from '../../model/listed-token.ts';
 import { limits } from '../../model/settings.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
