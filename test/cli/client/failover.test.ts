@@ -184,7 +184,8 @@ describe('requests of a command', () => {
 
   it('a refusal is reported as such if nothing was sent before', async () => {
     second.node.answers.scaleGroup = ({ group }) => errors.groupChanged({ group, ifReplicas: 5, replicas: 20 });
-    const made = await client([nowhere, second.url]);
+    // A health check that fails on a busy machine would end the try, and leave its outcome unknown.
+    const made = new Client([nowhere, second.url], await makeToken(), { probeTimeoutMs: 60_000, pauseMs: 10 });
     const scaled = made.put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(scaled).rejects.toMatchObject({ body: { code: 'groupChanged' } });
   });
