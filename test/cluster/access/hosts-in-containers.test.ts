@@ -82,7 +82,8 @@ async function startRouter(engine: Engine, here: Lan, there: Lan): Promise<void>
 }
 
 describeWithDocker('hosts as containers on two networks with a router between them', () => {
-  test.skipIf(python === undefined)(
+  // CI has 15 minutes, and runs the same changes with processes as hosts.
+  test.skipIf(python === undefined || process.env.CI)(
     'hosts join, are replaced and removed, and both keys change, with no task refused or lost',
     async () => {
       const engine = await connectEngine();

@@ -89,7 +89,8 @@ test('three nodes on one host found one cluster by the SRV records of one name',
 });
 
 describeWithDocker('containers with one alias', () => {
-  test('three containers found one cluster by their common alias', options, async () => {
+  // CI has 15 minutes, and founds by a name with the processes above.
+  test.skipIf(process.env.CI)('three containers found one cluster by their common alias', options, async () => {
     const [engine, { env }] = await Promise.all([connectEngine(), newNode()]);
     const source = { distDirectory: join(root, 'dist'), dockerfile: join(root, 'docker', 'Dockerfile') };
     const Image = await ensureImage(engine, { ...source, pull: 'never' }, () => {});
