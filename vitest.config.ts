@@ -84,6 +84,8 @@ export default defineConfig({
         test: {
           ...computing,
           name: 'pure',
+          // Node runs the sources itself, which spares transforming them and a getter for each use of an import.
+          experimental: { viteModuleRunner: false, nodeLoader: false },
           include: pure,
           exclude: [...exclude, ...simulator, ...browser],
           isolate: false,

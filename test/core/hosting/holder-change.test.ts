@@ -28,7 +28,10 @@ class Stage {
   readonly instance: Instance;
   total = 0;
 
-  constructor(readonly first: Assignment = assignment()) {
+  readonly first: Assignment;
+
+  constructor(first: Assignment = assignment()) {
+    this.first = first;
     const { context, holder } = this.node('n1');
     const events: InstanceEvents = {
       copied: (_agent, epoch) => void this.copied.push(epoch),
