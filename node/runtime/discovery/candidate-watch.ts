@@ -87,19 +87,29 @@ export class CandidateWatch {
   }
 
   async #check(): Promise<void> {
-    const { candidate, source, check, usage, lease } = this.#init;
-    const { name, url, image, secret } = candidate;
-    if (url === undefined) return;
-    const health = await check(url);
-    // An engine that is away leaves the last figures, and does not make a healthy container unusable.
-    if ('protocol' in health) this.#usage = (await usage?.().catch(() => undefined)) ?? this.#usage;
-    this.#health = health;
+    const { candidate, check, usage } = this.#init;
+    if (candidate.url === undefined) return;
+    this.#health = await check(candidate.url);
     this.#checkedMs = Date.now();
-    if (!('protocol' in health) || this.#isStopped) return;
+    if ('problem' in this.#health) return;
     this.#healthyMs = this.#checkedMs;
+    const { protocol } = this.#health;
+    if (usage !== undefined) {
+      // An engine takes up to a second for its figures, which a new container need not wait for.
+      if (!this.view().usable) await this.#renew(candidate.url, protocol);
+      // An engine that is away leaves the last figures, and does not make a healthy container unusable.
+      this.#usage = await usage().catch(() => this.#usage);
+    }
+    await this.#renew(candidate.url, protocol);
+  }
+
+  async #renew(url: string, protocol: Registration['protocol']): Promise<void> {
+    if (this.#isStopped) return;
+    const { candidate, source, lease } = this.#init;
+    const { name, image, secret } = candidate;
     const { cpu_count: _cores, memory_limit: _limit, ...load } = this.#usage;
     const metadata = image === undefined ? {} : { image, docker_id: candidate.id };
-    const registration = { name, url, protocol: health.protocol, source, ...this.#offer(), metadata, secret };
+    const registration = { name, url, protocol, source, ...this.#offer(), metadata, secret };
     await lease?.renew(registration, { score: scoreOf(load), load });
   }
 
