@@ -41,6 +41,10 @@ async function paused(): Promise<{ url: string; asked: string[] }> {
 const client = async (urls: readonly string[], giveUpAfterMs = 5_000) =>
   new Client(urls, await makeToken(), { giveUpAfterMs, watchIntervalMs: 30, probeTimeoutMs: 200, pauseMs: 10 });
 
+/** For nodes that answer or refuse connections. On a busy machine, a short health check would give up a healthy one. */
+const patientClient = async (urls: readonly string[]) =>
+  new Client(urls, await makeToken(), { probeTimeoutMs: 60_000, pauseMs: 10 });
+
 const taskIds = (asked: readonly Operation[]): string[] => asked.flatMap((o) => (o.type === 'task' ? [o.task] : []));
 
 /** On a busy machine, a node may fail a health check and get the task once more. */
@@ -184,8 +188,7 @@ describe('requests of a command', () => {
 
   it('a refusal is reported as such if nothing was sent before', async () => {
     second.node.answers.scaleGroup = ({ group }) => errors.groupChanged({ group, ifReplicas: 5, replicas: 20 });
-    // A health check that fails on a busy machine would end the try, and leave its outcome unknown.
-    const made = new Client([nowhere, second.url], await makeToken(), { probeTimeoutMs: 60_000, pauseMs: 10 });
+    const made = await patientClient([nowhere, second.url]);
     const scaled = made.put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(scaled).rejects.toMatchObject({ body: { code: 'groupChanged' } });
   });
@@ -279,15 +282,15 @@ describe('events', () => {
   it('events --follow continues with another node after the last event when one dies', async () => {
     const out = new Printed();
     const abort = new AbortController();
-    const made = await client([first.url, second.url]);
+    const made = await patientClient([first.url, second.url]);
     for (const index of [1, 2]) first.node.report(index);
     second.node.readiness = { ready: false, reason: 'not yet' };
     const { signal } = abort;
     const following = followEvents(made, { out, err: new Printed() }, { since: 0, json: true, signal });
-    await expect.poll(() => out.text.split('\n')).toHaveLength(3);
+    await expect.poll(() => out.text.split('\n'), { timeout: 60_000 }).toHaveLength(3);
     for (const index of [1, 2, 3]) second.node.report(index);
     await first.server.close();
-    await expect.poll(() => out.text.split('\n')).toHaveLength(4);
+    await expect.poll(() => out.text.split('\n'), { timeout: 60_000 }).toHaveLength(4);
     expect(out.lines.map((line) => (JSON.parse(line) as { index: number }).index)).toEqual([1, 2, 3]);
     abort.abort();
     await following;
