@@ -402,6 +402,12 @@ export class Raft {
     return this.#state.sharedPatience;
   }
 
+  /** Tells the leader of a large cluster that a burst of work begins. Its first delay could already cause an election. */
+  expectLoad(nowMs: number): void {
+    const { isLarge, role, patience, options } = this.#state;
+    if (isLarge && role === 'leader') patience.raiseTo(options.patienceMax, nowMs);
+  }
+
   /** The leader's view of the other members; empty on other nodes. */
   progress(): ReadonlyMap<string, ProgressView> {
     return this.#leadership?.replication.progress ?? new Map();

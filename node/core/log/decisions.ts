@@ -40,6 +40,9 @@ const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress']);
 
+/** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
+const burstAgentsMin = 64;
+
 /** Commands by which a node tells what it has seen. They have a serial number, but no user asked for them. */
 const nodeReports: ReadonlySet<string> = new Set(['eventReported', 'registrantReach', 'registrantNetworks']);
 
@@ -170,6 +173,7 @@ export class Decisions {
     const command = { ...draft, atMs: this.#context.wallMs };
     // The requester is stored beside the command, where older nodes keep it without reading it (ADR 58).
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
+    if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
     if (outcome.ok) {
       this.#proposals.set(outcome.index, { term: outcome.term, atMs: this.#context.nowMs, done });
