@@ -1,7 +1,8 @@
 import { EndpointError, findEndpoint } from './endpoint.ts';
+import { connectEngine, EngineUnreachable } from './engine.ts';
 import { FleetError } from './fleet.ts';
 
-/** What the HTTP API of nodes offers, and to whom; by default only Conclave's own routes, to this machine. */
+/** The routes and the bind address of the nodes' HTTP API; by default Conclave's own routes, on loopback. */
 interface ApiChoices {
   /** The API also has the routes of the earlier system. */
   earlierApi?: boolean | undefined;
@@ -55,6 +56,22 @@ export async function localEngineSocket(option: string): Promise<string> {
   });
   if (host.startsWith('unix://')) return host.slice('unix://'.length);
   throw refused(`${host} (${source}) is no socket of this machine`);
+}
+
+/** Throws `FleetError` unless an engine has these networks: nodes would watch a mistyped one without a word. */
+export async function checkWatchedNetworks(watched: readonly string[]): Promise<void> {
+  if (watched.length === 0) return;
+  const engine = await connectEngine().catch((error: Error) => {
+    if (!(error instanceof EngineUnreachable)) throw error;
+    throw new FleetError(`"--discover" needs a Docker engine (${error.reason}). Nothing was changed. Start one first.`);
+  });
+  const names = (await engine.listNetworks()).map(({ Name }) => Name);
+  const unknown = watched.find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw new FleetError(
+    `The Docker engine has no network ${JSON.stringify(unknown)}. Nothing was changed. "docker network ls" lists ` +
+      'its networks, and "docker network create" makes one.',
+  );
 }
 
 /** Returns the environment variables that tell a node which interpreters and images it may use. */

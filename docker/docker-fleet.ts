@@ -154,7 +154,6 @@ class ContainerFleet implements DockerFleet {
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
       let start: Starts<number>['start'] = async () => {};
       if (missing.length > 0) {
-        await this.#checkDiscovered();
         const secrets = await this.#secrets(present, undo);
         // The networks are created after the image is ready: a pull may take minutes, and an `up` that is killed
         // meanwhile leaves nothing behind.
@@ -214,19 +213,6 @@ class ContainerFleet implements DockerFleet {
     const { engine, notices: found } = await findNodeEngine(this.engine, image, this.name, option);
     for (const notice of option === '--containers' ? found : []) notices.add(notice);
     return engine;
-  }
-
-  /** New nodes are attached to the networks that they watch, so these have to exist. Throws `FleetError`. */
-  async #checkDiscovered(): Promise<void> {
-    const { discover = [] } = this.#options.programs ?? {};
-    if (discover.length === 0) return;
-    const names = (await this.engine.listNetworks()).map(({ Name }) => Name);
-    const unknown = discover.find((name) => !names.includes(name));
-    if (unknown === undefined) return;
-    throw new FleetError(
-      `The Docker engine has no network ${JSON.stringify(unknown)}. Nothing was changed. "docker network ls" lists ` +
-        'its networks, and "docker network create" makes one.',
-    );
   }
 
   /** Lists what exists of this cluster, and reads the settings that its nodes share. */

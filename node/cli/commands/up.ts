@@ -1,3 +1,4 @@
+import { checkWatchedNetworks } from '../../../docker/agent-programs.ts';
 import type { PullPolicy } from '../../../docker/base-image.ts';
 import { FleetError, type FleetNode, type JoinAddress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
@@ -128,6 +129,7 @@ async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: 
 }
 
 async function chooseFleet(options: UpOptions, console: Console): Promise<ChosenFleet> {
+  await checkWatchedNetworks(options.discover ?? []);
   const chosen = await openFleet({
     ...fleetOptions(options),
     portFirst: options.port,

@@ -111,8 +111,8 @@ const definedIn = (programs: AgentPrograms = {}): AgentPrograms =>
   Object.fromEntries(Object.entries(programs).filter(([, value]) => value !== undefined));
 
 /**
- * Returns the socket of the engine for agents in containers, or for discovery: that of the Docker command line, unless the settings name
- * one.
+ * Returns the socket of the engine for agents in containers or for discovery: that of the Docker command line, unless
+ * the settings name one.
  */
 async function engineSettings({ programs, settings = {} }: ProcessRecord): Promise<Record<string, string>> {
   const option = engineOption(programs);

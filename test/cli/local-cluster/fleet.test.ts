@@ -456,6 +456,12 @@ describe('the state directory', () => {
     expect(await readdir(home.directory, { recursive: true })).toEqual(['nodes', 'nodes/notes.txt']);
   });
 
+  it('up refuses to watch a network that no engine has, also for processes', async () => {
+    expect(await up(1, { ...options(), discover: ['no-such-network'] }, console())).toBe(1);
+    expect(printed.err).toMatch(/needs a Docker engine|has no network "no-such-network"/);
+    expect(await openProcesses().list()).toEqual([]);
+  });
+
   it('up refuses keys that it did not make, and down leaves them', async () => {
     await home.makeSecrets();
     const note = join(home.directory, 'cluster.json');
