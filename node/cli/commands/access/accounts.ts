@@ -5,6 +5,7 @@ import { fileText, isGarbled } from '../../../core/primitives/file-text.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
+import { defaultCommand } from '../../options/default-command.ts';
 import { UsageError } from '../../output/command-error.ts';
 import { print, tableOf } from '../../output/output.ts';
 import { roleOption } from '../token.ts';
@@ -54,8 +55,7 @@ export function registerAccounts(program: Command, session: Session): void {
       print(session.console, json, answer, () => accountsText(answer));
     });
   const accounts = program.command('accounts').description("list, add or remove accounts for the earlier system's API");
-  accounts
-    .command('list', { isDefault: true })
+  defaultCommand(accounts, 'list')
     .description('list the accounts')
     .addHelpText('after', '\nExample:\n  conclave accounts list')
     .action(() => show((client) => client.get('/accounts')));

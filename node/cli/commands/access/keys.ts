@@ -8,6 +8,7 @@ import type { KeyKind } from '../../../core/model/access/keys.ts';
 import type { Globals, Session } from '../../client/session.ts';
 import { type Home, homeDirectory, keyFiles, openHome, writePrivately } from '../../local-cluster/home.ts';
 import { claimHome } from '../../local-cluster/home-claim.ts';
+import { defaultCommand } from '../../options/default-command.ts';
 import { print, tableOf } from '../../output/output.ts';
 import { KeyChanges } from './key-changes.ts';
 
@@ -112,8 +113,7 @@ function withChanges(session: Session, work: (changes: KeyChanges, home: Home) =
 export function registerKeys(program: Command, session: Session): void {
   const show = (keys: KeysAnswer): void => print(session.console, session.globals.json, keys, () => keysText(keys));
   const keys = program.command('keys').description('show, make, rotate or retire the network key and the signing key');
-  keys
-    .command('list', { isDefault: true })
+  defaultCommand(keys, 'list')
     .description('show the generations, and the nodes that lack the newest')
     .addHelpText('after', '\nExample:\n  conclave keys list')
     .action(() => session.withClient(async (client) => show(await client.get('/keys'))));

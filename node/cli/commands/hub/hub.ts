@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type Command, Option } from 'commander';
 import type { InboxJson, SentJson, StatisticsJson } from '../../../api/routes/hub/schemas.ts';
 import type { Session } from '../../client/session.ts';
+import { defaultCommand } from '../../options/default-command.ts';
 import { whole } from '../../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print, tableOf } from '../../output/output.ts';
@@ -32,8 +33,7 @@ export function registerHub(program: Command, session: Session): void {
     .command('hub')
     .description('send messages to containers, and show their statistics')
     .addHelpText('after', examples);
-  hub
-    .command('stats', { isDefault: true })
+  defaultCommand(hub, 'stats')
     .description('show messages, subscriptions and breakers (default)')
     .action(() =>
       session.withClient(async (client, { json }) => {

@@ -69,3 +69,12 @@ test('no command writes over the keys of another cluster', async () => {
     'theirs',
   ]);
 });
+
+test.each([
+  ['keys', 'rotat', 'rotate'],
+  ['accounts', 'ad', 'add'],
+  ['hub', 'sned', 'send'],
+])('"%s %s" is an unknown command, with a suggestion', async (command, mistyped, meant) => {
+  const { code, err } = await here.conclave(command, mistyped);
+  expect([code, err]).toEqual([2, expect.stringContaining(`unknown command '${mistyped}'\n(Did you mean ${meant}?)`)]);
+});
