@@ -113,6 +113,18 @@ describe('patience in a large cluster', () => {
     expect(voter.deadlineMs() > 3 * electionTimeoutMsMin).toBe(waitsLonger);
   });
 
+  it.each([
+    ['large', 2, patienceMax],
+    ['small', 3, 1],
+  ])('a leader that expects load is patient in advance only in a large cluster: a %s one', (_, above, factor) => {
+    const { leader, nowMs } = leading(above);
+    leader.expectLoad(nowMs);
+    leader.tick(nowMs + defaultOptions.heartbeatIntervalMs);
+    const [body] = saidTo(settle(leader), 'c', 'appendRequest');
+    expect(body).toBeDefined();
+    expect((body?.patiencePercent ?? 100) / 100).toBeCloseTo(factor, 1);
+  });
+
   it('a voter waits no longer than its own limit, whatever the leader asks for', () => {
     const voter = single('c', logOf(abc, []));
     const heartbeat = append(2, last, []);

@@ -11,6 +11,22 @@ test('an idle node costs the same in a cluster of 5, 25 and 100', { timeout: 120
   for (const nodes of [25, 100]) expectNoGrowth(small, idleCostOf(nodes));
 });
 
+test.each([
+  [64, 'keeps', true],
+  [8, 'replaces', false],
+])('after a deployment of %i agents, a cluster of 10 %s a leader that stands still for 1.8 s', (agents, _, keeps) => {
+  const cluster = new Cluster('deployment', { nodes: 10 }, { agents: 1 }).begin();
+  const { world, leader, term } = cluster;
+  const needs = { strategy: 'least_loaded', capabilities: [], holders: 3 };
+  world.request(leader, { type: 'deploy', agentType: 'burst', source: 'counter', count: agents, ...needs });
+  world.runFor(300);
+  world.pause(leader);
+  world.runFor(1_800);
+  world.resume(leader);
+  world.runFor(3_000);
+  expect(cluster.term === term).toBe(keeps);
+});
+
 test('all nodes of 40 learn of a death at once if the connections close, and soon if the node falls silent', () => {
   expect(Math.max(...deathsKnownMs(40, 5, 'noticed'))).toBeLessThan(1_000);
   expect(Math.max(...deathsKnownMs(40, 5, 'silent'))).toBeLessThan(5_000);
