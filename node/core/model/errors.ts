@@ -120,7 +120,7 @@ const definitions = {
   ),
   nodeTooOld: define<{ node: string }>(
     501,
-    'the node that has to carry out the request, mostly the leader, runs an older version',
+    'the node that has to carry out the request, usually the leader, runs an older version',
     (d) =>
       `${d.node} has to carry out this request, but runs an older version of Conclave, which does not know it. ` +
       'Nothing was changed. Upgrade all nodes, then ask again.',

@@ -9,7 +9,7 @@ export interface CandidateWatchInit {
   candidate: Candidate;
   source: Exclude<Registration['source'], 'registered'>;
   check(url: string): Promise<HealthCheck>;
-  /** What the container has and uses, by its engine. */
+  /** Reads the container's limits and usage from its engine. */
   usage?: (() => Promise<Record<string, number>>) | undefined;
   /** Without a lease the candidate is only described. */
   lease: Lease | undefined;

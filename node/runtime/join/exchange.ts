@@ -68,8 +68,8 @@ export function messagesOn(stream: MessageStream, signal: AbortSignal): Messages
 }
 
 /**
- * Returns libp2p's Noise XX handshake, as nodes use it among themselves. The prologue keeps a handshake of this exchange
- * from counting as any other.
+ * Returns libp2p's Noise XX handshake, as nodes use it among themselves. The prologue separates the two uses:
+ * a join handshake is never valid for a connection between nodes.
  */
 export function handshakeAs(privateKey: PrivateKey, { log }: MessageStream) {
   const upgrader = { getStreamMuxers: () => new Map() } as Upgrader;

@@ -29,7 +29,8 @@ const unavailable = [502, 503, 504];
 /** The request for the target: the part of the path behind the target's name, as the client wrote it. */
 function callOf(request: FastifyRequest, method: CallRequest['method']): CallRequest {
   const [, url] = /\/proxy\/\w+\/[^/]+(\/.*)$/.exec(request.url) ?? [];
-  if (url === undefined) throw errors.bodyMalformed({ reason: 'the path before the target has encoded letters' });
+  if (url === undefined)
+    throw errors.bodyMalformed({ reason: 'the part "/proxy/<kind>/" of the path must not be percent-encoded' });
   const headers = { ...headersIn(request.headers, forContainers), authorization: request.headers.authorization ?? '' };
   return { method, url, headers, body: (request.body ?? noBytes) as Uint8Array, address: request.ip };
 }

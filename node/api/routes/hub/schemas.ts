@@ -12,7 +12,7 @@ const closed = { additionalProperties: false };
 export const ContainerName = name('id or name of a container');
 const MessageId = Type.String({
   pattern: messageIdPattern,
-  description: 'the time of its making in ms since 1970, `-`, and up to 64 letters, digits and `._:-`',
+  description: 'its creation time in ms since 1970, `-`, and up to 64 letters, digits and `._:-`',
 });
 
 const content = {

@@ -71,7 +71,7 @@ describe('the removal of a node', () => {
     expect(world.host(thief).state).toBe('running');
   });
 
-  test('a node that has lost its store knows from its key ring whom to ignore', () => {
+  test('a node that has lost its store ignores the removed nodes in its key ring', () => {
     const cluster = new Cluster('ring', { nodes: 4 }, idle).begin();
     const { world, leader } = cluster;
     const [thief = '', member = ''] = world.nodes.filter((node) => node !== leader);
