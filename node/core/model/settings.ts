@@ -333,7 +333,17 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
  * audit of requests.
  */
-export const logVersionFor = { largeCluster: 2, tokens: 2, webhook: 2, access: 3, registrants: 3 } as const;
+export const logVersionFor = {
+  largeCluster: 2,
+  tokens: 2,
+  webhook: 2,
+  access: 3,
+  registrants: 3,
+  backups: 4,
+  restore: 4,
+  sites: 4,
+  timeouts: 4,
+} as const;
 export type LogFeature = keyof typeof logVersionFor;
 
 /** The newest version of the rules by which this program can apply the log. */
