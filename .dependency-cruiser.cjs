@@ -118,7 +118,14 @@ module.exports = {
       comment: 'The runtime, the API and the simulator are hosts of the same core and do not know each other.',
       severity: 'error',
       from: { path: '^(node/runtime|node/api|sim)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/store|consensus|strategies|timeline)/' },
+      to: { path: ours, pathNot: '^($1|node/core|node/store|node/backup|consensus|strategies|timeline)/' },
+    },
+    {
+      name: 'backup-knows-core-only',
+      comment: 'The format of backups and their stores: the node and the command line use the same code.',
+      severity: 'error',
+      from: { path: '^node/backup/' },
+      to: { path: ours, pathNot: '^node/(backup|core)/' },
     },
     {
       name: 'store-knows-core-only',
@@ -152,7 +159,7 @@ module.exports = {
       name: 'main-stays-inside',
       severity: 'error',
       from: { path: '^node/main\\.ts$' },
-      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api)/|consensus/|strategies/)' },
+      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup)/|consensus/|strategies/)' },
     },
     {
       name: 'nobody-knows-main',
@@ -171,13 +178,13 @@ module.exports = {
       name: 'cli-stays-outside',
       severity: 'error',
       from: { path: '^node/cli/' },
-      to: { path: ours, pathNot: '^(node/cli|docker|node/core|node/api|node/recover|sim)/' },
+      to: { path: ours, pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/recover|sim)/' },
     },
     {
       name: 'outside-takes-types-only',
       severity: 'error',
       comment: 'How numbers, files, names and invitations are read, and states compared, is the same on all sides.',
-      from: { path: '^(docker|node/cli|web)/' },
+      from: { path: '^(docker|node/backup|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover)|sim)/',
         pathNot: '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text)\\.ts$',

@@ -62,6 +62,9 @@ const imports: Import[] = [
   { from: 'node/store/c10.ts', to: 'node/runtime/store/store.ts', how: 'type', forbiddenBy: 'store-knows-core-only' },
   { from: 'node/store/c11.ts', to: 'node:fs', forbiddenBy: 'store-without-disk' },
   { from: 'node/store/c12.ts', to: 'node:zlib' },
+  { from: 'node/backup/c13.ts', to: 'node/core/node.ts', how: 'type' },
+  { from: 'node/backup/c14.ts', to: 'node/core/node.ts', forbiddenBy: 'outside-takes-types-only' },
+  { from: 'node/backup/c15.ts', to: 'node/runtime/store/store.ts', forbiddenBy: 'backup-knows-core-only' },
   { from: 'node/api/c7.ts', to: 'node/main.ts', forbiddenBy: 'nobody-knows-main' },
   // the file that wires everything together
   { from: 'node/main.ts', to: 'node/runtime/store/store.ts' },
