@@ -168,7 +168,8 @@ export class Leadership {
    * The lease ends once this leader has asked another voter to campaign, since that election does not wait.
    */
   #hasLease(): boolean {
-    const { nowMs, options } = this.#state;
+    // Other voters may not have scaled their timeouts, so the lease has the unscaled length.
+    const { nowMs, givenOptions: options } = this.#state;
     if (!options.leaseReads || this.#hasTransferred) return false;
     return nowMs < this.quorumAckMs() + options.electionTimeoutMsMin * (1 - options.clockDriftMax);
   }

@@ -106,6 +106,15 @@ export const defaultOptions: Readonly<RaftOptions> = {
   clockDriftMax: 0.1,
 };
 
+/** The options that `Raft.scaleTimeouts` lengthens. Heartbeats stay, so that nodes with different factors get along. */
+export const scaledOptions = [
+  'electionTimeoutMsMin',
+  'electionTimeoutMsMax',
+  'fastElectionStaggerMs',
+  'fastElectionRetryMs',
+  'diskStallMsMax',
+] as const;
+
 /**
  * Fills in the defaults, also for options that are undefined. Throws `RangeError` for unknown names and for invalid
  * values or combinations.

@@ -249,6 +249,17 @@ export class Raft {
     this.#election.ranLate(lateMs, nowMs);
   }
 
+  /**
+   * Sets the timeouts to a multiple of those in the options, from the next one that begins. Nodes may have different
+   * factors: a lease keeps its length, and no voter holds on to its leader for less than that.
+   */
+  scaleTimeouts(factor: number): void {
+    if (!Number.isFinite(factor) || factor < 1) {
+      throw new RangeError(`factor is ${factor}: give a number from 1. Nothing was changed.`);
+    }
+    this.#state.scaleTimeouts(factor);
+  }
+
   /** Starts an election without waiting, if the node may: for the founder of a cluster that has never had a leader. */
   campaign(nowMs: number): boolean {
     this.#observe(nowMs);
@@ -400,6 +411,11 @@ export class Raft {
    */
   get sharedPatience(): number {
     return this.#state.sharedPatience;
+  }
+
+  /** The factor by which this node lengthens its election timeouts at present, because it or its leader runs late. */
+  get patience(): number {
+    return this.#state.patience.at(this.#state.nowMs);
   }
 
   /** Tells the leader of a large cluster that a burst of work begins. Its first delay could already cause an election. */

@@ -87,9 +87,9 @@ export class Relays {
   }
 
   #isWell(progress: Progress): boolean {
-    const { nowMs, options, sharedPatience } = this.#state;
+    const { nowMs, options, sharedPatience, timeoutScale } = this.#state;
     // A leader that runs late reads all answers late. Serving every learner itself would make it later still.
-    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience;
+    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience * timeoutScale;
     return progress.state === 'replicate' && progress.answeredWithin(withinMs, nowMs);
   }
 

@@ -3,7 +3,7 @@ import type { Entry, EntryName } from './entry.ts';
 import { checkMoment, copyOf, copyOfEntry } from './input.ts';
 import { Log } from './log.ts';
 import type { Outgoing, RaftMessage } from './message.ts';
-import { completeOptions, type RaftOptions } from './options.ts';
+import { completeOptions, type RaftOptions, scaledOptions } from './options.ts';
 import { Patience } from './patience.ts';
 import type { HardState, Persist } from './persist.ts';
 import { checksumOf, type LogBase, noBase, type Snapshot } from './snapshot.ts';
@@ -39,6 +39,9 @@ export interface RaftInit {
 export class State {
   readonly id: string;
   readonly options: RaftOptions;
+  /** The options at the start, before `scaleTimeouts`. */
+  readonly givenOptions: Readonly<RaftOptions>;
+  timeoutScale = 1;
   readonly random: () => number;
   readonly wallMs: (() => number) | undefined;
   readonly log: Log;
@@ -91,6 +94,7 @@ export class State {
     }
     this.id = init.id;
     this.options = completeOptions(init.options);
+    this.givenOptions = { ...this.options };
     this.random = () => drawn(init.random());
     this.wallMs = init.wallMs;
     this.patience = new Patience(this.options);
@@ -141,6 +145,11 @@ export class State {
 
   get vote(): string {
     return this.#hardState.vote;
+  }
+
+  scaleTimeouts(factor: number): void {
+    this.timeoutScale = factor;
+    for (const name of scaledOptions) this.options[name] = this.givenOptions[name] * factor;
   }
 
   /** The present election timeouts, with this node's patience. */

@@ -4,6 +4,7 @@ import { isAbsolute } from 'node:path';
 import { type DiscoverySettings, placesOf } from './core/interface/discovery.ts';
 import { imagePattern } from './core/model/container-spec.ts';
 import { eventLevels } from './core/model/event-codes.ts';
+import { type TimeoutProfile, timeoutProfileNames } from './core/model/settings.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
 import {
   nameText,
@@ -52,6 +53,7 @@ export interface Environment extends AdminSettings {
   voters: number;
   /** Whether leaders answer reads under a lease, without asking a majority each time. Leases rely on clocks. */
   leaseReads: boolean;
+  timeoutProfile: TimeoutProfile;
   /** Origins whose pages may use the HTTP API from a browser. */
   corsOrigins: string[];
   /** Whether the HTTP API also has the routes of the earlier system. */
@@ -279,6 +281,7 @@ export function readEnvironment(given: Variables): Environment {
     expect: whole('CONCLAVE_EXPECT', 0, 0, 1_000),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
+    timeoutProfile: oneOf('CONCLAVE_TIMEOUTS', timeoutProfileNames, 'lan'),
     ...readAdmin(text, whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535)),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
     earlierApi: oneOf('CONCLAVE_EARLIER_API', ['off', 'on'], 'off') === 'on',

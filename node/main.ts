@@ -352,6 +352,7 @@ function createHost(
         settings: {
           votersMax: environment.voters,
           leaseReads: environment.leaseReads,
+          timeoutProfile: environment.timeoutProfile,
           inboxSource: parts.inboxSource,
           webhookLevel: environment.webhook?.level,
         },

@@ -23,6 +23,7 @@ import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { registerOpen } from './commands/open.ts';
+import { registerTimeouts } from './commands/operations/timeouts.ts';
 import { registerPlan } from './commands/plan.ts';
 import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
@@ -80,6 +81,7 @@ export const commandGroups: Record<string, readonly string[]> = {
     'drain',
     'lead',
     'rebalance',
+    'timeouts',
     'plan',
     'api',
     'verify',
@@ -144,6 +146,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerLead(program, session);
   registerHub(program, session);
   registerRebalance(program, session);
+  registerTimeouts(program, session);
   registerKvCommands(program, session);
   registerApiCommand(program, session);
   registerSimCommand(program, session);

@@ -1,6 +1,7 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
 import { Autonomy } from './branches/autonomy.ts';
 import { Manager } from './controllers/manager.ts';
+import { TimeoutsController } from './controllers/timeouts-controller.ts';
 import { WebhookController } from './controllers/webhook-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts';
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
@@ -163,6 +164,7 @@ export class Node {
   readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
   readonly #webhook: WebhookController;
+  readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
   readonly #keys: KeyRotation;
   /** Whether this node heard a leader with a majority after the last event. */
@@ -221,6 +223,7 @@ export class Node {
     const manager = new Manager({ context, decisions, detector, loads, holder, branches: autonomy.board });
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
+    this.#timeouts = new TimeoutsController(context, decisions, manager.logUpgrade);
     this.#probes = new RegistrantProbes(context, state, (operation, done) => this.#requests.ask(operation, done));
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
     this.#views = views;
@@ -353,6 +356,7 @@ export class Node {
     this.#hub.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
+    this.#timeouts.reconcile();
     this.#probes.tick();
     this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();

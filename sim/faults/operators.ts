@@ -100,6 +100,20 @@ export const operatorFaults = {
     },
     { everyMsMin: 4_000, everyMsMax: 30_000 },
   ),
+  timeouts: fault(
+    'operator',
+    'an operator chooses a slower timeout profile for a while',
+    ({ world, operators, random, lastsMs, mend }) => {
+      const profile = random.pick(['wan', 'busy'] as const);
+      world.act('fault', 'world', `an operator chooses the timeout profile ${profile}`);
+      operators.ask({ type: 'setTimeouts', profile });
+      mend(lastsMs, () => {
+        world.act('mend', 'world', 'an operator chooses the timeout profile lan');
+        operators.ask({ type: 'setTimeouts', profile: 'lan' });
+      });
+    },
+    { everyMsMin: 20_000, everyMsMax: 90_000 },
+  ),
   scale: fault(
     'operator',
     'one more node joins',

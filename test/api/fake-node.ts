@@ -245,6 +245,17 @@ export const counts: CountsView = {
   },
 };
 
+const timeoutsView = {
+  profile: 'lan',
+  isInLog: false,
+  electionMsMin: 600,
+  electionMsMax: 1_200,
+  probeTimeoutMs: 400,
+  hostSilentMs: 5_000,
+  autonomyAfterMs: 2_000,
+  patience: 1,
+} as const;
+
 const keysView = { network: [], signing: [], due: undefined, behind: [] };
 
 export type ServeOptions = Partial<ServerInit> & { tokenPublicKeyPem?: string };
@@ -361,6 +372,8 @@ const defaults: Required<Answers> = {
   tokens: () => [],
   listToken: ({ token }) => [token],
   revokeToken: () => [],
+  timeouts: () => timeoutsView,
+  setTimeouts: ({ profile }) => ({ ...timeoutsView, profile }),
   orderRebalance: ({ wish }) =>
     rebalanceView(wish === 'suspend' ? { phase: 'suspended', text: 'suspended by an operator' } : {}),
   task: ({ agent, task }) => ({ agent, task, value: new TextEncoder().encode('{"totalCount":3}') }),

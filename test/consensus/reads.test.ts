@@ -188,6 +188,13 @@ describe('a lease', () => {
     expect(settle(raft).reads).toEqual([]);
   });
 
+  it('a lease keeps its length when the timeouts are scaled, since other voters may not have scaled theirs', () => {
+    const { raft, atMs } = ready(options);
+    raft.scaleTimeouts(5);
+    raft.read(atMs + 545);
+    expect(settle(raft).reads).toEqual([]);
+  });
+
   it('a lease ends at a leadership transfer, whose target does not wait', () => {
     const { raft, atMs } = ready(options);
     raft.transferLeadership('b', atMs);

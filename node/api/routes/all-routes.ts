@@ -25,6 +25,7 @@ import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
+import { timeoutRoutes } from './timeout-routes.ts';
 import { tokenRoutes } from './token-routes.ts';
 import { typeRoutes } from './type-routes.ts';
 
@@ -37,6 +38,7 @@ export const allRoutes: readonly Route[] = [
   ...invitationRoutes,
   ...planRoutes,
   ...rebalanceRoutes,
+  ...timeoutRoutes,
   ...agentRoutes,
   ...summaryRoutes,
   ...explainRoutes,

@@ -9,7 +9,7 @@ import { whatIsWrongWithContainer } from '../model/container-spec.ts';
 import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
 import { configBytesMax } from '../model/registrants/remote-spec.ts';
-import { limits } from '../model/settings.ts';
+import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { interpreterPattern } from '../model/type-capability.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../primitives/name-text.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../primitives/plain-json.ts';
@@ -292,6 +292,8 @@ export const checkListToken: Check = ({ token }) => {
 
 export const checkRevokeToken: Check = ({ token, revokedBy }) =>
   isText(token, tokenNameLengthMax) && isText(revokedBy, tokenNameLengthMax) ? undefined : 'token';
+
+export const checkTimeoutProfile: Check = (f) => (isTimeoutProfile(f.profile) ? undefined : 'profile');
 
 export const checkRebalanceWish: Check = (f) =>
   rebalanceWishes.includes(f.wish as RebalanceWish) ? undefined : 'wish';

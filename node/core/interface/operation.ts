@@ -27,6 +27,7 @@ import type { Plan, PlanApplied, PlanOperation } from '../model/plan.ts';
 import type { RebalanceView, RebalanceWish } from '../model/rebalance.ts';
 import type { RegistrantState } from '../model/registrants/registrant.ts';
 import type { TypeView } from '../model/rollout.ts';
+import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
@@ -120,6 +121,8 @@ export type Operation =
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
+  | { type: 'timeouts'; consistency: 'leader' }
+  | { type: 'setTimeouts'; profile: TimeoutProfile }
   | AccountOperation
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
@@ -451,6 +454,8 @@ export interface Results extends HubResults, RegistrantResults {
   applyPlan: PlanApplied;
   rebalance: RebalanceView;
   orderRebalance: RebalanceView;
+  timeouts: TimeoutsView;
+  setTimeouts: TimeoutsView;
   accounts: Account[];
   addAccount: Account[];
   setAccountPassword: Account[];

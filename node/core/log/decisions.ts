@@ -22,6 +22,7 @@ import { LogCounter } from './log-counter.ts';
 import { LogFreshness } from './log-freshness.ts';
 import { LogRecords, type StoredLog } from './log-records.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
+import { Timeouts } from './timeouts.ts';
 
 export interface DecisionEvents {
   /** A command was applied; `agents` lists the agents that it changed. */
@@ -60,6 +61,7 @@ export class Decisions {
   decidedIndex = 0;
   raft: Raft;
   readonly freshness: LogFreshness;
+  readonly timeouts: Timeouts;
   readonly counter = new LogCounter();
   readonly #context: Context;
   readonly #events: DecisionEvents;
@@ -82,6 +84,7 @@ export class Decisions {
     this.#context = context;
     this.#events = events;
     this.freshness = new LogFreshness(context);
+    this.timeouts = new Timeouts(context);
     this.#records = new LogRecords(stored);
     this.#compaction = new Compaction(context, this.state, this.#records);
     this.#startIndex = stored.entries.at(-1)?.index ?? stored.snapshot?.index ?? 0;
@@ -97,7 +100,9 @@ export class Decisions {
     const { self, random, nowMs, settings } = this.#context;
     const options = { leaseReads: settings.leaseReads };
     const wallMs = (): number => this.#wallMs;
-    return new Raft({ id: self, hardState, entries, base, snapshot, committed, options, random, wallMs, nowMs });
+    const raft = new Raft({ id: self, hardState, entries, base, snapshot, committed, options, random, wallMs, nowMs });
+    this.timeouts.adopt(this.state.timeouts, raft);
+    return raft;
   }
 
   /** Timestamp for new entries, ms: a whole number and never below 0, whatever the machine's clock says. */
@@ -293,6 +298,7 @@ export class Decisions {
   #passOver({ index, data }: Snapshot): void {
     const before = this.state.index;
     loadState(this.state, data);
+    this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#reportAudit(before);
     this.decidedIndex = index;
     this.#compaction.onInstalled();
@@ -336,6 +342,7 @@ export class Decisions {
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, entry.index);
+    if (command.kind === 'timeoutsSet') this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#addToTrail(entry, command.atMs, changeForAudit(command, news));
     if (news !== undefined) {
       if (command.kind === 'eventReported') this.#reportSeen(entry.index, command, news);

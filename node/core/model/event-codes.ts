@@ -35,6 +35,8 @@ export const eventCodes = {
     'info',
     'another node leads, with the reason. Many within minutes: look for an overloaded or badly connected node',
   ),
+  timeoutsChanged: cluster('info', 'the cluster has another timeout profile'),
+  timeoutsOverridden: node('info', "the node uses the cluster's timeout profile, not that of its own setting"),
   voterChosen: cluster('info', 'a node is to vote, or no longer to vote, with the reason'),
   votersChanged: cluster('info', 'the cluster has other voters'),
   memberJoined: cluster('info', 'a node became a member, or came back'),

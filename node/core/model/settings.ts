@@ -108,6 +108,8 @@ export interface Settings {
    * recently; see `leaseReads` of the consensus options.
    */
   leaseReads: boolean;
+  /** The timeout profile of this node until the log has one. The other settings are those of `lan`. */
+  timeoutProfile: TimeoutProfile;
   /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
   webhookLevel?: EventLevel | undefined;
   /** The code of the hub's inboxes; without it, this node creates none when it leads. */
@@ -258,6 +260,7 @@ export const defaultSettings: Settings = {
   taskRetryMs: 1_500,
   operationTimeoutMs: 15_000,
   leaseReads: false,
+  timeoutProfile: 'lan',
   compactEntries: 8_192,
   compactBytes: 32 * 1024 * 1024,
   auditEntriesMax: auditLimits.entriesOfKindMax,
@@ -516,3 +519,39 @@ export const mailboxEndBytesMax = limits.mailboxBytesMax + limits.timersMax * 64
 
 /** Size of the state that holders store for an agent. */
 export const replicatedBytesMax = limits.stateBytesMax + mailboxEndBytesMax;
+
+/**
+ * Timeout profiles, as factors for the settings. `election`: the timeouts of Raft. `probe`: failure detection. `retry`:
+ * the intervals at which unanswered requests are repeated. `host`: the time for which a host and its leader may be
+ * silent to each other, and that for which dead voters and holders are waited for.
+ */
+export const timeoutProfiles = {
+  lan: { election: 1, probe: 1, retry: 1, host: 1 },
+  wan: { election: 3, probe: 3, retry: 3, host: 2 },
+  busy: { election: 5, probe: 5, retry: 2, host: 3 },
+} as const;
+export type TimeoutProfile = keyof typeof timeoutProfiles;
+export const timeoutProfileNames = Object.keys(timeoutProfiles) as TimeoutProfile[];
+export const isTimeoutProfile = (name: unknown): name is TimeoutProfile =>
+  timeoutProfileNames.includes(name as TimeoutProfile);
+
+/** The choice of a timeout profile in the log. */
+export interface ClusterTimeouts {
+  profile: TimeoutProfile;
+  /** The profile with the longest `host` timeouts that was ever in force. A host that is cut off may still use it. */
+  slowest: TimeoutProfile;
+}
+
+/** The timeouts in force, for operators; ms. */
+export interface TimeoutsView {
+  profile: TimeoutProfile;
+  /** Whether the profile is that of the log; otherwise it is the leader's own setting. */
+  isInLog: boolean;
+  electionMsMin: number;
+  electionMsMax: number;
+  probeTimeoutMs: number;
+  hostSilentMs: number;
+  autonomyAfterMs: number;
+  /** The factor by which the leader lengthens its election timeouts at present, because it runs late. */
+  patience: number;
+}

@@ -35,6 +35,7 @@ import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
 import type { HubParts } from './hub/parts.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
+import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
 import type { Views } from './views.ts';
 import { nextWebhookEvents } from './webhook-feed.ts';
@@ -297,6 +298,11 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   })),
   listToken: command(check.checkListToken, listToken),
   revokeToken: command(check.checkRevokeToken, ({ decisions }, ...info) => revokeToken(decisions, ...info)),
+  timeouts: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
+    ok: true,
+    result: decisions.timeouts.view(decisions.raft),
+  })),
+  setTimeouts: command(check.checkTimeoutProfile, setTimeouts),
   orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
   reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),
   forkDelete: command(check.checkFork, ({ operator }, ...info) => operator.deleteFork(...info)),

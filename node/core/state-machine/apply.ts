@@ -39,6 +39,7 @@ import { notePlans, planAppliers, whyOutdated } from './appliers/plan-apply.ts';
 import { rebalanceAppliers } from './appliers/rebalance-apply.ts';
 import { registrantAppliers } from './appliers/registrant-apply.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './appliers/rollout-apply.ts';
+import { applyTimeoutsSet } from './appliers/timeouts-apply.ts';
 import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { limitsOf, roomForAgents, whyNoMember } from './cluster-limits.ts';
@@ -88,6 +89,7 @@ const appliers: Appliers = {
   ...webhookAppliers,
   ...keyAppliers,
   agentRecover: applyAcceptLoss,
+  timeoutsSet: applyTimeoutsSet,
 
   memberJoin(state, { node, boot, start, profile }, index) {
     const known = state.members.get(node);

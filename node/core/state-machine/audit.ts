@@ -18,6 +18,7 @@ const rare: ReadonlySet<string> = new Set([
   'drainDone',
   'agentRecovered',
   'logVersionRaised',
+  'timeoutsChanged',
   'keyRotated',
   'keysRetired',
   'accountAdded',

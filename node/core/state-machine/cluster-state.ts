@@ -9,6 +9,7 @@ import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
 import type { Rollout, RolloutEnd } from '../model/rollout.ts';
+import type { ClusterTimeouts } from '../model/settings.ts';
 import { limits } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -136,6 +137,8 @@ export class ClusterState {
   keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
+  /** Undefined until a timeout profile is chosen. */
+  timeouts: ClusterTimeouts | undefined;
   /** Keys and values that users store in the cluster. */
   readonly kv = new Map<string, KvRecord>();
   /** Size of the key-value space: characters of its keys plus bytes of its values. */

@@ -23,6 +23,7 @@ import type { PlanCommand } from '../model/plan.ts';
 import type { RebalanceCommand } from '../model/rebalance.ts';
 import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
+import type { TimeoutProfile } from '../model/settings.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -111,6 +112,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | CrashLoopCommand
   | AccountCommand
   | RebalanceCommand
+  | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand
   | TokenCommand
   /** Proposed only when every member knows that version. */

@@ -32,6 +32,7 @@ interface Head {
   voters: [NodeId, Voter][];
   voterNote?: ClusterState['voterNote'];
   rebalance?: ClusterState['rebalance'];
+  timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
   /** Missing in the snapshots of older nodes. */
   trail?: StoredTrail;
@@ -134,6 +135,7 @@ function headOf(state: ClusterState): Head {
     voters: [...voters],
     voterNote,
     rebalance,
+    timeouts: state.timeouts,
     audit: audit.reports,
     accounts: state.accounts.size > 0 ? [...state.accounts] : undefined,
     trail: state.trail.encode(),
@@ -213,6 +215,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   fill(state.voters, head.voters);
   state.voterNote = head.voterNote;
   state.rebalance = head.rebalance;
+  state.timeouts = head.timeouts;
   state.audit.load(head.audit);
   state.trail.load(head.trail, head.index);
   state.logVersion = head.logVersion ?? 1;

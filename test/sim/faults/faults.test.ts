@@ -49,6 +49,7 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   upgrade: (stage) => stage.asked('upgrade'),
   evacuate: (stage) => stage.asked('drain') && stage.asked('undrain'),
   lead: (stage) => stage.asked('lead'),
+  timeouts: (stage) => stage.asked('setTimeouts'),
   drain: (stage) => stage.exits(0, 'asked to'),
   holdersLost: (stage) => stage.cuts().length > 0,
   splitAgain: (stage) => stage.cuts().length > 0,

@@ -1,0 +1,74 @@
+import { defaultOptions } from '../../../consensus/options.ts';
+import type { Raft } from '../../../consensus/raft.ts';
+import type { Context } from '../interface/context.ts';
+import {
+  type ClusterTimeouts,
+  type Settings,
+  type TimeoutProfile,
+  type TimeoutsView,
+  timeoutProfiles,
+} from '../model/settings.ts';
+
+/** The settings that each factor of a profile lengthens. */
+const scaled = {
+  election: ['autonomyAfterMs', 'autonomySilentMs', 'branchStartMs'],
+  probe: [
+    'probeIntervalMs',
+    'probeTimeoutMs',
+    'rumorTtlMs',
+    'rumorRepeatMs',
+    'hangUpAfterMs',
+    'diskUntoldMsMax',
+    'pauseMs',
+  ],
+  retry: ['retryIntervalMs', 'holderRetryMs', 'taskRetryMs', 'connectWithinMs', 'handoverHoldMs'],
+  host: ['voterGraceMs', 'holderGraceMs', 'recoveryTimeoutMs'],
+} as const satisfies Record<keyof (typeof timeoutProfiles)['lan'], readonly (keyof Settings)[]>;
+
+/**
+ * Keeps a node's timeouts in line with the cluster's timeout profile. Until the log has one, the node's own setting
+ * counts, so that a cluster can be founded in a slow place (ADR 72).
+ */
+export class Timeouts {
+  readonly #settings: Settings;
+  /** The settings under the profile `lan`. */
+  readonly #base: Readonly<Settings>;
+  #chosen: ClusterTimeouts | undefined;
+
+  constructor({ settings }: Context) {
+    this.#settings = settings;
+    this.#base = { ...settings };
+  }
+
+  get profile(): TimeoutProfile {
+    return this.#chosen?.profile ?? this.#base.timeoutProfile;
+  }
+
+  adopt(chosen: ClusterTimeouts | undefined, raft: Raft): void {
+    this.#chosen = chosen;
+    const factors = timeoutProfiles[this.profile];
+    for (const group of ['election', 'probe', 'retry', 'host'] as const) {
+      for (const name of scaled[group]) this.#settings[name] = this.#base[name] * factors[group];
+    }
+    raft.scaleTimeouts(factors.election);
+    // Fencing needs a bound on how long any host acknowledges without a leader. Only the log gives all nodes one.
+    this.#settings.hostSilentMs = this.#base.hostSilentMs * timeoutProfiles[chosen?.profile ?? 'lan'].host;
+    this.#settings.fenceMs = this.#base.fenceMs * timeoutProfiles[chosen?.slowest ?? 'lan'].host;
+  }
+
+  view(raft: Raft): TimeoutsView {
+    const { profile } = this;
+    const { election } = timeoutProfiles[profile];
+    const { probeTimeoutMs, hostSilentMs, autonomyAfterMs } = this.#settings;
+    return {
+      profile,
+      isInLog: this.#chosen !== undefined,
+      electionMsMin: defaultOptions.electionTimeoutMsMin * election,
+      electionMsMax: defaultOptions.electionTimeoutMsMax * election,
+      probeTimeoutMs,
+      hostSilentMs,
+      autonomyAfterMs,
+      patience: Math.round(10 * raft.patience) / 10,
+    };
+  }
+}
