@@ -201,6 +201,14 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
   return pack as unknown as NodeJS.ReadableStream;
 }
 
+/** Packs one file of the node's user into an archive for /data. */
+export function fileArchive(name: string, text: string): NodeJS.ReadableStream {
+  const pack = tar.pack();
+  pack.entry({ name, mode: 0o600, uid: nodeUser, gid: nodeUser }, text);
+  pack.finalize();
+  return pack as unknown as NodeJS.ReadableStream;
+}
+
 const states: Record<string, NodeState> = { created: 'created', running: 'running', paused: 'paused' };
 
 /** Converts a listed container to a node; `undefined` for a container without our labels. */

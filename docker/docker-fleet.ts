@@ -8,6 +8,7 @@ import {
   adminNetworkOf,
   adminPort,
   containerOptions,
+  fileArchive,
   hostOf,
   labels,
   networkOf,
@@ -477,6 +478,10 @@ class ContainerFleet implements DockerFleet {
 
   async start(node: string): Promise<void> {
     await unlessStatus((await this.#container(node)).start(), 304);
+  }
+
+  async putDataFile(node: string, name: string, text: string): Promise<void> {
+    await (await this.#container(node)).putArchive(fileArchive(name, text), { path: '/data' });
   }
 
   async pause(node: string): Promise<void> {

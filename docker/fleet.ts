@@ -37,6 +37,9 @@ export interface FleetNode {
   joinAddress?: JoinAddress;
 }
 
+/** Exit code of a node whose store is damaged, or an older copy. */
+export const exitCodeUnusableDisk = 65;
+
 /** Exit code of a node that the cluster has removed for good. */
 export const exitCodeRemoved = 67;
 
@@ -89,6 +92,8 @@ export interface Fleet {
   stop(node: string): Promise<void>;
   /** Starts a node that has exited, with its previous settings and disk. */
   start(node: string): Promise<void>;
+  /** Writes a file into the data directory of a node that has exited. */
+  putDataFile(node: string, name: string, text: string): Promise<void>;
   /** Freezes the node: it neither runs nor closes its connections. */
   pause(node: string): Promise<void>;
   unpause(node: string): Promise<void>;

@@ -16,6 +16,7 @@ import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { EventCode } from './core/model/event-codes.ts';
+import type { Settings } from './core/model/settings.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
 import { Node } from './core/node.ts';
 import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from './data-directory.ts';
@@ -51,7 +52,7 @@ import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts'
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
-import { openDisk, type Rejoin } from './runtime/store/quarantine.ts';
+import { noteRefusal, openDisk, type Rejoin, removeRefusal } from './runtime/store/quarantine.ts';
 import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
@@ -306,6 +307,14 @@ function capabilitiesOf(environment: Environment): string[] {
   return [...environment.capabilities, ...programs, ...images, ...places];
 }
 
+const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> => ({
+  votersMax: environment.voters,
+  leaseReads: environment.leaseReads,
+  timeoutProfile: environment.timeoutProfile,
+  inboxSource: parts.inboxSource,
+  webhookLevel: environment.webhook?.level,
+});
+
 function createHost(
   environment: Environment,
   parts: Parts,
@@ -349,13 +358,7 @@ function createHost(
         random: () => randomInt(2 ** 47) / 2 ** 47,
         keys: keys.forNode,
         at,
-        settings: {
-          votersMax: environment.voters,
-          leaseReads: environment.leaseReads,
-          timeoutProfile: environment.timeoutProfile,
-          inboxSource: parts.inboxSource,
-          webhookLevel: environment.webhook?.level,
-        },
+        settings: settingsOf(environment, parts),
       });
     },
     onReport: (report) => {
@@ -525,6 +528,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
       void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
     }, endWithinMs).unref();
     const over = [host.stop(), server.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
+    if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
     void Promise.allSettled(over).then(() => process.exit(code));
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
@@ -554,14 +558,16 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   await noteWhereItRuns(environment, transport, log);
   log.info({ id: transport.self, name: environment.name, addresses: transport.addresses() }, 'started');
   watchLoad(host);
-  awaitAdmission(host, () => {
-    parts.admission.resolve();
-    discovery?.start();
-    // Node.js itself stores it only when a process ends in order. The other nodes of this machine start faster with it.
-    flushCompileCache();
-    const returned = (): void => reportEvent('rejoined', 'it is a member again, as a new node', {});
-    rejoin?.done().then(returned, (error: unknown) => fail(error, log));
-  });
+  awaitAdmission(host, () => onAdmitted(environment, parts, reportEvent));
+}
+
+function onAdmitted({ dataDirectory }: Environment, { admission, rejoin }: Parts, reportEvent: ReportEvent): void {
+  admission.resolve();
+  discovery?.start();
+  // Node.js itself stores it only when a process ends in order. The other nodes of this machine start faster with it.
+  flushCompileCache();
+  const returned = (): void => reportEvent('rejoined', 'it is a member again, as a new node', {});
+  Promise.all([removeRefusal(dataDirectory), rejoin?.done().then(returned)]).catch((error) => fail(error, log));
 }
 
 /**

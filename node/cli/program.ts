@@ -23,6 +23,7 @@ import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { registerOpen } from './commands/open.ts';
+import { registerRejoin } from './commands/operations/rejoin.ts';
 import { registerTimeouts } from './commands/operations/timeouts.ts';
 import { registerPlan } from './commands/plan.ts';
 import { registerRebalance } from './commands/rebalance.ts';
@@ -90,7 +91,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
   'Keys and values': ['kv'],
-  Failures: ['recover-agent', 'recover', 'sim'],
+  Failures: ['rejoin', 'recover-agent', 'recover', 'sim'],
 };
 
 /** Runs one command line, without the program's name, and resolves with the exit code. */
@@ -147,6 +148,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerHub(program, session);
   registerRebalance(program, session);
   registerTimeouts(program, session);
+  registerRejoin(program, session);
   registerKvCommands(program, session);
   registerApiCommand(program, session);
   registerSimCommand(program, session);

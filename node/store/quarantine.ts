@@ -1,5 +1,14 @@
 /** Names in the data directory of a node. */
-export const names = { store: 'store', identity: 'identity.key', note: 'rejoining' };
+export const names = {
+  store: 'store',
+  identity: 'identity.key',
+  note: 'rejoining',
+  /** Written by a node whose disk the cluster has refused as an older copy. */
+  refused: 'refused',
+  /** Written by `conclave rejoin`. */
+  rejoinRequest: 'rejoin',
+} as const;
+export type Names = typeof names;
 
 /**
  * A change in the data directory, which must be durable before the next one begins. A `move` of a missing file does

@@ -26,7 +26,7 @@ async function knownBatch(store: string, node: string): Promise<number> {
   return Math.max(0, ...[...known].map(([, batch]) => Number(batch)));
 }
 
-test('a node that is put back from a snapshot is refused, and no written key is lost', {
+test('a node that is put back from a snapshot is refused, rejoins by one command, and no key is lost', {
   timeout: 300_000,
 }, async () => {
   await Testbed.with('processes', async (testbed) => {
@@ -61,6 +61,14 @@ test('a node that is put back from a snapshot is refused, and no written key is 
     expect((await fleet.list())[0]?.exitCode).toBe(65);
     expect(await fleet.logs('node-1')).toMatch(/"code":65,.*node-1 is an older copy.*node-2 knows/);
 
+    expect(await fleet.logs('node-1')).toContain('conclave rejoin node-1');
+    const rejoin = (...args: string[]) => testbed.conclave('rejoin', ...args);
+    expect(await rejoin('node-1')).toMatchObject({ code: 1, err: expect.stringContaining('have no leader') });
+    expect(await rejoin('--data', dataOf('node-3'))).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('has not refused'),
+    });
+
     await fleet.start('node-3');
     await testbed.ask('PUT', '/../kv/after', {});
     const { admin = '' } = testbed.nodes[2] ?? {};
@@ -73,5 +81,16 @@ test('a node that is put back from a snapshot is refused, and no written key is 
         ({ kind, text }) => ['joinRefused', 'nodeEnded'].includes(kind) && /^node-1 .*older copy/.test(text),
       );
     });
+
+    expect(await rejoin('node-1')).toMatchObject({ code: 0 });
+    const members = (await testbed.status()).nodes.filter(
+      ({ name, membership }) => name === 'node-1' && membership === 'alive',
+    );
+    expect(members.map(({ id }) => id === idOf('node-1'))).toEqual([false]);
+    await testbed.until('node-1 has all keys itself', async () => {
+      const own = await testbed.call(testbed.nodes[0]?.admin ?? '', '/../kv?prefix=key-&consistency=stale');
+      return (own.body as { keys?: unknown[] }).keys?.length === 20;
+    });
+    expect(await readdir(dataOf('node-1'))).not.toContain('rejoin');
   });
 });

@@ -146,14 +146,16 @@ async function readNote(fleet: Fleet, home: Home): Promise<HomeNote | undefined>
 
 /**
  * Waits until every node of the fleet is an active, reachable and ready member, and one of them leads. Throws
- * `FleetError` when a node exits, with the end of its log, or when the time is over, with the missing nodes.
+ * `FleetError` when a node exits, with the end of its log, or when the time is over, with the missing nodes. `only`:
+ * the one node to wait for.
  */
-export async function waitForMembers(options: Omit<BringUpOptions, 'count'>): Promise<Status> {
+export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { only?: string }): Promise<Status> {
   const { fleet, home, timeoutMs = timeoutMsDefault, onProgress = () => {}, signal } = options;
   const token = await signToken(home);
   const deadline = performance.now() + timeoutMs;
   // A node that was off when it was removed learns that only now, and ends.
-  const staying = async (): Promise<FleetNode[]> => (await fleet.list()).filter((node) => !isRemoved(node));
+  const staying = async (): Promise<FleetNode[]> =>
+    (await fleet.list()).filter((node) => !isRemoved(node) && (options.only ?? node.name) === node.name);
   let nodes = await staying();
   let checkFleetAt = performance.now() + fleetPollMs;
   let lastText = '';

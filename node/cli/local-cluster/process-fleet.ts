@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, open } from 'node:fs/promises';
+import { mkdir, open, writeFile } from 'node:fs/promises';
 import { getCompileCacheDir } from 'node:module';
 import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -16,6 +16,7 @@ import {
   checkClusterName,
   checkCount,
   exitCodeRemoved,
+  exitCodeUnusableDisk,
   type Fleet,
   FleetError,
   type FleetNode,
@@ -380,7 +381,11 @@ class ProcessFleet implements Fleet {
   }
 
   async #exitCodeOf(name: string): Promise<number | undefined> {
-    return (await wasRemoved(this.#records.directoryOf(name))) ? exitCodeRemoved : this.#exitCodes.get(name);
+    const directory = this.#records.directoryOf(name);
+    if (await wasRemoved(directory)) return exitCodeRemoved;
+    // Only the command that started a process learns its exit code.
+    const isRefused = existsSync(join(directory, 'data', 'refused'));
+    return this.#exitCodes.get(name) ?? (isRefused ? exitCodeUnusableDisk : undefined);
   }
 
   async #look(record: ProcessRecord): Promise<FleetNode> {
@@ -434,6 +439,11 @@ class ProcessFleet implements Fleet {
     await checkPorts(record.adminPort - record.number + 1, [record.number], true);
     await this.#checkPeerPorts([record.number]);
     await this.#spawn(record);
+  }
+
+  async putDataFile(node: string, name: string, text: string): Promise<void> {
+    const directory = this.#records.directoryOf((await this.#record(node)).name);
+    await writeFile(join(directory, 'data', name), text, { mode: 0o600, flush: true });
   }
 
   async pause(node: string): Promise<void> {

@@ -364,5 +364,10 @@ export class KnownDisks {
 
 const whyOlder = (name: string, batch: number, witness: string, knownBatch: number): string =>
   `the data directory of ${name} is an older copy: it ends with write ${batch}, but ${witness} knows that ${name} had ` +
-  `write ${knownBatch} on its disk. The writes that it acknowledged since then are missing, so the copy cannot be used. Give ${name} an ` +
-  'empty data directory: it joins as a new member and gets its state from the others';
+  `write ${knownBatch} on its disk. The writes that it acknowledged since then are missing, so the copy cannot be used. ` +
+  `Was its machine restored from a snapshot? ${howToRejoin(name)}`;
+
+/** The advice for a node whose disk is refused. */
+export const howToRejoin = (name: string): string =>
+  `"conclave rejoin ${name}" on its host makes it a new member that gets its state from the others; for a node that ` +
+  '"up" or "join" did not start, "conclave rejoin --data <its data directory>"';

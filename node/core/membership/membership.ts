@@ -11,7 +11,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
-import { exitCodeOutdated } from './known-disks.ts';
+import { exitCodeOutdated, howToRejoin } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
 import type { Peers } from './peers.ts';
 import { type Ring, ringWith } from './ring.ts';
@@ -23,8 +23,7 @@ const reportIntervalMs = 500;
 const joinAskedMax = 3;
 
 const whyOutdated = (name: string): string =>
-  `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. Give it an empty one: ` +
-  'it joins as a new member and gets its state from the others';
+  `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
 
 const exitCodeOtherFormat = 73;
 const whyTooOld = (version: number): string =>

@@ -12,6 +12,7 @@ import { withStoreLocked } from './store-lock.ts';
 
 const asidePrefix = `${names.store}.damaged-`;
 const asideMax = 3;
+const olderCopy = 'it is an older copy';
 
 export interface DiskInit {
   dataDirectory: string;
@@ -46,7 +47,8 @@ export interface Disk {
  *
  * A damaged store also costs the node its identity: a node without its log must not act as the member that wrote it,
  * because it could break promises such as its votes (docs/adr/0008 and 0012). Both are moved away, and the node starts
- * again under a new id. The same applies to an identity whose store is missing.
+ * again under a new id. The same applies to an identity whose store is missing, and to an older copy of a
+ * store when an operator has asked for it.
  *
  * Throws `StoreDamaged` if rejoining is off or there are no join addresses, and the errors of `openStore` and
  * `loadIdentity`. In these cases nothing is changed.
@@ -55,16 +57,20 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
   const { dataDirectory } = init;
   const directory = join(dataDirectory, names.store);
   const seen = await inodeOf(directory);
+  const isRequested = await has(dataDirectory, names.rejoinRequest);
   let store: Store;
   try {
+    if (isRequested && (await has(dataDirectory, names.refused))) throw new StoreDamaged(directory, olderCopy);
     store = await openWithIdentity(dataDirectory, directory);
   } catch (error) {
-    if (!(error instanceof StoreDamaged) || !init.rejoins) throw error;
+    if (!(error instanceof StoreDamaged) || !(init.rejoins || isRequested)) throw error;
     if (!init.canJoin) throw new StoreDamaged(directory, error.what, nobodyToJoin);
     await setAside(dataDirectory, error.what, seen);
     store = await openStore(directory);
   }
   try {
+    // Before the node promises anything: a request that outlived a crash would discard the new store, too.
+    if (isRequested) await removeDurably(dataDirectory, [names.rejoinRequest, names.refused]);
     // Only after the store, because an identity without a store means that the store was lost.
     if (init.invitedIn !== undefined)
       await renameIfThere(join(init.invitedIn, names.identity), join(dataDirectory, names.identity));
@@ -75,13 +81,29 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
   }
 }
 
+/** Notes that the cluster has refused this disk, which `conclave rejoin` demands before it gives up a disk. */
+export const noteRefusal = (dataDirectory: string, reason: string): Promise<void> =>
+  writeDurably(join(dataDirectory, names.refused), `${reason}\n`);
+
+/** Removes that note, when the node was admitted with its disk after all. */
+export const removeRefusal = (dataDirectory: string): Promise<void> =>
+  rm(join(dataDirectory, names.refused), { force: true });
+
+const has = async (directory: string, name: string): Promise<boolean> =>
+  (await inodeOf(join(directory, name))) !== undefined;
+
+async function removeDurably(directory: string, files: readonly string[]): Promise<void> {
+  for (const name of files) await rm(join(directory, name), { force: true });
+  await syncDirectory(directory);
+}
+
 const nobodyToJoin =
   'CONCLAVE_JOIN names no node through which it could come back as a new member. Set it and start the node again. Only if it ' +
   "was the only node, remove this node's data directory: it begins a new cluster then.";
 
 async function openWithIdentity(dataDirectory: string, directory: string): Promise<Store> {
   const files = (await inodeOf(directory)) === undefined ? [] : await readdir(directory);
-  const identity = (await inodeOf(join(dataDirectory, names.identity))) !== undefined;
+  const identity = await has(dataDirectory, names.identity);
   const missing = whyMissing({ store: !isUnmade(files), identity });
   if (missing !== undefined) throw new StoreDamaged(directory, missing);
   return openStore(directory);
@@ -128,7 +150,7 @@ async function readNote(dataDirectory: string): Promise<Rejoin | undefined> {
   }
   const { reason = 'unknown', aside = dataDirectory } = note ?? {};
   const text =
-    `The store of this node was damaged: ${reason}. It was set aside as ${aside}, its identity with it. ` +
+    `The store of this node ${reason === olderCopy ? 'could not be used' : 'was damaged'}: ${reason}. It was set aside as ${aside}, its identity with it. ` +
     'The node joins as a new member under a new id, and neither votes nor leads until the cluster has brought it up to date';
   return { reason, aside, text, done: () => rm(file, { force: true }) };
 }

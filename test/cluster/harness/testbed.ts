@@ -1,3 +1,4 @@
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -100,6 +101,17 @@ export class Testbed {
     } finally {
       await testbed.close();
     }
+  }
+
+  /** Runs the command line for this cluster. */
+  conclave(...args: string[]): Promise<{ code: number; out: string; err: string }> {
+    const words = [join(root, 'dist', 'cli.mjs'), '--name', this.fleet.name, ...args];
+    const env = { ...process.env, CONCLAVE_HOME: this.#directory };
+    return new Promise((resolve) =>
+      execFile(process.execPath, words, { env }, (error, out, err) =>
+        resolve({ code: Number(error?.code ?? 0), out, err }),
+      ),
+    );
   }
 
   get docker(): DockerFleet {

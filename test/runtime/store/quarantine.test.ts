@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type DiskInit, openDisk } from '../../../node/runtime/store/quarantine.ts';
+import { type DiskInit, noteRefusal, openDisk } from '../../../node/runtime/store/quarantine.ts';
 import { StoreDamaged, StoreOutdated, StoreUnavailable } from '../../../node/runtime/store/store-errors.ts';
 import { headKey } from '../../../node/store/ledger.ts';
 
@@ -171,5 +171,28 @@ describe('a store of another version', () => {
     await old.close();
     await expect(start(directory)).rejects.toThrow(StoreOutdated);
     expect(await readdir(directory)).toEqual(['store']);
+  });
+});
+
+describe('a request to rejoin', () => {
+  test('sets a refused store aside once, also where damage would stop the node', async () => {
+    const directory = await newDirectory();
+    const before = await start(directory);
+    await noteRefusal(directory, 'an older copy');
+    expect((await start(directory)).id).toBe(before.id);
+    await writeFile(join(directory, 'rejoin'), '');
+    const after = await start(directory, { rejoins: false });
+    expect(after).toMatchObject({ keys: [], rejoin: { reason: 'it is an older copy' } });
+    expect(after.id).not.toBe(before.id);
+    expect((await start(directory)).id).toBe(after.id);
+    expect(await asideIn(directory)).toHaveLength(1);
+  });
+
+  test('leaves a store that nobody has refused', async () => {
+    const directory = await newDirectory();
+    const before = await start(directory);
+    await writeFile(join(directory, 'rejoin'), '');
+    expect(await start(directory)).toMatchObject({ id: before.id, keys: ['meta/boot'] });
+    expect(await readdir(directory)).not.toContain('rejoin');
   });
 });
