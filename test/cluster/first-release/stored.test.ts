@@ -1,10 +1,8 @@
-import { execFile } from 'node:child_process';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { unpackStored } from '../harness/stored-cluster.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 /** Answers of the first release about its cluster, right before it was stopped. */
@@ -14,19 +12,6 @@ interface Told {
   type: object;
   groups: object;
   keys: object;
-}
-
-/** Unpacks the cluster's directory, and gives its nodes ports that are free here. */
-async function unpack(directory: string, portFirst: number): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  const packed = join(import.meta.dirname, 'stored.tar.gz');
-  await promisify(execFile)('tar', ['-xzf', packed, '--strip-components=1', '-C', directory]);
-  for (const number of [1, 2, 3]) {
-    const file = join(directory, 'nodes', `node-${number}`, 'process.json');
-    const record = JSON.parse(await readFile(file, 'utf8')) as object;
-    const ports = { adminPort: portFirst + number - 1, peerPort: await freePort() };
-    await writeFile(file, JSON.stringify({ ...record, ...ports }));
-  }
 }
 
 const identities = ({ nodes }: StatusJson): object[] =>
@@ -50,10 +35,13 @@ test('a cluster that the first release stored starts with everything in it', { t
       const status = await testbed.up(3);
       expect(status.cluster).toBe(told.status.cluster);
       expect(identities(status)).toEqual(identities(told.status));
-      await testbed.until('all agents run', async () =>
-        (await testbed.status()).agents.every((agent) => agent.status === 'active'),
-      );
-      expect(agentsOf(await testbed.status())).toEqual(agentsOf(told.status));
+      // A second look could find an agent that is getting other holders.
+      let running = status;
+      await testbed.until('all agents run', async () => {
+        running = await testbed.status();
+        return running.agents.every((agent) => agent.status === 'active');
+      });
+      expect(agentsOf(running)).toEqual(agentsOf(told.status));
       expect(await ask('/types/counter')).toMatchObject(told.type);
       expect(await ask('/groups')).toMatchObject(told.groups);
       expect(await ask('/../kv')).toMatchObject(told.keys);
@@ -74,7 +62,14 @@ test('a cluster that the first release stored starts with everything in it', { t
       expect(await task('counter-1', 'order-17', { add: 5 })).toMatchObject({ result: 5 });
       expect(await task('counter-1', 'order-19', { add: 1 })).toMatchObject({ result: 'total 7' });
       expect(await task('journal', 'line-2', { line: 'second' })).toMatchObject({ result: 2 });
+
+      // The first use of a new feature raises the log's version, under which the old entries and states stay valid.
+      await testbed.ask('PUT', '/timeouts', { profile: 'wan' });
+      await testbed.fleet.kill('node-1');
+      await testbed.up(3);
+      expect(await ask('/../kv')).toMatchObject(told.keys);
+      expect(await task('counter-1', 'order-19', { add: 1 })).toMatchObject({ result: 'total 7' });
     },
-    { programs, fill: unpack },
+    { programs, fill: unpackStored(join(import.meta.dirname, 'stored.tar.gz')) },
   );
 });

@@ -1,0 +1,92 @@
+/**
+ * Makes the fixture of a release: the directory of a cluster of one node that the release started, filled with what its
+ * log version has, and stopped. Its keys are used nowhere else. Run it with a built copy of the release:
+ *
+ *     node test/cluster/releases/make.ts ../release 3
+ *
+ * The first release has a larger fixture in ../first-release.
+ */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Told, views } from './told.ts';
+
+const release = resolve(process.argv[2] ?? '');
+const version = Number(process.argv[3]);
+const port = Number(process.env['PORT'] ?? 27_900);
+const home = mkdtempSync(join(tmpdir(), 'release-'));
+const name = 'stored';
+
+function conclave(args: string[]): Record<string, unknown> {
+  const words = [join(release, 'dist', 'cli.mjs'), '--name', name, '--json', ...args];
+  const ran = spawnSync(process.execPath, words, { encoding: 'utf8', env: { ...process.env, CONCLAVE_HOME: home } });
+  if (ran.status !== 0) throw new Error(`conclave ${args.join(' ')}: ${ran.stdout}${ran.stderr}`);
+  return JSON.parse(ran.stdout) as Record<string, unknown>;
+}
+
+const { nodes } = conclave(['up', '1', '--processes', '--port', String(port)]) as { nodes: { pid: string }[] };
+const token = String(conclave(['token'])['token']);
+
+async function ask(method: string, path: string, body?: unknown): Promise<unknown> {
+  const answer = await fetch(`http://127.0.0.1:${port}/api/v1/cluster${path}`, {
+    method,
+    headers: { authorization: `Bearer ${token}`, ...(body !== undefined && { 'content-type': 'application/json' }) },
+    body: body === undefined ? null : JSON.stringify(body),
+  });
+  if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
+  return answer.json();
+}
+
+const namedToken = (tokenName: string): string =>
+  String(conclave(['token', '--role', 'read', '--token-name', tokenName, '--expires', '3650d'])['token']);
+
+/** What each log version brought. */
+const features: Record<number, () => Promise<void> | void> = {
+  async 2() {
+    const counter = join(import.meta.dirname, '..', 'first-release', 'agents', 'counter');
+    // With more than 1,000 agents a snapshot is written in parts. These wait for a node, and need no threads.
+    const idle = { type: 'counter', replicas: 501, capabilities: ['absent'] };
+    const file = join(home, 'cluster.json');
+    writeFileSync(
+      file,
+      JSON.stringify({ types: { counter }, groups: { counter: { replicas: 1 }, left: idle, right: idle } }),
+    );
+    conclave(['apply', '--file', file]);
+    conclave(['task', 'counter-1', JSON.stringify({ add: 5, note: 'word '.repeat(10_000) }), '--id', 'order-1']);
+    conclave(['task', 'counter-1', '{"add":2}', '--id', 'order-2']);
+    namedToken('kept');
+    namedToken('revoked');
+    conclave(['tokens', '--revoke', 'revoked']);
+  },
+  3() {
+    conclave(['keys', 'rotate', 'network']);
+    const file = join(home, 'password');
+    writeFileSync(file, 'a password for this fixture');
+    conclave(['accounts', 'add', 'reader', '--password-file', file]);
+    conclave(['invite', '--join-address', '127.0.0.1:7000']);
+  },
+  4() {
+    conclave(['timeouts', 'wan']);
+    conclave(['site', 'invite', 'eu-1']);
+  },
+};
+
+try {
+  for (let brought = 2; brought <= version; brought++) await features[brought]?.();
+  // So much makes the node compact its log into a snapshot. The last key stands in the log behind it.
+  for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
+    await ask('PUT', '/../kv/page', 'x'.repeat(60_000));
+  await ask('PUT', '/../kv/last', version);
+  const told: Told = {};
+  for (const { path, since, pick } of views) if (since <= version) told[path] = pick(await ask('GET', path));
+  writeFileSync(join(home, name, 'told.json'), JSON.stringify(told));
+} finally {
+  const pid = nodes[0]?.pid ?? '';
+  process.kill(Number(pid), 'SIGTERM');
+  while (spawnSync('kill', ['-0', pid]).status === 0) await delay(50);
+}
+const excluded = ['node.log', 'LOCK', 'LOG', 'LOG.old', 'types/*'].map((pattern) => `--exclude=${pattern}`);
+execFileSync('tar', ['-C', home, '-czf', join(import.meta.dirname, `log-${version}.tar.gz`), ...excluded, name]);
+rmSync(home, { recursive: true });

@@ -1,0 +1,37 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { logVersion } from '../../../node/core/model/settings.ts';
+import { unpackStored } from '../harness/stored-cluster.ts';
+import { Testbed } from '../harness/testbed.ts';
+import { type Told, views } from './told.ts';
+
+/** A new log version fails this test until it has a fixture; see make.ts. Version 1 is in ../first-release. */
+const versions = Array.from({ length: logVersion - 1 }, (_, at) => at + 2);
+
+async function expectWhole(testbed: Testbed, told: Told): Promise<void> {
+  const task = { id: 'order-1', payload: { add: 5, note: 'word '.repeat(10_000) } };
+  // The task is known by its id: it answers as it did, and changes nothing.
+  expect(await testbed.ask('POST', '/agents/counter-1/tasks', task)).toMatchObject({ result: 5 });
+  const now: Told = {};
+  for (const { path, pick } of views.filter((view) => view.path in told))
+    now[path] = pick((await testbed.call(testbed.nodes[0]?.admin ?? '', path)).body);
+  expect(now).toMatchObject(told);
+}
+
+test.each(versions)('a directory of log version %i opens whole, and goes on to the newest version', async (version) => {
+  const story = async (testbed: Testbed): Promise<void> => {
+    const told = JSON.parse(await readFile(join(testbed.home.directory, 'told.json'), 'utf8')) as Told;
+    await testbed.up(1);
+    await expectWhole(testbed, told);
+    if (version === logVersion) return;
+    await testbed.ask('PUT', '/timeouts', { profile: 'wan' });
+    await testbed.fleet.kill('node-1');
+    await testbed.up(1);
+    const events = await testbed.call(testbed.nodes[0]?.admin ?? '', '/events?follow=false');
+    const raised = { kind: 'logVersionRaised', details: { version: logVersion } };
+    expect(events.body).toContainEqual(expect.objectContaining(raised));
+    await expectWhole(testbed, told);
+  };
+  await Testbed.with('processes', story, { fill: unpackStored(join(import.meta.dirname, `log-${version}.tar.gz`)) });
+});
