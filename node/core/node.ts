@@ -34,6 +34,7 @@ import { withValidTrace } from './model/trace-context.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
+import { Restores } from './requests/backup/restores.ts';
 import { HubParts } from './requests/hub/parts.ts';
 import { isUrgent, validate } from './requests/operation-table.ts';
 import { Operator } from './requests/operator.ts';
@@ -157,6 +158,7 @@ export class Node {
   readonly #manager: Manager;
   readonly #operator: Operator;
   readonly #views: Views;
+  readonly #restores: Restores;
   readonly #requests: Requests;
   readonly #hub: HubParts;
   readonly #membership: Membership;
@@ -230,8 +232,9 @@ export class Node {
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
+    this.#restores = new Restores(context, decisions, manager, holder);
     const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub };
-    this.#requests = new Requests({ ...parts, keys: this.#keys, events: this.#taskEvents });
+    this.#requests = new Requests({ ...parts, keys: this.#keys, restores: this.#restores, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
@@ -354,6 +357,7 @@ export class Node {
     this.#autonomy.tick();
     this.#requests.tick();
     this.#hub.tick();
+    this.#restores.uploads.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
     this.#timeouts.reconcile();
@@ -515,9 +519,11 @@ export class Node {
     },
     replicate: (from, body) => this.#holder.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
     stateOffer: (from, body) => this.#holder.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
-    stateFetch: (from, body) => this.#hosting.onFetch(from, body),
+    stateFetch: (from, body) => {
+      if (!this.#restores.uploads.onFetch(from, body)) this.#hosting.onFetch(from, body);
+    },
     statePieces: (from, body) => this.#hosting.onPieces(from, body),
-    replicated: (from, body) => this.#hosting.get(body.agent)?.onReplicated(from, body),
+    replicated: (from, body) => (this.#hosting.get(body.agent) ?? this.#restores.uploads).onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
     holdersReport: (from, body) => this.#manager.holders.onReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),

@@ -4,6 +4,7 @@ import { majorityOf } from '../../consensus/quorum.ts';
 import type { Write } from '../core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../core/log/records.ts';
 import { founderMark } from '../core/membership/founding.ts';
+import { restoreJumpMin } from '../core/model/backup/restore.ts';
 import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import {
@@ -167,11 +168,15 @@ async function begin(
     (most, one) => Math.max(most, one.epoch),
     0,
   );
-  const fillers = Math.max(0, epoch - lastIndex);
+  const lacking = Math.max(0, epoch - survivor.skipped - lastIndex);
+  // The lost entries may have skipped indexes, which no number of fillers reaches. Only then is the log known to be of a
+  // version that has the command for it.
+  const skips = lacking > fillersMax && (survivor.skipped > 0 || lacking >= restoreJumpMin);
+  const fillers = skips ? 1 : lacking;
   if (fillers > fillersMax) {
     throw refused(`the log of ${survivor.name} lacks ${fillers} entries`, 'Recover from a node that knows more.');
   }
-  const index = lastIndex + fillers + 1;
+  const index = lastIndex + survivor.skipped + lacking + 1;
   const lost = lostVoters(survivor, survivors);
   const log = { lastTerm, lastIndex };
   const command: Command = {
@@ -194,7 +199,8 @@ async function begin(
       data,
       ...(kind !== entryKinds.command && { atMs }),
     });
-  for (let filler = 0; filler < fillers; filler++) add(entryKinds.command, encodeCommand({ kind: 'skip', atMs }));
+  const filler = encodeCommand(skips ? { kind: 'indexRaise', above: epoch, atMs } : { kind: 'skip', atMs });
+  for (let count = 0; count < fillers; count++) add(entryKinds.command, filler);
   add(entryKinds.command, encodeCommand(command));
   add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
   const recovered: Recovered = { from, cluster, index };

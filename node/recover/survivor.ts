@@ -39,6 +39,8 @@ export interface Survivor {
   term: number;
   lastTerm: number;
   lastIndex: number;
+  /** The indexes that restores in this log have skipped: epochs are higher than Raft's indexes by this. */
+  skipped: number;
   voters: NodeId[];
   learners: NodeId[];
   /** Names of nodes, according to the log. */
@@ -113,6 +115,7 @@ function read(directory: string, node: NodeId, records: ReadonlyMap<string, Uint
   }
   const { voters, learners } = raft.configuration();
   const names = namesIn(restored.log);
+  const state = stateAfter(restored.log);
   const note = records.get(keys.recovered);
   return {
     directory,
@@ -125,7 +128,8 @@ function read(directory: string, node: NodeId, records: ReadonlyMap<string, Uint
     voters: [...voters],
     learners: [...learners],
     names,
-    removed: removedIn(restored.log),
+    removed: [...state.admissions.removals.keys()],
+    skipped: state.skipped,
     epoch: highestEpoch(restored.holders),
     recovered: note === undefined ? undefined : (fromJson(fromBytes(note)) as Recovered),
   };
@@ -140,15 +144,15 @@ function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string>
 }
 
 /** Applies the whole log, as the recovered cluster will: the state machine may refuse a removal that an entry has. */
-function removedIn({ snapshot, entries }: Restored['log']): NodeId[] {
+function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
   const state = new ClusterState();
   if (snapshot !== undefined) loadState(state, snapshot.data);
-  for (const { index, kind, data } of entries.filter((entry) => entry.index > state.index)) {
-    state.index = index;
-    if (kind === entryKinds.command) applyOnce(state, decodeCommand(data), index);
-    if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], index);
+  for (const { index, kind, data } of entries.filter((entry) => entry.index > state.raftIndex)) {
+    state.raftIndex = index;
+    if (kind === entryKinds.command) applyOnce(state, decodeCommand(data), state.index);
+    if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], state.index);
   }
-  return [...state.admissions.removals.keys()];
+  return state;
 }
 
 /** Whether the log of any survivor has removed this one. Its own log ends before that entry. */

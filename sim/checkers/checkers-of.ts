@@ -69,7 +69,10 @@ export function checkersOf({
   const read = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
   const isOlder = (node: NodeId): boolean => world.host(node).disk.isOlder;
   const settings = { ...defaultSettings, ...plan.settings };
-  const proposals = new ProposalTimes(() => world.nowMs);
+  const proposals = new ProposalTimes(
+    () => world.nowMs,
+    (index) => ledger.raftIndexOf(index),
+  );
   world.watch(proposals);
   return [
     leaders,
@@ -77,7 +80,9 @@ export function checkersOf({
     new OlderDisk({
       isOlder,
       startIn: (index) => {
-        const found = world.nodes.map((node) => read(node, keys.entry(index))).find((entry) => entry !== undefined);
+        const found = world.nodes
+          .map((node) => read(node, keys.entry(ledger.raftIndexOf(index))))
+          .find((entry) => entry !== undefined);
         return found && joinsIn([entryOf(found)])[0]?.start;
       },
     }),

@@ -70,8 +70,15 @@ export class Ledger implements Observer {
   term = 0;
   /** Log index at which the last agent of each name was deleted. */
   readonly #goneAt = new Map<string, number>();
+  /** The indexes that are skipped in total after each entry that skips some. */
+  readonly #skipped = new Map<number, number>();
   #index = 0;
   #reporter: NodeId | undefined;
+
+  /** Raft's index of the entry that reports name by this index, which is higher once a restore has skipped some. */
+  raftIndexOf(index: number): number {
+    return index - Math.max(0, ...this.#skipped.entries().map(([at, skipped]) => (at < index ? skipped : 0)));
+  }
 
   get index(): number {
     return this.#index;
@@ -112,6 +119,7 @@ export class Ledger implements Observer {
 
   reported(node: NodeId, report: Report): void {
     const { index, kind } = report;
+    if (typeof report.details['skipped'] === 'number') this.#skipped.set(index, report.details['skipped']);
     if (index === 0 || (index === this.#index && node !== this.#reporter)) return;
     if (index < this.#index) {
       // The first node that applied the entry may have lost power before its report, or may have received a snapshot
@@ -128,6 +136,10 @@ export class Ledger implements Observer {
   /** Returns the part of a late report that concerns existing agents and that no later report has replaced. */
   #newsIn(kind: string, details: LoggedDetails, index: number): LoggedDetails | undefined {
     const { agent, agents = [], epoch } = details;
+    if (kind === 'agentsRestoring') {
+      const isNew = (id: string): boolean => (this.agents.get(id)?.createdAt ?? this.#goneAt.get(id) ?? 0) < index;
+      return { ...details, agents: agents.filter(isNew) };
+    }
     if (kind === 'agentsCreated') {
       const unknown = agents.filter((id) => !this.agents.has(id) && (this.#goneAt.get(id) ?? 0) < index);
       return { ...details, agents: unknown };
@@ -138,6 +150,7 @@ export class Ledger implements Observer {
     const isNews =
       (kind === 'agentDeleted' && createdAt < index) ||
       (kind === 'agentPlaced' && epoch > createdAt && epoch > (placement?.epoch ?? before?.epoch ?? 0)) ||
+      (kind === 'agentRestored' && index > createdAt && active === undefined) ||
       (kind === 'agentActive' && epoch > createdAt && epoch > (active?.epoch ?? 0));
     return isNews ? details : undefined;
   }
@@ -173,7 +186,7 @@ export class Ledger implements Observer {
     drainBegun: ({ node }) => this.#setMember(node, { draining: true }),
     drainUndone: ({ node }) => this.#setMember(node, { draining: false }),
     votersChanged: ({ voters }) => {
-      this.#voters = { index: this.#index, voters };
+      this.#voters = { index: this.raftIndexOf(this.#index), voters };
     },
     agentsCreated: ({ agents = [], type, version = 1 }, index) => {
       for (const agent of agents)
@@ -185,6 +198,11 @@ export class Ledger implements Observer {
           placement: undefined,
           active: undefined,
         });
+    },
+    agentsRestoring: (details, index) => this.#enter['agentsCreated']?.(details, index),
+    agentRestored: ({ agent, epoch, holders }) => {
+      const record = this.agents.get(agent);
+      if (record !== undefined) record.active = { epoch, host: holders[0] ?? '', holders };
     },
     agentPlaced: ({ agent, host, epoch, holders, version: turned, gaveWay = [] }) => {
       for (const other of gaveWay) this.#leave(other);

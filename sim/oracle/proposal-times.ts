@@ -6,9 +6,12 @@ import { entryOf, entryPrefix } from './written.ts';
 /** Records when each entry of the log was proposed: it may be committed much later, by another leader. */
 export class ProposalTimes implements Observer {
   readonly #nowMs: () => number;
+  readonly #raftIndexOf: (index: number) => number;
   readonly #entries = new Map<number, { term: number; atMs: number }>();
 
-  constructor(nowMs: () => number) {
+  /** `raftIndexOf`: translates the index that a report names. */
+  constructor(nowMs: () => number, raftIndexOf = (index: number) => index) {
+    this.#raftIndexOf = raftIndexOf;
     this.#nowMs = nowMs;
   }
 
@@ -22,6 +25,6 @@ export class ProposalTimes implements Observer {
 
   /** Time at which the last entry with this index was first on a disk, ms. */
   of(index: number): number {
-    return this.#entries.get(index)?.atMs ?? this.#nowMs();
+    return this.#entries.get(this.#raftIndexOf(index))?.atMs ?? this.#nowMs();
   }
 }

@@ -260,7 +260,15 @@ const keysView = { network: [], signing: [], due: undefined, behind: [] };
 
 export type ServeOptions = Partial<ServerInit> & { tokenPublicKeyPem?: string };
 
+const restoreStatus = () => ({ cluster: 'c1', restore: undefined, contents: undefined });
+
 const defaults: Required<Answers> = {
+  restoreAgents: ({ agents }) => ({ awaited: agents.map(({ name }) => name) }),
+  restoreState: ({ total }) => ({ next: total, isStored: true }),
+  restoreBegin: restoreStatus,
+  restoreRecords: restoreStatus,
+  restoreEnd: restoreStatus,
+  restoreStatus,
   webhookNext: () => ({ cluster: 'c1', events: [] }),
   reportEvent: ({ event }) => ({ event }),
   lead: ({ node }) => ({ node, from: nodeView(1).id }),

@@ -44,6 +44,8 @@ export class GroupController {
   }
 
   tick(): void {
+    // A group would fill the places of agents that are still to be restored with new ones.
+    if (this.#decisions.state.restore?.isDone === false) return;
     for (const group of this.#decisions.state.groups.values()) this.#correct(group);
   }
 

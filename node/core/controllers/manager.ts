@@ -17,6 +17,7 @@ import { type Found, LastResort } from '../placement/last-resort.ts';
 import {
   type AgentToPlace,
   brief,
+  chooseHolders,
   holdsUpDrain,
   instead,
   isStranded,
@@ -383,7 +384,8 @@ export class Manager {
     );
     for (const agent of byPriority(this.#queue.agents())) {
       if (pass.inFlight >= inFlightMax) return;
-      if (this.#isBusy(agent)) continue;
+      if (agent.arrival !== undefined) this.#queue.remove(agent.id);
+      if (agent.arrival !== undefined || this.#isBusy(agent)) continue;
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;
       if (isSettled && this.#holderNeeds.isContent(agent)) this.#queue.remove(agent.id);
@@ -563,6 +565,17 @@ export class Manager {
   }
 
   // ---- asked for by an operator ----
+
+  /** Holders for the checkpoint of an agent that has no host yet; those in `unfit` only if there are no others. */
+  holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[] {
+    const { state } = this.#decisions;
+    const counts = state.agents.countsByHolder;
+    const silent = new Set(state.members.keys().filter((node) => this.#deadMembers.isSilent(node)));
+    const open = state.alive().filter(({ node, drain }) => !drain && !silent.has(node) && !unfit.has(node));
+    // Placements do not count these states yet, so the first holder is drawn by lot.
+    const first = open[Math.floor(this.#context.random() * open.length)]?.node ?? this.#context.self;
+    return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
+  }
 
   /** Where an agent could go now; nothing is changed. */
   preview(agent: AgentToPlace): Decision {

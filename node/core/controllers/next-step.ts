@@ -58,7 +58,8 @@ export interface LeaderKnowledge {
 export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep {
   const { state } = leader;
   const { placement } = agent;
-  if (placement === undefined) return waitsForOthers(agent) ? wait('others are placed with it') : place('deployed');
+  if (waitsForOthers(agent)) return wait('others are placed with it');
+  if (placement === undefined) return place(agent.origin === undefined ? 'deployed' : 'restored');
   if (isOvertaken(agent))
     return leader.isLossDelayOver(agent) ? place(wentOn) : wait('an earlier host may still answer');
   if (agent.gaveWay !== undefined) return place(`was preempted by ${agent.gaveWay}`);

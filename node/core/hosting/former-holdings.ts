@@ -61,7 +61,7 @@ export class FormerHoldings {
       }
       // This node stored the replica after the log entries that asked for it were on its disk. Until it has applied
       // these entries, it cannot know whether the replica is still needed.
-      if (this.#state.index < this.#noted(id, kept).lastIndex) continue;
+      if (this.#state.raftIndex < this.#noted(id, kept).lastIndex) continue;
       this.#candidates.delete(id);
       this.#holder.letGo(id, agent.active.epoch);
     }

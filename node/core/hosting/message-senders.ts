@@ -49,6 +49,9 @@ export class MessageSenders {
   #isGone(sender: string): boolean {
     const { agents, created } = agentsIn(sender);
     if (this.#state.index < created) return false;
-    return agents.every((agent) => this.#state.agents.get(agent)?.created !== created);
+    return agents.every((name) => {
+      const agent = this.#state.agents.get(name);
+      return agent?.created !== created && agent?.origin?.formerly.includes(created) !== true;
+    });
   }
 }

@@ -23,11 +23,12 @@ export const idPattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
 /** Task ids. Ids with `~` are reserved for tasks that agents create: users cannot choose them. */
 export const taskPattern = /^(?:[A-Za-z0-9][A-Za-z0-9._:-]{0,127}|~[A-Za-z0-9._:-]{1,255})$/;
 const isTask = (value: unknown): boolean => typeof value === 'string' && taskPattern.test(value);
-const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);
+export const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);
 /** Interpreters are named, never given as a path: each node's operator maps the name to a file. */
 const isInterpreter = (value: unknown): boolean => typeof value === 'string' && interpreterPattern.test(value);
 const isIsolation = (value: unknown): boolean => isolations.includes(value as Isolation);
-const isText = (value: unknown, lengthMax: number): boolean => typeof value === 'string' && value.length <= lengthMax;
+export const isText = (value: unknown, lengthMax: number): boolean =>
+  typeof value === 'string' && value.length <= lengthMax;
 const isCount = (value: unknown, max: number): boolean => isWhole(value, 1, max);
 const isPriority = (value: unknown): boolean => isWhole(value, 0, limits.taskPriorityMax);
 const isFlag = (value: unknown): boolean => value === undefined || typeof value === 'boolean';
@@ -46,7 +47,7 @@ const isKvKey = (value: unknown): boolean => isText(value, limits.kvKeyLengthMax
 const kvKeyRule =
   `key: 1 to ${limits.kvKeyLengthMax} letters, digits and "._:-/", ` +
   'of which each part between slashes begins with a letter, a digit or "_"';
-const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
+export const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
 const isConsistency = (value: unknown): boolean => consistencies.includes(value as Consistency);
 
 export function checkKvWrite(f: Fields): string | undefined {

@@ -33,6 +33,7 @@ import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
+import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -141,6 +142,7 @@ export type Operation =
   | { type: 'lead'; node: NodeId }
   | PlanOperation
   | RegistrantOperation
+  | RestoreOperation
   | TaskOperation
   | HubOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
@@ -417,7 +419,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends HubResults, RegistrantResults {
+export interface Results extends HubResults, RegistrantResults, RestoreResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];

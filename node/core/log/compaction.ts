@@ -59,7 +59,7 @@ export class Compaction {
   /** Begins a snapshot if one is due. The state must have all entries that Raft has returned. */
   beginIfLong(raft: Raft): void {
     const { compactEntries, compactBytes, keptEntries, snapshotStepAgents } = this.#context.settings;
-    const { index, agents } = this.#state;
+    const { raftIndex: index, agents } = this.#state;
     const entries = index - Math.max(raft.snapshotIndex, this.#tooLargeIndex);
     const hasManyEntries = entries >= Math.max(compactEntries, logShare * agents.size);
     const hasManyBytes = this.#bytesBehind >= Math.max(compactBytes, logShare * raft.snapshotBytes);
@@ -127,7 +127,7 @@ export class Compaction {
   #fits(bytes: number): boolean {
     const bytesMax = this.#state.logVersion === 1 ? firstSnapshotBytesMax : defaultOptions.snapshotBytesMax;
     if (bytes <= bytesMax) return true;
-    this.#tooLargeIndex = this.#state.index;
+    this.#tooLargeIndex = this.#state.raftIndex;
     const text = `the state is too large for a snapshot (${bytes} bytes), so the log grows: delete agents or keys`;
     reportLocally(this.#context, 'snapshotTooLarge', text, { bytes, bytesMax });
     return false;

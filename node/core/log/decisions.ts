@@ -128,7 +128,7 @@ export class Decisions {
 
   /** Whether this node leads and has applied every decision that was committed before. */
   isReady(): boolean {
-    return this.raft.readyToLead() && this.state.index >= this.raft.commitIndex;
+    return this.raft.readyToLead() && this.state.raftIndex >= this.raft.commitIndex;
   }
 
   /**
@@ -276,7 +276,7 @@ export class Decisions {
       if (committed.length + reads.length + readsLost.length === 0 && installed === undefined && !more) break;
       if (!more) this.#compaction.beginIfLong(this.raft);
     }
-    if (this.state.index >= this.raft.commitIndex) this.freshness.applied(this.raft.ageMs(this.#context.nowMs));
+    if (this.state.raftIndex >= this.raft.commitIndex) this.freshness.applied(this.raft.ageMs(this.#context.nowMs));
     this.#noticeLeadership();
   }
 
@@ -311,23 +311,24 @@ export class Decisions {
   }
 
   #apply(entry: Entry): void {
-    this.state.index = entry.index;
+    this.state.raftIndex = entry.index;
+    const { index } = this.state;
     this.#compaction.onApplied(entry.data.byteLength);
-    if (entry.kind === entryKinds.command) this.#applyCommand(entry);
+    if (entry.kind === entryKinds.command) this.#applyCommand(entry, index);
     else this.decidedIndex = entry.index;
     if (entry.kind === entryKinds.noop) {
       const leader = fromBytes(entry.data);
       const name = nameOf(this.state, leader);
       const { term, reason = '' } = entry;
       const text = `${name} leads in term ${term}${reason === '' ? '' : ` (${reason})`}`;
-      this.#report(entry, entry.atMs, 'leaderElected', text, { leader, term, name, ...(reason !== '' && { reason }) });
+      this.#report(index, entry.atMs, 'leaderElected', text, { leader, term, name, ...(reason !== '' && { reason }) });
     }
     if (entry.kind === entryKinds.configuration) {
       const { voters, learners } = JSON.parse(fromBytes(entry.data)) as Configuration;
-      const reason = this.state.configure(voters, entry.index);
+      const reason = this.state.configure(voters, index);
       const names = voters.map((voter) => nameOf(this.state, voter));
       const text = `voters: ${names.join(', ')}${reason === undefined ? '' : ` (${reason})`}`;
-      this.#report(entry, entry.atMs, 'votersChanged', text, { voters, learners });
+      this.#report(index, entry.atMs, 'votersChanged', text, { voters, learners });
       this.#events.leadershipChanged();
     }
     const proposed = this.#proposals.get(entry.index);
@@ -337,17 +338,18 @@ export class Decisions {
     if (proposed.term !== entry.term) proposed.done?.(refusal(errors.leaderUnknown({})));
   }
 
-  #applyCommand(entry: Entry): void {
+  /** `index`: that of the entry as the state counts it. */
+  #applyCommand(entry: Entry, index: number): void {
     const command = decodeCommand(entry.data);
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
-    const { result, news } = applyOnce(this.state, command, entry.index);
+    const { result, news } = applyOnce(this.state, command, index);
     if (command.kind === 'timeoutsSet') this.timeouts.adopt(this.state.timeouts, this.raft);
-    this.#addToTrail(entry, command.atMs, changeForAudit(command, news));
+    this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));
     if (news !== undefined) {
-      if (command.kind === 'eventReported') this.#reportSeen(entry.index, command, news);
-      else this.#report(entry, command.atMs, news.kind, news.text, news.details);
-      if (command.kind === 'agentPlace' && !this.#isHistory({ index: entry.index, atMs: command.atMs }))
+      if (command.kind === 'eventReported') this.#reportSeen(index, command, news);
+      else this.#report(index, command.atMs, news.kind, news.text, news.details);
+      if (command.kind === 'agentPlace' && !this.#isHistory({ index, atMs: command.atMs }))
         this.counter.onPlaced(command, from);
       this.#events.applied(news);
       if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
@@ -359,14 +361,14 @@ export class Decisions {
     proposed.done?.(result);
   }
 
-  #addToTrail({ index, reason: requester }: Entry, atMs: number, change: Change | undefined): void {
+  #addToTrail(index: number, requester: RequesterLine | undefined, atMs: number, change: Change | undefined): void {
     if (change === undefined) return;
     const { kind, text } = change;
     this.state.trail.add({ index, atMs, kind, text, requester }, this.#context.settings.auditEntriesMax);
   }
 
-  #report(entry: Entry, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
-    const report = { index: entry.index, atMs: atMs ?? 0, kind, text, details };
+  #report(index: number, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
+    const report = { index, atMs: atMs ?? 0, kind, text, details };
     this.state.audit.add(report);
     this.state.webhook.add(report);
     this.#emit(report);
@@ -403,7 +405,7 @@ export class Decisions {
     const { self, start } = this.#context;
     const session = this.state.sessionOf(self, start);
     if (session !== undefined && index >= Number(session)) return false;
-    return index <= this.#startIndex || atMs < this.#startedMs;
+    return index - this.state.skipped <= this.#startIndex || atMs < this.#startedMs;
   }
 
   #noticeLeadership(): void {

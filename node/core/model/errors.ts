@@ -135,6 +135,21 @@ const definitions = {
     'the name of the new agent is taken',
     (d) => `There is already an agent "${d.agent}". Nothing was changed. Choose another name or delete that one.`,
   ),
+  clusterNotEmpty: define<{ contents: string; restoring?: string }>(
+    409,
+    'a whole backup is restored only into an empty cluster',
+    (d) =>
+      `The cluster is not empty: it has ${d.contents}. Nothing was changed. ` +
+      (d.restoring === undefined
+        ? 'Restore into a new cluster, or restore one agent with "--agent".'
+        : `Finish the restore of ${d.restoring} with its file, or restore into a new cluster.`),
+  ),
+  restoreRefused: define<{ reason: string }>(
+    409,
+    'a step of a restore does not fit the cluster',
+    (d) =>
+      `The cluster refused a step of the restore: ${d.reason}. No agent has started from it. Remove the cause and restore again.`,
+  ),
   agentsTooMany: define<{ agentsMax: number }>(
     409,
     'the cluster has its maximum number of agents',

@@ -169,6 +169,16 @@ export const eventCodes = {
   rebalanceBegun: reported('info', 'agents move to emptier nodes'),
   rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),
   rebalanceStopped: reported('info', 'the moves of a rebalance were cancelled, with the reason'),
+  // Restores.
+  indexRaised: cluster('info', 'log indexes and epochs continue above those of another cluster'),
+  restoreBegun: cluster(
+    'warn',
+    'a backup is being restored, and its agents wait. If it does not end, run `conclave restore` again',
+  ),
+  recordsRestored: cluster('info', 'types, groups, keys, tokens or accounts of a backup were restored'),
+  agentsRestoring: cluster('info', 'agents were created that wait for their checkpoints, perhaps in place of others'),
+  agentRestored: cluster('info', "a majority of an agent's holders has its restored checkpoint"),
+  clusterRestored: cluster('info', 'the restore of a backup is complete, and its agents start'),
   // Groups and versions.
   groupSet: cluster('info', 'a group was declared or changed'),
   groupDeleted: cluster('info', 'a group was deleted with its agents'),

@@ -120,6 +120,7 @@ function whyWaits(
     return `most of its holders are missing (${missing}): it continues when they are back, or see "conclave recover-agent ${id}"`;
   }
   if (waits !== undefined) return waits.text;
+  if (agent.arrival !== undefined) return agent.reason;
   if (waitsForOthers(agent)) return 'it waits until there is room for all agents that are placed together with it';
   if (placement === undefined || !state.stands(placement)) {
     if (now.node === undefined)

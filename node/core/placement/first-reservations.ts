@@ -158,8 +158,8 @@ const isTooMuch = (agents: readonly AgentRecord[]): boolean =>
  * Whether the agent has had no node yet. Agents that are placed together do not count: they keep their reservations.
  * Nor do remote agents, whose node depends on their registrant.
  */
-const isNew = ({ placement, together, remote }: AgentRecord): boolean =>
-  placement === undefined && together !== true && remote === undefined;
+const isNew = ({ placement, together, remote, arrival }: AgentRecord): boolean =>
+  placement === undefined && arrival === undefined && together !== true && remote === undefined;
 
 const epochOf = ({ placement }: AgentRecord): number => placement?.epoch ?? 0;
 

@@ -5,13 +5,20 @@ import type { Unsent } from '../model/mailbox.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import { isAnswering } from '../state-machine/agent-silence.ts';
 import { agentAdopted } from '../state-machine/appliers/group-apply.ts';
+import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { topicsChanged } from '../state-machine/topics.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
 import { isOrphan } from './hub/inboxes.ts';
 
-const changing: ReadonlySet<string> = new Set([agentAdopted, 'agentsCreated', 'agentDeleted', topicsChanged]);
+const changing: ReadonlySet<string> = new Set([
+  agentAdopted,
+  agentsRestoring,
+  'agentsCreated',
+  'agentDeleted',
+  topicsChanged,
+]);
 
 /** Number of tasks that wait for an agent, as far as this node knows. */
 type WaitingFor = (agent: string) => number;

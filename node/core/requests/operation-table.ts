@@ -15,6 +15,7 @@ import type {
 import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
 import { registrantChecks } from '../interface/registrant-operations.ts';
+import { restoreChecks } from '../interface/restore-operations.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
@@ -29,6 +30,7 @@ import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from './access/keys.ts';
 import { changeAccounts } from './accounts.ts';
+import type { Restores } from './backup/restores.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
@@ -59,6 +61,7 @@ export interface Parts {
   hostAsks: HostAsks;
   hub: HubParts;
   keys: KeyRotation;
+  restores: Restores;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
@@ -331,6 +334,23 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'other',
     isUrgent: true,
     handle: (operation, { operator }, _info, done) => operator.registry.heartbeat(operation, done),
+  },
+
+  restoreAgents: command(restoreChecks.restoreAgents, ({ restores }, ...info) => restores.declare(...info)),
+  restoreBegin: command(restoreChecks.restoreBegin, ({ restores }, ...info) => restores.begin(...info)),
+  restoreRecords: command(restoreChecks.restoreRecords, ({ restores }, ...info) => restores.addRecords(...info)),
+  restoreEnd: command(restoreChecks.restoreEnd, ({ restores, keys }, operation, by, done) =>
+    restores.end(operation, keys.inUse.verifying, by, done),
+  ),
+  restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({
+    ok: true,
+    result: restores.status(name),
+  })),
+  restoreState: {
+    check: restoreChecks.restoreState,
+    target: 'leader',
+    does: 'other',
+    handle: (part, { restores }, _info, done) => restores.uploads.receive(part, done),
   },
 
   webhookNext: {

@@ -152,7 +152,7 @@ export class Operator {
       else answer();
     };
     // Another request has deleted the agent, which is not gone yet.
-    if (this.#state.deletedAgents.has(agent)) this.#conclude(undefined, by, onResult);
+    if (this.#state.deletedAgents.has(agent) && !this.#state.agents.has(agent)) this.#conclude(undefined, by, onResult);
     else this.#decisions.propose({ kind: 'agentDelete', agent, by }, onResult);
   }
 

@@ -1,6 +1,7 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
+import type { Arrival, Origin } from '../model/backup/restore.ts';
 import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
 import type { GroupMark } from '../model/group.ts';
@@ -79,4 +80,8 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
   readonly seat?: NodeId | undefined;
   /** Only agents of the runtime `remote` have this. */
   readonly remote?: RemoteSpec | undefined;
+  /** Only agents that began from a checkpoint have this. */
+  readonly origin?: Origin | undefined;
+  /** No placement is accepted while this is present. */
+  readonly arrival?: Arrival | undefined;
 }

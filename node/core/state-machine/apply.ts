@@ -42,6 +42,8 @@ import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './appliers/
 import { applyTimeoutsSet } from './appliers/timeouts-apply.ts';
 import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
+import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
+import { restoreAppliers } from './backup/restore-apply.ts';
 import { limitsOf, roomForAgents, whyNoMember } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
@@ -88,6 +90,8 @@ const appliers: Appliers = {
   ...exitReasonAppliers,
   ...webhookAppliers,
   ...keyAppliers,
+  ...restoreAppliers,
+  ...clusterRestoreAppliers,
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
 
@@ -281,9 +285,8 @@ const appliers: Appliers = {
     if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
     const refused = whyNotShrink(state, agent, surplusOf);
     if (refused !== undefined) return refused;
-    state.removeAgent(agent);
+    state.deleteAgent(agent, index);
     forgetGroup(state, agent);
-    state.deletedAgents.set(id, { index, holders: agent.active?.holders ?? [] });
     return accepted('agentDeleted', `${id} deleted`, { agent: id }, [id]);
   },
 
@@ -347,6 +350,7 @@ function whyNot(
   wanted: AgentRecord,
 ): string | undefined {
   const { placement: present, active } = agent;
+  if (agent.arrival !== undefined) return 'the agent is being restored';
   const host = state.members.get(command.host);
   if (host?.membership !== 'alive' || host.boot !== command.boot) return 'the host is not alive';
   const isThere = present?.host === command.host && agent.gaveWay === undefined;

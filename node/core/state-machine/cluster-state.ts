@@ -3,6 +3,7 @@ import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
+import type { ClusterRestore } from '../model/backup/restore.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupRecord } from '../model/group.ts';
@@ -90,6 +91,9 @@ export interface Voter {
 export class ClusterState {
   /** Last log index that was applied. */
   index = 0;
+  /** The indexes that restores have skipped. The state, reports and users see Raft's indexes plus this (ADR 66). */
+  skipped = 0;
+  restore: ClusterRestore | undefined;
   /** The lowest log version that a node needs to apply all entries so far as the others do. */
   logVersion = 1;
   /** Number of placements so far that put an agent on a new host; `round_robin` chooses the next node by it. */
@@ -144,6 +148,21 @@ export class ClusterState {
   /** Size of the key-value space: characters of its keys plus bytes of its values. */
   kvBytes = 0;
 
+  /** Raft's index of the last entry that was applied. */
+  get raftIndex(): number {
+    return this.index - this.skipped;
+  }
+
+  set raftIndex(index: number) {
+    this.index = index + this.skipped;
+  }
+
+  /** Counts the entry that is being applied as the last of all indexes up to this one. */
+  skipTo(index: number): void {
+    this.skipped += index - this.index;
+    this.index = index;
+  }
+
   alive(): Member[] {
     return [...this.members.values()].filter((member) => member.membership === 'alive');
   }
@@ -186,6 +205,13 @@ export class ClusterState {
     this.reservations.change(agent, undefined);
     this.agents.delete(agent.id);
     this.names.onReleased(agent.id);
+  }
+
+  /** Deletes an agent. One that never had a state may have replaced another, whose holders are still to be fenced. */
+  deleteAgent(agent: AgentRecord, index: number): void {
+    this.removeAgent(agent);
+    const holders = agent.active?.holders ?? this.deletedAgents.get(agent.id)?.holders ?? [];
+    this.deletedAgents.set(agent.id, { index, holders });
   }
 
   /** Whether the placement's host is alive and has not restarted since, and a remote agent has its registrant. */

@@ -10,6 +10,7 @@ import type { Attributed } from '../model/access/requester.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
+import type { RestoreCommand } from '../model/backup/restore.ts';
 import type { BranchCommand, StepName } from '../model/branch.ts';
 import type { CrashLoopCommand } from '../model/crash-loop.ts';
 import type { DrainCommand } from '../model/drain.ts';
@@ -114,6 +115,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand
+  | RestoreCommand
   | TokenCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }

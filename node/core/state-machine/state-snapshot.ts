@@ -47,6 +47,9 @@ interface Head {
   registrants?: StoredRegistrants | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
+  /** Left out when it is 0. */
+  skipped?: number | undefined;
+  restore?: ClusterState['restore'];
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -95,6 +98,8 @@ function jsonOf(agent: AgentRecord): string {
     preempts: agent.preempts,
     gaveWay: agent.gaveWay,
     remote: agent.remote,
+    origin: agent.origin,
+    arrival: agent.arrival,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
   return JSON.stringify(fields);
 }
@@ -144,6 +149,8 @@ function headOf(state: ClusterState): Head {
     webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
+    skipped: state.skipped > 0 ? state.skipped : undefined,
+    restore: state.restore,
   };
 }
 
@@ -199,6 +206,8 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   const headBytes = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(0);
   const head = fromJson(fromBytes(bytes.subarray(lengthBytes, lengthBytes + headBytes))) as Head & Lengths;
   state.index = head.index;
+  state.skipped = head.skipped ?? 0;
+  state.restore = head.restore;
   state.placementCount = head.turn;
   state.placedIndex = head.placedIndex;
   fill(state.plannedMoves, head.planned);

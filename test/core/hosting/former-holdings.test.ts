@@ -41,12 +41,12 @@ describe('when a node deletes states', () => {
     const gone: string[] = [];
     const step = { ...kept, sealedEpoch: 4 };
     const holder = { agents: () => ['a'], stepOf: () => step, letGo: (agent: string) => void gone.push(agent) };
-    const state = { agents: new Map([['a', record({})]]), index };
+    const state = { agents: new Map([['a', record({})]]), raftIndex: index };
     const asState = state as unknown as ConstructorParameters<typeof FormerHoldings>[1];
     const former = new FormerHoldings(context, asState, holder as unknown as Holder, () => log.lastIndex);
     const look = (now: Partial<typeof log>): string[] => {
       Object.assign(log, now);
-      state.index = log.index;
+      state.raftIndex = log.index;
       context.nowMs += 1_000;
       former.tick();
       return gone;

@@ -202,8 +202,8 @@ function whyNotReserved(state: ClusterState, agent: AgentRecord, { node, boot }:
 }
 
 /** Whether the agent waits until there is room for all agents that were created with it. */
-export const waitsForOthers = ({ together, placement, seat }: AgentRecord): boolean =>
-  together === true && placement === undefined && seat === undefined;
+export const waitsForOthers = ({ together, placement, seat, arrival }: AgentRecord): boolean =>
+  together === true && placement === undefined && seat === undefined && arrival === undefined;
 
 /** Creates or changes a group as declared; its type is defined by now. */
 export function setGroup(state: ClusterState, spec: GroupSpec, index: number): Applied {

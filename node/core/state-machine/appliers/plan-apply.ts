@@ -14,6 +14,7 @@ const outdating: ReadonlySet<CommandKind> = new Set<CommandKind>([
   'drainBegin',
   'drainUndo',
   'agentsCreate',
+  'agentsRestore',
   'agentPlace',
   'agentsSeat',
   'groupAdopt',

@@ -1,0 +1,131 @@
+import { checkAddAccount } from '../model/access/account.ts';
+import { auditLimits } from '../model/access/audit.ts';
+import { publicKeyPattern, retiredKeysMax } from '../model/access/keys.ts';
+import {
+  type AgentsRestoration,
+  type ClusterRestore,
+  type RestoredKeys,
+  type RestoredRecord,
+  type RestoreSource,
+  restoreLimits,
+} from '../model/backup/restore.ts';
+import { limits } from '../model/settings.ts';
+import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
+import {
+  type Check,
+  checkConsistency,
+  checkDeploy,
+  checkKvPut,
+  checkListToken,
+  checkSetGroup,
+  isId,
+  isIndex,
+  isText,
+} from './operation-check.ts';
+
+export type RestoreOperation =
+  /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
+  | ({ type: 'restoreAgents' } & AgentsRestoration)
+  /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
+  | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
+  /** Begins the restore of a whole cluster, or resumes it. */
+  | { type: 'restoreBegin'; source: RestoreSource }
+  | { type: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
+  /** Lets the restored agents run, and the old tokens count. */
+  | { type: 'restoreEnd'; id: string; keys: RestoredKeys }
+  /** With `name`, also says what has that name. */
+  | { type: 'restoreStatus'; name?: string | undefined; consistency: 'linearizable' };
+
+export interface RestoreStatus {
+  cluster: string;
+  restore: ClusterRestore | undefined;
+  /** What keeps the cluster from being empty, in words; undefined if it is empty. */
+  contents: string | undefined;
+  /** `origin`: the id under which the agent was restored. */
+  agent?: { created: number; origin: string | undefined; isArriving: boolean } | undefined;
+}
+
+export interface RestoreResults {
+  /** `awaited`: the agents whose checkpoints the cluster does not have yet. */
+  restoreAgents: { awaited: string[] };
+  /** `next`: the offset at which the sender continues. */
+  restoreState: { next: number; isStored: boolean };
+  restoreBegin: RestoreStatus;
+  restoreRecords: RestoreStatus;
+  restoreEnd: RestoreStatus;
+  restoreStatus: RestoreStatus;
+}
+
+/** The fields of a valid deployment, so that its check can judge one part of a declaration at a time. */
+const deployment = { agentType: 'any', count: 1, strategy: '', holders: 1, capabilities: [] };
+
+const firstProblem = (list: unknown, what: string, check: Check): string | undefined => {
+  if (!isListOf(list, restoreLimits.recordsMax, isObject)) return `${what}: at most ${restoreLimits.recordsMax}`;
+  return (list as Fields[]).map(check).find((problem) => problem !== undefined);
+};
+
+function checkCode(code: unknown): string | undefined {
+  if (!isObject(code) || !isId(code.type) || !isIndex(code.version) || code.version === 0) return 'code';
+  const { source, interpreter, container, remote, isolation } = code;
+  if (typeof source !== 'string') return 'source';
+  const hasSource = source !== '' || (container ?? remote) === undefined;
+  return checkDeploy({ ...deployment, ...(hasSource && { source }), interpreter, container, remote, isolation });
+}
+
+function checkAgent({ name, remote, step, formerly, marks = {}, ...spec }: Fields): string | undefined {
+  if (!isId(name)) return 'name';
+  if (step !== undefined && !(isObject(step) && isIndex(step.epoch) && isIndex(step.sequence))) return 'step';
+  if (!isListOf(formerly, restoreLimits.formerlyMax, isIndex)) return 'list of earlier incarnations';
+  if (!isObject(marks) || (remote !== undefined && !isObject(remote))) return 'agent';
+  const { group } = marks;
+  if (group !== undefined && !(isObject(group) && isId(group.name) && isIndex(group.since))) return 'group';
+  const { agentType, count } = deployment;
+  return checkDeploy({ ...spec, agentType, count }) ?? (remote && checkDeploy({ ...deployment, ...remote }));
+}
+
+const recordChecks: Record<RestoredRecord['kind'], Check> = {
+  code: ({ code, numbers = {} }) =>
+    isObject(numbers) && Object.values(numbers).every((one) => isIndex(one ?? 0)) ? checkCode(code) : 'version',
+  group: ({ group }) => (isObject(group) && isIndex(group.since) ? checkSetGroup(group) : 'group'),
+  value: (f) => (isIndex(f.index) ? checkKvPut(f) : 'index'),
+  token: checkListToken,
+  account: checkAddAccount,
+  request: ({ request, agents, contentHash = 0 }) =>
+    isText(request, 256) && isListOf(agents, limits.deployCountMax, isId) && isIndex(contentHash)
+      ? undefined
+      : 'request',
+  change({ change }) {
+    if (!isObject(change) || !isIndex(change.index) || typeof change.atMs !== 'number') return 'change';
+    const { kind, text, requester } = change;
+    return isId(kind) && isText(text, auditLimits.textLengthMax) && isText(requester, 1_024) ? undefined : 'change';
+  },
+  rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
+};
+
+const checkRecord: Check = (f) =>
+  Object.hasOwn(recordChecks, String(f.kind)) ? recordChecks[f.kind as RestoredRecord['kind']](f) : 'kind of record';
+
+const arePublicKeys = (keys: unknown): boolean =>
+  isListOf(keys, retiredKeysMax, (key) => typeof key === 'string' && publicKeyPattern.test(key));
+
+export const restoreChecks: Record<RestoreOperation['type'], Check> = {
+  restoreAgents(f) {
+    if (!isId(f.id)) return 'id';
+    if (!isIndex(f.above)) return 'epoch';
+    if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
+    return checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkAgent);
+  },
+  restoreState({ agent, id, offset, total, bytes }) {
+    const { partBytesMax, checkpointBytesMax } = restoreLimits;
+    if (!isId(agent) || !isId(id)) return 'agent or id';
+    if (!isIndex(total) || Number(total) > checkpointBytesMax) return `total: at most ${checkpointBytesMax} bytes`;
+    if (!(bytes instanceof Uint8Array) || bytes.byteLength > partBytesMax) return `part: at most ${partBytesMax} bytes`;
+    return isIndex(offset) && Number(offset) + bytes.byteLength <= Number(total) ? undefined : 'offset';
+  },
+  restoreBegin: ({ source: s }) =>
+    isObject(s) && isId(s.id) && isId(s.cluster) && isIndex(s.index) && isIndex(s.takenMs) ? undefined : 'source',
+  restoreRecords: (f) => (isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', checkRecord) : 'id'),
+  restoreEnd: ({ id, keys }) =>
+    isId(id) && isObject(keys) && arePublicKeys(keys.verifying) && arePublicKeys(keys.retired) ? undefined : 'keys',
+  restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
+};

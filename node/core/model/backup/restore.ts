@@ -1,0 +1,141 @@
+import type { Account } from '../access/account.ts';
+import type { AuditEntry } from '../access/audit.ts';
+import type { ListedToken } from '../access/listed-token.ts';
+import type { RequesterLine } from '../access/requester.ts';
+import type { AgentSpec } from '../agent-spec.ts';
+import type { StepName } from '../branch.ts';
+import type { GroupMark, GroupRecord } from '../group.ts';
+import type { RemoteSpec } from '../registrants/remote-spec.ts';
+import { replicatedBytesMax } from '../settings.ts';
+import type { RunnableCode } from '../version-change.ts';
+
+export const restoreLimits = {
+  /** Number of agents, and of other records, in one command. */
+  recordsMax: 256,
+  /** Size of one part of a checkpoint. */
+  partBytesMax: 1024 * 1024,
+  /** Size of a checkpoint: the state, and results that fit into one frame. */
+  checkpointBytesMax: replicatedBytesMax + 4 * 1024 * 1024,
+  /** Number and size of the checkpoints that the leader receives at a time. */
+  uploadsMax: 256,
+  uploadsBytesMax: 256 * 1024 * 1024,
+  /** Number of an agent's earlier incarnations whose messages are still recognised. */
+  formerlyMax: 8,
+} as const;
+
+/** Indexes per ms of the clock. No cluster commits 100,000 entries a second, so its log never overtakes the clock. */
+const indexesPerMs = 100;
+/** The least distance from a backup's index, for a clock that is behind. */
+export const restoreJumpMin = 1_000_000_000;
+
+/**
+ * The index above which a cluster continues after a restore from another cluster. The clock keeps it above that cluster,
+ * which may still be alive, and above every cluster that was restored earlier, even from the same file (ADR 66).
+ */
+export const indexAfterBackup = (backupIndex: number, wallMs: number): number =>
+  Math.max(backupIndex + restoreJumpMin, Math.floor(wallMs) * indexesPerMs);
+
+/** The highest index to which a log skips. The limit grows with the clock, so no request can use up the safe integers. */
+export const skippedIndexMax = (wallMs: number): number =>
+  Math.min(2 ** 52, 1e15 + Math.max(0, Math.floor(wallMs)) * indexesPerMs);
+
+/** One version of a type's code, with the number that it had in the cluster that it comes from. */
+export interface RestoredCode extends RunnableCode {
+  type: string;
+  version: number;
+}
+
+/** Fields of an agent's record that its creator sets. */
+export interface AgentMarks {
+  /** Counts only in the restore of a whole cluster, which brings the group. */
+  group?: GroupMark | undefined;
+}
+
+/** An agent of another cluster or of an earlier time, without its state. */
+export interface RestoredAgent extends Omit<AgentSpec, 'agentType'> {
+  name: string;
+  remote?: RemoteSpec | undefined;
+  /** The step of its checkpoint. Only the restore of a whole cluster has agents without one, which never ran. */
+  step?: StepName | undefined;
+  /** See `Origin`. */
+  formerly: number[];
+  marks?: AgentMarks | undefined;
+}
+
+/** Where an agent comes from that did not begin with `init`. */
+export interface Origin {
+  /** The id of the restore or move. */
+  readonly id: string;
+  /**
+   * Log indexes at which its earlier incarnations were created, oldest first. Messages in its outbox may bear them, so
+   * receivers keep their results.
+   */
+  readonly formerly: readonly number[];
+}
+
+/** An agent that is not placed yet, because its checkpoint or the rest of its cluster is on the way. */
+export interface Arrival {
+  readonly step?: StepName | undefined;
+  /** The numbers of its code's version there and here, if they differ. */
+  readonly renumbered?: { from: number; to: number } | undefined;
+}
+
+/** The backup from which a whole cluster is restored. */
+export interface RestoreSource {
+  id: string;
+  cluster: string;
+  index: number;
+  /** When the backup was taken, ms since 1970. */
+  takenMs: number;
+}
+
+/** The last restore of a whole cluster. No restored agent runs before `isDone`. */
+export interface ClusterRestore extends RestoreSource {
+  /** The number of batches of records that were applied. */
+  batches: number;
+  isDone: boolean;
+}
+
+/** A piece of the replicated state of a backup. */
+export type RestoredRecord =
+  /** The present version of a type comes first, with the numbers of the type. */
+  | { kind: 'code'; code: RestoredCode; numbers?: { lastVersion?: number | undefined; previous?: number | undefined } }
+  | { kind: 'group'; group: GroupRecord }
+  | { kind: 'value'; key: string; value: Uint8Array; index: number }
+  | { kind: 'token'; token: ListedToken }
+  | { kind: 'account'; account: Account }
+  | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
+  | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
+  | { kind: 'rebalance'; suspended: boolean };
+
+/** The public keys that verified the tokens of a backup's cluster, and those that it had retired. */
+export interface RestoredKeys {
+  verifying: string[];
+  retired: string[];
+}
+
+export interface AgentsRestoration {
+  /** A repetition under the same id changes nothing. */
+  id: string;
+  /** Every epoch of the agents will be above this one. */
+  above: number;
+  code: RestoredCode;
+  agents: RestoredAgent[];
+  /**
+   * An agent of the same name that was created at this log index is deleted by the same entry. A late copy of the
+   * request thus never replaces the restored agent.
+   */
+  replaces?: number | undefined;
+}
+
+export type RestoreCommand =
+  /** The next entry has an index above this one. */
+  | { kind: 'indexRaise'; above: number }
+  | ({ kind: 'agentsRestore' } & AgentsRestoration)
+  /** A majority of these holders has the checkpoint of the agent that was created at that index. */
+  | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }
+  | { kind: 'restoreBegin'; source: RestoreSource }
+  /** `batch` counts from 0. */
+  | { kind: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
+  /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
+  | { kind: 'restoreEnd'; id: string; keys: RestoredKeys; inUse: string[] };

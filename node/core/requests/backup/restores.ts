@@ -1,0 +1,95 @@
+import type { Serial } from '../../../../consensus/sessions.ts';
+import type { Manager } from '../../controllers/manager.ts';
+import type { Context } from '../../interface/context.ts';
+import type { Done, OperationOf } from '../../interface/operation.ts';
+import type { RestoreStatus } from '../../interface/restore-operations.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/restore.ts';
+import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import type { Holder } from '../../replication/holder.ts';
+import type { Result } from '../../state-machine/applied.ts';
+import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
+import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine/backup/restore-apply.ts';
+import type { Draft } from '../../state-machine/command.ts';
+import { Uploads } from './uploads.ts';
+
+type StatusDone = Done<'restoreStatus'>;
+
+/** The leader's part in restoring agents and whole clusters (ADR 66). */
+export class Restores {
+  readonly uploads: Uploads;
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #manager: Pick<Manager, 'logUpgrade'>;
+
+  constructor(context: Context, decisions: Decisions, manager: Manager, holder: Holder) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#manager = manager;
+    this.uploads = new Uploads(context, decisions, holder, (...choice) => manager.holdersFor(...choice));
+  }
+
+  /** Creates the records of agents. `by` is undefined if the leader itself asks. */
+  declare(restoration: AgentsRestoration, by: Serial | undefined, done: Done<'restoreAgents'>): void {
+    const { id, above, code, agents, replaces } = restoration;
+    const { state } = this.#decisions;
+    const taken = takenName(state, restoration);
+    const answer = (result: Result): void => {
+      const records = agents.flatMap(({ name }) => state.agents.get(name) ?? []);
+      const awaited = records.filter((agent) => awaitsState(state, agent)).map((agent) => agent.id);
+      done(result.ok ? { ok: true, result: { awaited } } : result);
+    };
+    if (taken !== undefined) return this.#refuse(errors.agentExists({ agent: taken }), by, answer);
+    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, done)) return;
+    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
+    this.#decisions.propose(draft, answer);
+  }
+
+  begin({ source }: OperationOf<'restoreBegin'>, by: Serial, done: StatusDone): void {
+    const { state } = this.#decisions;
+    const isNew = !isHeld(state, source.id);
+    const refused = isNew ? whyNotBegin(state) : undefined;
+    if (refused !== undefined) return this.#refuse(refused, by, this.#withStatus(done));
+    const above = isNew ? indexAfterBackup(source.index, this.#context.wallMs) : undefined;
+    if (this.#prepare(above, done)) this.#propose({ kind: 'restoreBegin', source, by }, done);
+  }
+
+  addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
+    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
+  }
+
+  end({ id, keys }: OperationOf<'restoreEnd'>, inUse: string[], by: Serial, done: StatusDone): void {
+    // All agents start at once (ADR 47).
+    this.#decisions.raft.expectLoad(this.#context.nowMs);
+    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
+  }
+
+  status(name?: string): RestoreStatus {
+    const { state } = this.#decisions;
+    const record = name === undefined ? undefined : state.agents.get(name);
+    const agent = record && { created: record.created, origin: record.origin?.id, isArriving: !!record.arrival };
+    return { cluster: this.#context.out.cluster, restore: state.restore, contents: contentsOf(state), agent };
+  }
+
+  /** Proposes the version and the index that the next command needs. Returns false after a refusal. */
+  #prepare(above: number | undefined, done: Done<never>): boolean {
+    const reason = this.#manager.logUpgrade.raise('restore');
+    if (reason !== undefined) done(refusal(errors.commandInvalid({ reason })));
+    else if (above !== undefined && above > this.#decisions.state.index)
+      this.#decisions.propose({ kind: 'indexRaise', above });
+    return reason === undefined;
+  }
+
+  #propose(draft: Draft, done: StatusDone): void {
+    this.#decisions.propose(draft, this.#withStatus(done));
+  }
+
+  #withStatus(done: StatusDone): (result: Result) => void {
+    return (result) => done(result.ok ? { ok: true, result: this.status() } : result);
+  }
+
+  /** Logs a refusal by a command that every version knows, so that it raises neither the version nor the index. */
+  #refuse(error: ConclaveError, by: Serial | undefined, done: (result: Result) => void): void {
+    this.#decisions.propose({ kind: 'outcome', error: toErrorBody(error), ...(by && { by }) }, done);
+  }
+}

@@ -1,0 +1,175 @@
+import type { Context } from '../../interface/context.ts';
+import type { Done, OperationOf } from '../../interface/operation.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import { restoreLimits } from '../../model/backup/restore.ts';
+import { errors, refusal } from '../../model/errors.ts';
+import type { Holder } from '../../replication/holder.ts';
+import { Replication, type Source } from '../../replication/replication.ts';
+import { awaitsState } from '../../state-machine/backup/restore-apply.ts';
+import type { AgentRecord } from '../../state-machine/cluster-state.ts';
+import type { MessageOf, NodeId } from '../../wire/message.ts';
+import { readCheckpoint } from './checkpoint.ts';
+
+/** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */
+const idleMsMax = 30_000;
+/** The answer to a last part waits this long for the holders, ms. */
+const answerWithinMs = 1_000;
+
+interface Upload {
+  readonly agent: string;
+  readonly created: number;
+  readonly total: number;
+  /** The bytes so far, and then what they say. */
+  content: Uint8Array | Source;
+  next: number;
+  askedMs: number;
+  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number };
+  waiting?: Done<'restoreState'> | undefined;
+}
+
+/** Chooses holders for an agent without a host, if possible none of `unfit`. */
+type ChooseHolders = (agent: AgentRecord, unfit: ReadonlySet<NodeId>) => NodeId[];
+
+/**
+ * The checkpoints that the leader receives for restored agents. It copies each to holders, as a host would, in the epoch
+ * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
+ * Nothing here outlasts a leader: the sender then begins again.
+ */
+export class Uploads {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #holder: Holder;
+  readonly #chooseHolders: ChooseHolders;
+  readonly #uploads = new Map<string, Upload>();
+
+  constructor(context: Context, decisions: Decisions, holder: Holder, chooseHolders: ChooseHolders) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#holder = holder;
+    this.#chooseHolders = chooseHolders;
+  }
+
+  receive(part: Omit<OperationOf<'restoreState'>, 'type'>, done: Done<'restoreState'>): void {
+    const { offset, total, bytes } = part;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(part.agent);
+    if (agent?.origin?.id !== part.id) return this.#refuseUnknown(part, done);
+    if (!awaitsState(state, agent)) return done({ ok: true, result: { next: total, isStored: true } });
+    const upload = this.#uploadOf(agent, total);
+    if (upload === undefined)
+      return done(refusal(errors.backlogFull({ what: 'checkpoints on their way', max: this.#uploads.size })));
+    upload.askedMs = this.#context.nowMs;
+    if (upload.content instanceof Uint8Array && offset === upload.next) {
+      upload.content.set(bytes, offset);
+      upload.next += bytes.byteLength;
+    }
+    if (upload.next < total) return done({ ok: true, result: { next: upload.next, isStored: false } });
+    if (upload.content instanceof Uint8Array) {
+      const source = readCheckpoint(upload.content, agent, this.#context.settings);
+      if (typeof source === 'string') {
+        this.#drop(upload);
+        return done(refusal(errors.restoreRefused({ reason: `the checkpoint of ${agent.id} ${source}` })));
+      }
+      upload.content = source;
+    }
+    this.#answer(upload);
+    upload.waiting = done;
+    this.#advance(upload);
+  }
+
+  /** Only a leader that a majority confirms knows that an agent is not being restored. */
+  #refuseUnknown({ agent, id }: { agent: string; id: string }, done: Done<never>): void {
+    this.#decisions.read((leads) => {
+      const isUnknown = leads && this.#decisions.state.agents.get(agent)?.origin?.id !== id;
+      const reason = `there is no agent ${agent} that is restored from ${id}`;
+      done(refusal(isUnknown ? errors.restoreRefused({ reason }) : errors.notLeader({ leader: '' })));
+    });
+  }
+
+  /** Undefined if there is no room for another one. */
+  #uploadOf({ id: agent, created }: AgentRecord, total: number): Upload | undefined {
+    const known = this.#uploads.get(agent);
+    if (known?.created === created && known.total === total) return known;
+    if (known !== undefined) this.#drop(known);
+    const bytes = this.#uploads.values().reduce((sum, other) => sum + other.total, total);
+    if (this.#uploads.size >= restoreLimits.uploadsMax || bytes > restoreLimits.uploadsBytesMax) return undefined;
+    const upload = { agent, created, total, content: new Uint8Array(total), next: 0, askedMs: 0 };
+    this.#uploads.set(agent, upload);
+    return upload;
+  }
+
+  /** Copies a complete checkpoint, and proposes the arrival once a majority of the holders has it. */
+  #advance(upload: Upload): void {
+    const { agent: id, created, content: source, copy } = upload;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    if (agent?.created !== created || !awaitsState(state, agent)) return this.#drop(upload);
+    // The holders of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
+    if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
+    if (copy !== undefined && copy.replication.durableSequence() >= 0) {
+      const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
+      return this.#decisions.proposeOnce('arrival', id, draft, () => this.#drop(upload));
+    }
+    const unfit = copy && this.#unfitHolders(copy);
+    if (copy !== undefined && unfit?.size === 0) return copy.replication.pump();
+    copy?.replication.end();
+    const holders = this.#chooseHolders(agent, unfit ?? new Set());
+    const replication = new Replication({
+      context: this.#context,
+      holder: this.#holder,
+      agent: id,
+      epoch: created,
+      holders,
+      source,
+      onProgress: () => this.#advance(upload),
+      onDeposed: () => this.#drop(upload),
+    });
+    upload.copy = { replication, holders, sinceMs: this.#context.nowMs };
+    replication.pump();
+  }
+
+  /** The holders that have taken nothing for long. */
+  #unfitHolders({ replication, sinceMs }: NonNullable<Upload['copy']>): Set<NodeId> {
+    const { nowMs, settings } = this.#context;
+    const steps = nowMs - sinceMs < settings.holderGraceMs ? [] : replication.holderSteps();
+    const unfit = steps.filter(({ known, isFull, ageMs }) => !known && (isFull || ageMs >= settings.holderGraceMs));
+    // A holder that is still fetching a large state may complete the majority.
+    const isHopeless = 2 * unfit.length >= steps.length;
+    return new Set(isHopeless ? unfit.map(({ node }) => node) : []);
+  }
+
+  #answer(upload: Upload): void {
+    const { agent: id, created, total, waiting } = upload;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    const isStored = agent?.created === created && !awaitsState(state, agent);
+    upload.waiting = undefined;
+    waiting?.({ ok: true, result: { next: isStored || this.#uploads.get(id) === upload ? total : 0, isStored } });
+  }
+
+  #drop(upload: Upload): void {
+    if (this.#uploads.get(upload.agent) === upload) this.#uploads.delete(upload.agent);
+    upload.copy?.replication.end();
+    this.#answer(upload);
+  }
+
+  onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
+    this.#uploads.get(answer.agent)?.copy?.replication.onReplicated(from, answer);
+  }
+
+  /** Sends parts of a large checkpoint to a holder. Returns false if the request is about another state. */
+  onFetch(from: NodeId, request: MessageOf<'stateFetch'>): boolean {
+    const body = this.#uploads.get(request.agent)?.copy?.replication.onFetch(from, request);
+    if (body !== undefined) this.#context.out.sendUrgent(from, { type: 'statePieces', body });
+    return body !== undefined;
+  }
+
+  tick(): void {
+    for (const upload of this.#uploads.values()) {
+      const idleMs = this.#context.nowMs - upload.askedMs;
+      if (idleMs >= idleMsMax || !this.#decisions.mayLead()) this.#drop(upload);
+      else this.#advance(upload);
+      if (idleMs >= answerWithinMs) this.#answer(upload);
+    }
+  }
+}

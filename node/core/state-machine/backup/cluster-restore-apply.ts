@@ -1,0 +1,127 @@
+import { accountsMax } from '../../model/access/account.ts';
+import { auditLimits } from '../../model/access/audit.ts';
+import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
+import type { RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import { limits } from '../../model/settings.ts';
+import { withFileKeys } from '../access/key-apply.ts';
+import { type Applied, accepted } from '../applied.ts';
+import { kvAppliers } from '../appliers/kv-apply.ts';
+import type { ClusterState } from '../cluster-state.ts';
+import type { CommandOf } from '../command.ts';
+import { arrived, awaitsState, isHeld } from './restore-apply.ts';
+import { typeWithCode } from './restored-code.ts';
+
+const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
+const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
+
+/**
+ * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types, tokens and accounts do
+ * not count: an operator may need the latter to restore at all.
+ */
+export function contentsOf({ agents, deletedAgents, groups, kv }: ClusterState): string | undefined {
+  const counts = { agent: agents.size + deletedAgents.size, group: groups.size, key: kv.size };
+  const some = Object.entries(counts).filter(([, count]) => count > 0);
+  return some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ') || undefined;
+}
+
+type Restorer<K> = (
+  state: ClusterState,
+  record: Extract<RestoredRecord, { kind: K }>,
+  index: number,
+) => ConclaveError | undefined | void;
+
+const full = (what: string): ConclaveError => errors.restoreRefused({ reason: `there is no room for more ${what}` });
+
+/** Each may be repeated. What this cluster has under the same name stays. */
+const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
+  code(state, { code, numbers }, index) {
+    const found = typeWithCode(state, code, index);
+    if (found instanceof Error) return found;
+    const { lastVersion, previous } = state.types.has(code.type) ? found.type : (numbers ?? {});
+    state.types.set(code.type, { ...found.type, ...(lastVersion && { lastVersion }), ...(previous && { previous }) });
+    return undefined;
+  },
+  group({ groups }, { group }) {
+    if (groups.has(group.group)) return undefined;
+    return groups.size < limits.groupsMax ? void groups.set(group.group, group) : full('groups');
+  },
+  value(state, { key, value, index }) {
+    const applied = state.kv.has(key) ? undefined : kvAppliers.kvPut(state, { kind: 'kvPut', key, value }, index);
+    return applied?.ok === false ? applied.error : undefined;
+  },
+  // The limit of tokens does not apply: a revoked token that is not listed would be valid again.
+  token: ({ tokens }, { token }) => void tokens.set(token.id, tokens.get(token.id) ?? token),
+  account({ accounts }, { account }) {
+    if (accounts.has(account.name)) return undefined;
+    return accounts.size < accountsMax ? void accounts.set(account.name, account) : full('accounts');
+  },
+  request: (state, { request, contentHash, agents }) => state.rememberRequest({ request, contentHash }, agents),
+  change: ({ trail }, { change }) => trail.add(change, auditLimits.entriesOfKindMax),
+  rebalance(state, { suspended }) {
+    state.rebalance ??= { suspended, askedAt: 0 };
+  },
+};
+
+/** The old keys become older generations of the signing key. The network key is never restored. */
+function restoreKeys(state: ClusterState, { verifying, retired }: RestoredKeys, inUse: string[], atMs: number): void {
+  const { keys } = state;
+  const own = withFileKeys(keys, inUse);
+  const isNew = (key: string): boolean => !keys.retired.includes(key) && own.every((one) => one.key !== key);
+  const revision = keys.revision + 1;
+  const old = verifying.filter(isNew).map((key) => ({ key, revision, madeMs: atMs }));
+  const gone = retired.filter(isNew);
+  if (old.length + gone.length === 0) return;
+  const signing = [...old, ...own].slice(-2 * signingKeysMax).map((key, at) => ({ ...key, generation: at + 1 }));
+  state.keys = { ...keys, revision, signing, retired: [...keys.retired, ...gone].slice(0, retiredKeysMax) };
+}
+
+/** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
+export const clusterRestoreAppliers = {
+  restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
+    const { id, cluster, takenMs } = source;
+    const { restore } = state;
+    const isResumed = isHeld(state, id);
+    const problem = isResumed ? undefined : whyNotBegin(state);
+    if (problem !== undefined) return { ok: false, error: problem };
+    if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
+    const batches = isResumed ? (restore?.batches ?? 0) : 0;
+    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false };
+    const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
+    return accepted('restoreBegun', text, { id, from: cluster, takenMs });
+  },
+
+  restoreRecords(state: ClusterState, { id, batch, records }: CommandOf<'restoreRecords'>, index: number): Applied {
+    const { restore } = state;
+    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+    if (batch > restore.batches) return refuse(`batch ${restore.batches} of the records has to come first`);
+    for (const record of batch === restore.batches ? records : []) {
+      const error = (restorers[record.kind] as Restorer<RestoredRecord['kind']>)(state, record, index);
+      if (error) return { ok: false, error };
+    }
+    state.restore = { ...restore, batches: Math.max(restore.batches, batch + 1) };
+    return accepted('recordsRestored', `${records.length} records of ${id} are restored`, { id, batch });
+  },
+
+  restoreEnd(state: ClusterState, { id, keys, inUse, atMs }: CommandOf<'restoreEnd'>): Applied {
+    const { restore } = state;
+    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+    const agents = [...state.agents.values()].filter(({ origin, arrival }) => origin?.id === id && arrival);
+    const waiting = agents.find((agent) => awaitsState(state, agent));
+    if (waiting !== undefined) return refuse(`the checkpoint of ${waiting.id} is missing`);
+    for (const agent of agents) state.changeAgent(agent, arrived);
+    restoreKeys(state, keys, inUse, atMs);
+    state.restore = { ...restore, isDone: true };
+    const { cluster: from, takenMs } = restore;
+    const text = `the cluster is restored from ${id}, with ${agents.length} agents`;
+    return accepted('clusterRestored', text, { id, from, takenMs, agents: agents.length });
+  },
+};
+
+/** Why no other restore of a whole cluster can begin; undefined if one can. */
+export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
+  const contents = contentsOf(state);
+  if (contents === undefined) return undefined;
+  const { restore } = state;
+  return errors.clusterNotEmpty({ contents, ...(restore?.isDone === false && { restoring: restore.id }) });
+}

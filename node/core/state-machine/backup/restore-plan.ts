@@ -1,0 +1,107 @@
+import type { RestoreOperation } from '../../interface/restore-operations.ts';
+import {
+  type RestoredAgent,
+  type RestoredRecord,
+  type RestoreSource,
+  restoreLimits,
+} from '../../model/backup/restore.ts';
+import type { StepName } from '../../model/branch.ts';
+import { toJson } from '../../primitives/text.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { versionOf } from '../type-version.ts';
+import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
+
+/** Characters of JSON after which a batch is full. With one more record, it still fits into an entry of the log. */
+const batchLengthMax = 256 * 1024;
+
+/** A backup without the checkpoints themselves. */
+export interface BackupIndex {
+  source: RestoreSource;
+  state: ClusterState;
+  /** The step of each agent that has a checkpoint. */
+  steps: ReadonlyMap<string, StepName>;
+  /** The agents whose checkpoints could not be read. */
+  missing: ReadonlySet<string>;
+}
+
+export type Declaration = Extract<RestoreOperation, { type: 'restoreAgents' }>;
+
+/** Whether an agent had a state that the backup lacks. Such an agent is not restored, because it would begin empty. */
+export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, arrival }: AgentRecord): boolean =>
+  !steps.has(id) && (missing.has(id) || active !== undefined || arrival?.step !== undefined);
+
+/** The same backup always gives the same batches, so a restore that is resumed can skip some by their number. */
+export const recordBatches = (backup: BackupIndex): RestoredRecord[][] => inBatches(recordsOf(backup));
+
+/** Whatever is about the machines of the old cluster stays behind: members, invitations, registrants, rollouts. */
+function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
+  const { state } = backup;
+  for (const record of state.types.values()) {
+    const { type, lastVersion, previous, others = [] } = record;
+    for (const { version } of [record, ...others]) {
+      const code = restoredCodeOf(state, { type, version });
+      if (code !== undefined) yield { kind: 'code', code, numbers: { lastVersion, previous } };
+    }
+  }
+  for (const group of state.groups.values()) {
+    // The group would replace an agent that is left out by an empty one of the same name.
+    const lost = state.agents.ofGroup(group.group).filter((agent) => lacksCheckpoint(backup, agent)).length;
+    if (!group.isLeaving) yield { kind: 'group', group: { ...group, replicas: Math.max(0, group.replicas - lost) } };
+  }
+  for (const [key, { value, index }] of state.kv) yield { kind: 'value', key, value, index };
+  for (const token of state.tokens.values()) yield { kind: 'token', token };
+  for (const account of state.accounts.values()) yield { kind: 'account', account };
+  for (const [request, remembered] of state.requests) yield { kind: 'request', request, ...remembered };
+  for (const [kind, rows] of state.trail.encode().kinds) {
+    for (const [index, atMs, text, requester] of rows)
+      yield { kind: 'change', change: { index, atMs, kind, text, requester } };
+  }
+  if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
+}
+
+/** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
+export function declarationsOf(backup: BackupIndex): Declaration[] {
+  const { source, state, steps } = backup;
+  const agents = [...state.agents.values()].filter(
+    (agent) => !lacksCheckpoint(backup, agent) && !state.groups.get(agent.group?.name ?? '')?.isLeaving,
+  );
+  // Agents that are still to be placed together are those of one command.
+  const gangOf = ({ id, together, created }: AgentRecord): number => (together && !steps.has(id) ? created : 0);
+  const alike = Map.groupBy(agents, (agent) => `${agent.type} ${versionOf(agent)} ${gangOf(agent)}`);
+  return [...alike.values()].flatMap((records) => {
+    const declared = records.map((record) => restoredAgentOf(record, steps.get(record.id)));
+    return inBatches(declared).map((batch) => declaration(backup, records[0] as AgentRecord, batch, source.id));
+  });
+}
+
+/** The operation that creates one agent of a backup under a name. */
+export function declarationOf(backup: BackupIndex, record: AgentRecord, name: string): Declaration {
+  const agent = { ...restoredAgentOf(record, backup.steps.get(record.id)), name };
+  return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
+}
+
+function declaration(
+  { source, state }: BackupIndex,
+  like: AgentRecord,
+  agents: RestoredAgent[],
+  id: string,
+): Declaration {
+  const code = restoredCodeOf(state, like);
+  if (code === undefined) throw new Error(`the backup lacks the code of agent ${like.id}`);
+  return { type: 'restoreAgents', id, above: source.index, code, agents };
+}
+
+function inBatches<T>(items: Iterable<T>): T[][] {
+  const batches: T[][] = [];
+  let length = 0;
+  for (const item of items) {
+    let batch = batches.at(-1);
+    if (batch === undefined || batch.length >= restoreLimits.recordsMax || length >= batchLengthMax) {
+      batches.push((batch = []));
+      length = 0;
+    }
+    batch.push(item);
+    length += toJson(item).length;
+  }
+  return batches;
+}

@@ -1,0 +1,43 @@
+import type { RestoredCode } from '../../model/backup/restore.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import { firstVersion } from '../../model/mailbox.ts';
+import { limits } from '../../model/settings.ts';
+import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
+import type { TypeCode } from '../../model/version-change.ts';
+import type { ClusterState, TypeRecord } from '../cluster-state.ts';
+import { codeOf, hasRoom, versionOf, versionWith } from '../type-version.ts';
+
+/** A type that has restored code, and the number of that code's version. */
+export interface TypeWithCode {
+  type: TypeRecord;
+  version: number;
+}
+
+/**
+ * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number
+ * if that is free, because the numbers tell `migrate` and `rollback` the direction. Changes nothing.
+ */
+export function typeWithCode(state: ClusterState, restored: RestoredCode, index: number): TypeWithCode | ConclaveError {
+  const { type: name, version: wanted, isolation } = restored;
+  const code: TypeCode = { source: restored.source, ...runtimeOf(restored) };
+  const known = state.types.get(name);
+  if (known === undefined) {
+    if (state.types.size >= limits.typesMax) return refused('the cluster has reached its limit of agent types');
+    const more = { ...(wanted !== firstVersion && { version: wanted }), ...(isolation !== undefined && { isolation }) };
+    return { type: { ...code, type: name, defined: index, ...more }, version: wanted };
+  }
+  const isSame = (other: TypeCode): boolean => isSameCode(other, code) && isSameRuntime(other, code);
+  const own = codeOf(known, wanted);
+  const found = own !== undefined && isSame(own) ? wanted : versionWith(known, isSame);
+  if (found !== undefined) return { type: known, version: found };
+  // The limits of a container apply to all agents of its type.
+  if (known.container !== undefined && isSameRuntime(known, code)) return { type: known, version: versionOf(known) };
+  if (known.remote !== code.remote) return refused(`the type ${name} uses ${runtimeName(known)} in this cluster`);
+  if (!hasRoom(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
+  const last = known.lastVersion ?? versionOf(known);
+  const version = own === undefined ? wanted : last + 1;
+  const others = [...(known.others ?? []), { version, ...code }];
+  return { type: { ...known, lastVersion: Math.max(last, version), others }, version };
+}
+
+const refused = (reason: string): ConclaveError => errors.restoreRefused({ reason });

@@ -1,0 +1,85 @@
+import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import type { ErrorBody } from '../../../node/core/model/errors.ts';
+import {
+  type BackupIndex,
+  type Declaration,
+  declarationsOf,
+  recordBatches,
+} from '../../../node/core/state-machine/backup/restore-plan.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
+import { PatientClient } from '../patient-client.ts';
+import { retried } from '../retried.ts';
+
+/** A backup in memory, with the encoded checkpoint of each agent. */
+export interface Backup extends BackupIndex {
+  checkpoints: ReadonlyMap<string, Uint8Array>;
+}
+
+/** Gets the refusal that ended a restore, or nothing. */
+type Ended = (error?: ErrorBody) => void;
+type Step = (ended: Ended) => void;
+
+/** The version of the log cannot be raised while a node is joining. */
+const askedAgain = new Set([...retried, 'commandInvalid'] as const);
+
+function inTurn([first, ...rest]: readonly Step[], ended: Ended): void {
+  if (first === undefined) ended();
+  else first((error) => (error === undefined ? inTurn(rest, ended) : ended(error)));
+}
+
+/** An operator who restores, with the operations that `conclave restore` sends, each through any node. */
+export class Restorer {
+  readonly #client: PatientClient;
+  readonly #random: Random;
+  entryNodes: readonly NodeId[] | undefined;
+
+  constructor(world: World, random: Random) {
+    this.#random = random;
+    this.#client = new PatientClient({ world, random, askedAgain, entryNodes: () => this.entryNodes });
+  }
+
+  /** Creates agents and sends the checkpoints that the cluster lacks. */
+  agents(declaration: Declaration, checkpointOf: (agent: string) => Uint8Array | undefined, ended: Ended): void {
+    this.#client.ask(declaration, (outcome) => {
+      if (!outcome.ok) return ended(outcome.error);
+      const { awaited } = outcome.result as Results['restoreAgents'];
+      const uploadOf =
+        (agent: string): Step =>
+        (next) =>
+          this.#upload(agent, declaration.id, checkpointOf(agent) ?? new Uint8Array(0), 0, next);
+      inTurn(awaited.map(uploadOf), ended);
+    });
+  }
+
+  cluster(backup: Backup, ended: Ended): void {
+    const { source, checkpoints } = backup;
+    const { id } = source;
+    const agents = declarationsOf(backup).map(
+      (declaration): Step =>
+        (next) =>
+          this.agents(declaration, (agent) => checkpoints.get(agent), next),
+    );
+    const records = recordBatches(backup).map((some, batch) =>
+      this.#step({ type: 'restoreRecords', id, batch, records: some }),
+    );
+    const end = this.#step({ type: 'restoreEnd', id, keys: { verifying: [], retired: [] } });
+    inTurn([this.#step({ type: 'restoreBegin', source }), ...records, ...agents, end], ended);
+  }
+
+  #step(operation: Operation): Step {
+    return (ended) => this.#client.ask(operation, (outcome: Outcome) => ended(outcome.ok ? undefined : outcome.error));
+  }
+
+  #upload(agent: string, id: string, checkpoint: Uint8Array, offset: number, ended: Ended): void {
+    const total = checkpoint.byteLength;
+    const bytes = checkpoint.subarray(offset, offset + Math.ceil(total / (1 + this.#random.below(4))));
+    this.#client.ask({ type: 'restoreState', agent, id, offset, total, bytes }, (outcome) => {
+      if (!outcome.ok) return ended(outcome.error);
+      const { next, isStored } = outcome.result as Results['restoreState'];
+      if (isStored) ended();
+      else this.#upload(agent, id, checkpoint, next, ended);
+    });
+  }
+}

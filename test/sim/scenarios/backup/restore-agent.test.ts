@@ -1,0 +1,151 @@
+import { describe, expect, test } from 'vitest';
+import type { AgentView, Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import type { ErrorBody } from '../../../../node/core/model/errors.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { joined } from '../../../../node/core/primitives/bytes.ts';
+import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+const agent = 'guest';
+const step = { epoch: 7_000, sequence: 500 };
+const above = 5_000_000_000;
+const counts = Object.fromEntries(Array.from({ length: 500 }, (_, serial) => [serial, 1]));
+const remembered = { task: 'old', sequence: 500, ok: true, value: toBytes('{"total":500}'), valueDropped: false };
+
+const checkpointOf = (version = 1): Uint8Array => {
+  const state = joined([toBytes(JSON.stringify({ counts, total: 500 })), encodeMailbox(emptyMailbox, version)]);
+  return Checkpoint.encode({ ...step, state, results: [remembered] });
+};
+
+const declaration = (changes: Partial<Declaration> = {}, name = agent): Declaration => ({
+  type: 'restoreAgents',
+  id: 'first',
+  above,
+  code: { type: 'counter', version: 1, source: '' },
+  agents: [{ name, strategy: 'least_loaded', capabilities: [], holders: 3, step, formerly: [12] }],
+  ...changes,
+});
+
+class Scene {
+  readonly cluster: Cluster;
+  #tasks = 1_000;
+
+  constructor(seed: string, plan: Partial<Plan> = {}) {
+    this.cluster = new Cluster(seed, { nodes: 3, ...plan }, { agents: 1, clients: 0 }).begin();
+  }
+
+  ask<T extends Operation['type']>(operation: Operation & { type: T }): Outcome<T> {
+    return this.cluster.ask(this.cluster.world.running[0] ?? '', operation) as Outcome<T>;
+  }
+
+  result<T extends Operation['type']>(operation: Operation & { type: T }): Results[T] {
+    const outcome = this.ask<T>(operation);
+    if (!outcome.ok) throw new Error(outcome.error.message);
+    return outcome.result;
+  }
+
+  /** `meanwhile` is called until it returns true. */
+  restore(declared = declaration(), checkpoint = checkpointOf(), meanwhile = () => true): ErrorBody | undefined {
+    const { world } = this.cluster;
+    const ends: (ErrorBody | undefined)[] = [];
+    new Restorer(world, world.random.fork('restorer')).agents(
+      declared,
+      () => checkpoint,
+      (error) => ends.push(error),
+    );
+    world.runUntil(meanwhile, 60_000, 'the fault');
+    world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
+    return ends[0];
+  }
+
+  total(task = `task-${++this.#tasks}`, name = agent): number {
+    const payload = toBytes(JSON.stringify({ serial: this.#tasks }));
+    const { value } = this.result({ type: 'task', agent: name, task, payload, ttlMs: 25_000 });
+    return JSON.parse(fromBytes(value)).total;
+  }
+
+  view(name = agent): AgentView {
+    return this.result({ type: 'agent', agent: name, consistency: 'linearizable' });
+  }
+
+  created(name = agent): number | undefined {
+    return this.result({ type: 'restoreStatus', name, consistency: 'linearizable' }).agent?.created;
+  }
+}
+
+describe('an agent that is created from a checkpoint', () => {
+  test('has its state and results, and every later epoch of any agent is above the given one', () => {
+    const scene = new Scene('restore-1');
+    expect(scene.restore()).toBeUndefined();
+    expect([scene.total('old'), scene.total()]).toEqual([500, 501]);
+    expect(scene.view().epoch).toBeGreaterThan(above);
+    expect(scene.restore()).toBeUndefined();
+    expect(scene.total()).toBe(502);
+    expect(scene.restore(declaration({ id: 'second' }))?.code).toBe('agentExists');
+    scene.result({ type: 'delete', agent });
+    scene.result(deployment(agent));
+    expect(scene.view().epoch).toBeGreaterThan(above);
+    scene.cluster.finish();
+  });
+
+  test('does not start before its checkpoint is there, and a wrong one is refused', () => {
+    const scene = new Scene('restore-2');
+    const other = Checkpoint.encode({ ...Checkpoint.decode(checkpointOf()), sequence: 3 });
+    expect(scene.restore(declaration(), other)?.message).toContain('is of another step');
+    expect(scene.restore(declaration(), toBytes('no checkpoint'))?.code).toBe('restoreRefused');
+    scene.cluster.world.runFor(20_000);
+    expect(scene.view()).toMatchObject({ status: 'pending', reason: 'it waits for its checkpoint' });
+    expect(scene.restore()).toBeUndefined();
+    expect(scene.total()).toBe(501);
+  });
+
+  test('is refused an epoch that would use up the integers', () => {
+    const scene = new Scene('restore-3', { nodes: 1 });
+    expect(scene.restore(declaration({ above: 2 ** 52 }))?.message).toContain('is too high');
+    expect(scene.created()).toBeUndefined();
+  });
+
+  const moments = ['agentsRestoring', 'agentRestored', 'agentPlaced'].flatMap((event) =>
+    ['leader', 'follower'].map((victim) => ({ event, victim })),
+  );
+  test.each(moments)('has a large state although the $victim dies after $event', ({ event, victim }) => {
+    const settings = { statePartBytes: 256, stateChunkBytes: 512, stateFetchBytesMax: 512, compactEntries: 8 };
+    const scene = new Scene(`restore-${event}-${victim}`, { settings: { ...settings, keptEntries: 1 } });
+    const { world, leader } = scene.cluster;
+    const node = victim === 'leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');
+    const isDue = (): boolean =>
+      world.reports.get(leader)?.some(({ kind, text }) => kind === event && text.startsWith(agent)) === true;
+    const crash = (): boolean => isDue() && (world.crash(node), true);
+    expect(scene.restore(declaration(), checkpointOf(), crash)).toBeUndefined();
+    expect(scene.total()).toBe(501);
+    world.restart(node);
+    scene.result({ type: 'lead', node: scene.cluster.leader });
+    scene.cluster.finish();
+  });
+
+  test('replaces the agent that the request names, once, and takes its place in its group', () => {
+    const scene = new Scene('restore-4');
+    const { type: _, name: __, count: ___, ...spec } = deployment('any');
+    scene.result({ type: 'setGroup', ...spec, group: 'team', replicas: 1 });
+    scene.cluster.world.runFor(2_000);
+    expect(scene.total(undefined, 'team-1')).toBe(1);
+    const replacing = declaration({ replaces: scene.created('team-1') }, 'team-1');
+    expect(scene.restore(replacing)).toBeUndefined();
+    expect(scene.total(undefined, 'team-1')).toBe(501);
+    expect(scene.restore(replacing)).toBeUndefined();
+    expect(scene.total(undefined, 'team-1')).toBe(502);
+    expect(scene.result({ type: 'group', group: 'team' })).toMatchObject({ agents: ['team-1'], outdated: 0 });
+  });
+
+  test('keeps its own code where the type has other code under the same number', () => {
+    const scene = new Scene('restore-5', { nodes: 1 });
+    expect(scene.restore(declaration({ code: { type: 'counter', version: 1, source: '{}' } }))).toBeUndefined();
+    expect(scene.total()).toBe(501);
+    expect(scene.view().version).toBe(2);
+    expect(scene.result({ type: 'agentType', agentType: 'counter' }).version).toBe(1);
+  });
+});
