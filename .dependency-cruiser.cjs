@@ -18,6 +18,7 @@ const orders = {
     'placement',
     'branches',
     'controllers',
+    'sites',
     'requests',
   ],
   'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],

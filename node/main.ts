@@ -339,6 +339,7 @@ function createHost(
       return new Node({
         id: transport.self,
         start: randomUUID(),
+        builtinTypes: parts.builtinTypes,
         profile: {
           name,
           addresses: reachable.slice(0, 8),

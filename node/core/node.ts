@@ -7,7 +7,7 @@ import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts'
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
 import type { Event, EventOf, EventType } from './interface/event.ts';
-import type { LeaderView, Outcome } from './interface/operation.ts';
+import type { Done, LeaderView, Operation, Outcome } from './interface/operation.ts';
 import { isTaskAsk } from './interface/operation-check.ts';
 import { Outbox } from './interface/outbox.ts';
 import { type DecisionEvents, Decisions } from './log/decisions.ts';
@@ -41,6 +41,7 @@ import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
 import { Requests, type TaskEvents } from './requests/requests.ts';
 import { Views } from './requests/views.ts';
+import { linkEvents, Sites } from './sites/sites.ts';
 import type { Applied } from './state-machine/applied.ts';
 import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
@@ -79,6 +80,8 @@ export interface NodeInit {
   random: () => number;
   /** Omitted for a node without keys. */
   keys?: KeysInit | undefined;
+  /** The code of the types that are built into the program, by name: a site may offer them to its home. */
+  builtinTypes?: ReadonlyMap<string, string> | undefined;
   /** Time of the start. */
   at: Instant;
   settings?: Partial<Settings>;
@@ -169,6 +172,7 @@ export class Node {
   readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
   readonly #keys: KeyRotation;
+  readonly #sites: Sites;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #tickMs = Number.NEGATIVE_INFINITY;
@@ -180,7 +184,7 @@ export class Node {
     const out = new Outbox(init.at.nowMs, (report) => this.#reportedEvents.add(report));
     const context = contextOf(init, restored.boot + 1, out);
     this.#context = context;
-    this.#reportedEvents = new ReportedEvents(context, (operation, done) => this.#requests.ask(operation, done));
+    this.#reportedEvents = new ReportedEvents(context, this.#ask);
     out.cluster = restored.cluster;
     out.persist([writeJson(keys.boot, context.boot)]);
 
@@ -208,17 +212,8 @@ export class Node {
     const events = this.#hostingEvents;
     const hosting = new Hosting(context, state, holder, events);
     this.#hosting = hosting;
-    const autonomy = new Autonomy({
-      context,
-      decisions,
-      peers,
-      loads,
-      holder,
-      hosting,
-      restored,
-      events,
-      send: (to, message) => this.#sendTo(to, message),
-    });
+    const send = this.#sendTo.bind(this);
+    const autonomy = new Autonomy({ context, decisions, peers, loads, holder, hosting, restored, events, send });
     this.#autonomy = autonomy;
 
     // The decisions of a leader, and the requests of users.
@@ -226,14 +221,15 @@ export class Node {
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
     this.#timeouts = new TimeoutsController(context, decisions, manager.logUpgrade);
-    this.#probes = new RegistrantProbes(context, state, (operation, done) => this.#requests.ask(operation, done));
+    this.#probes = new RegistrantProbes(context, state, this.#ask);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
     this.#views = views;
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     this.#restores = new Restores(context, decisions, manager, holder);
-    const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub };
+    this.#sites = new Sites({ context, decisions, loads, views, ask: this.#ask, builtinTypes: init.builtinTypes });
+    const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub, sites: this.#sites };
     this.#requests = new Requests({ ...parts, keys: this.#keys, restores: this.#restores, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
@@ -283,6 +279,13 @@ export class Node {
   isPlacedAt(agent: string, url: string): boolean {
     const { registrant = '', lost } = this.#decisions.state.agents.get(agent)?.placement ?? {};
     return lost === undefined && this.registrant(registrant)?.url === url;
+  }
+
+  /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */
+  siteRelays(): string[] {
+    return [
+      ...new Set(this.#decisions.state.sites.values().flatMap(({ relay }) => (relay === undefined ? [] : [relay]))),
+    ];
   }
 
   /** The profiles of the members that are alive. */
@@ -362,6 +365,7 @@ export class Node {
     this.#webhook.reconcile();
     this.#timeouts.reconcile();
     this.#probes.tick();
+    this.#sites.tick();
     this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();
   }
@@ -375,6 +379,7 @@ export class Node {
       this.#keys.reconcile();
       this.#decisions.flush();
       this.#operator.tick();
+      this.#sites.reconcile();
       if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
     }
     this.#decisions.flush();
@@ -460,6 +465,7 @@ export class Node {
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#reportedEvents.add(report),
     ...runnerEvents(() => this.#hosting),
+    ...linkEvents(() => this.#sites),
   };
 
   // ---- messages ----
@@ -555,6 +561,8 @@ export class Node {
   };
 
   // ---- what the parts tell each other ----
+
+  readonly #ask = (operation: Operation, done: Done): void => this.#requests.ask(operation, done);
 
   readonly #peerFacts: PeerFacts = {
     introduction: (to) => ({ incarnation: this.#detector.incarnation, ...this.#disks.introduction(to) }),

@@ -124,6 +124,10 @@ export class Trace {
     },
     seen: ({ report }) => this.#mixText(report.text),
     networksAllowed: ({ networks }) => this.#mixText(networks.join()),
+    linkOpened: ({ link }) => this.#mixText(link),
+    linkAccepted: ({ link }) => this.#mixText(link),
+    linkFrame: ({ bytes }) => this.#mixWord(hashBytes(bytes)),
+    linkClosed: ({ link }) => this.#mixText(link),
     callServed: ({ request }) => this.#mixText(request),
     registrantProbed: ({ registrant, failure }) => this.#mixText(`${registrant} ${failure?.reason ?? ''}`),
   };
@@ -147,6 +151,9 @@ export class Trace {
     releaseAgent: ({ agent, migration }) => this.#mixMove(agent, migration),
     keepKeys: ({ ring }) => this.#mixWord(ring.index),
     keepThreads: ({ threads }) => this.#mixWord(threads),
+    dialHome: ({ link }) => this.#mixText(link),
+    sendFrame: ({ bytes }) => this.#mixWord(hashBytes(bytes)),
+    closeLink: ({ link }) => this.#mixText(link),
     serveCall: ({ request }) => this.#mixText(request),
     probeRegistrant: ({ registrant }) => this.#mixWord(registrant.since),
     runTask: (effect: EffectOf<'runTask'>) => {

@@ -26,6 +26,7 @@ import { toBytes } from '../../node/core/primitives/text.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 import { registrantView } from './registrants/registrant-view.ts';
+import { siteAnswers } from './sites/site-answers.ts';
 
 const invitationView: InvitationView = {
   id: 'i1',
@@ -269,6 +270,7 @@ const defaults: Required<Answers> = {
   restoreRecords: restoreStatus,
   restoreEnd: restoreStatus,
   restoreStatus,
+  ...siteAnswers,
   webhookNext: () => ({ cluster: 'c1', events: [] }),
   reportEvent: ({ event }) => ({ event }),
   lead: ({ node }) => ({ node, from: nodeView(1).id }),

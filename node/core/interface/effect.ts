@@ -125,6 +125,15 @@ export type Effect =
    * `members`. The host feeds `keysKept` when the ring is on disk.
    */
   | { type: 'keepKeys'; ring: KeyRing; members: NodeId[] }
+  /**
+   * Opens a link from this site to its home. The host feeds `linkOpened` or `linkClosed`. `attempt` counts the dials of
+   * this process, so that the host can take turns among the addresses.
+   */
+  | { type: 'dialHome'; link: string; attempt: number; siteId: string; credentials: string; addresses: string[] }
+  /** Sends a frame of at most `frameBytesMax` over a link between home and a site. It tells only what is committed. */
+  | { type: 'sendFrame'; link: string; bytes: Uint8Array }
+  /** Closes a link behind the frames that were sent, or cancels its dial. No event need follow. */
+  | { type: 'closeLink'; link: string }
   /** Requests a `wake` event at this time at the latest; replaces the previous request. */
   | { type: 'wakeAt'; atMs: number }
   /** Ends the process with this exit code: the node has left the cluster, or cannot continue. */
@@ -147,6 +156,9 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'progress',
   'probeRegistrant',
   'serveCall',
+  'dialHome',
+  'sendFrame',
+  'closeLink',
   'startSpan',
   'endSpan',
 ]);

@@ -50,6 +50,14 @@ export type Event =
   | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }
   /** The ring of a `keepKeys` effect is on disk. */
   | { type: 'keysKept'; ring: KeyRing }
+  /** The dial of a `dialHome` has reached home, and both ends have proved their keys. */
+  | { type: 'linkOpened'; link: string }
+  /** A site has dialled this node, and has proved the key that it is pinned to. `link` is unique in this process. */
+  | { type: 'linkAccepted'; link: string; siteId: string }
+  /** Frames arrive whole and in order. An empty one is a sign of life, such as a part of a large frame. */
+  | { type: 'linkFrame'; link: string; bytes: Uint8Array }
+  /** A link has ended, or its dial has failed. */
+  | { type: 'linkClosed'; link: string; reason: string }
   | { type: 'load'; sample: LoadSample }
   /** All networks in which the host may call registrants from now on; none before the first such event. */
   | { type: 'networksAllowed'; networks: readonly string[] }

@@ -28,12 +28,14 @@ import type { RebalanceView, RebalanceWish } from '../model/rebalance.ts';
 import type { RegistrantState } from '../model/registrants/registrant.ts';
 import type { TypeView } from '../model/rollout.ts';
 import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
+import type { HomeLine } from '../model/sites/home.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
 import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
+import type { SiteOperation, SiteResults } from './site-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -143,6 +145,7 @@ export type Operation =
   | PlanOperation
   | RegistrantOperation
   | RestoreOperation
+  | SiteOperation
   | TaskOperation
   | HubOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
@@ -397,6 +400,8 @@ export interface StatusView {
   agents: AgentView[];
   /** State of this node's partition, where `mode` is `autonomous` and this node takes part in it. */
   autonomy?: AutonomyView | undefined;
+  /** Only in a cluster that is a site of another one. */
+  home?: HomeLine | undefined;
   /** Log index up to which this view holds. */
   index: number;
 }
@@ -419,7 +424,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends HubResults, RegistrantResults, RestoreResults {
+export interface Results extends HubResults, RegistrantResults, RestoreResults, SiteResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];

@@ -27,6 +27,9 @@ const define = <D>(status: number, meaning: string, text: (details: D) => string
   text,
 });
 
+/** `command`: given for the invitation of a site. */
+const inviteAnew = ({ command = 'invite' }: { command?: string }): string => `"conclave ${command}" makes a new one.`;
+
 const definitions = {
   // Authentication.
   tokenMissing: define<Record<string, never>>(
@@ -261,33 +264,33 @@ const definitions = {
     'a living member has the name under which a node wants to join',
     (d) => `A member has the name "${d.name}" already. The invitation was not used. Join under another name.`,
   ),
-  invitationUnknown: define<{ id: string }>(
+  invitationUnknown: define<{ id: string; command?: string }>(
     404,
     'the cluster has no such invitation, or its secret is another one',
     (d) =>
-      `The cluster knows no invitation ${d.id}: it is mistyped, or it ended long ago. Nothing was changed. "conclave invite" ` +
-      'makes a new one.',
+      `The cluster knows no invitation ${d.id}: it is mistyped, or it ended long ago. Nothing was changed. ` +
+      inviteAnew(d),
   ),
-  invitationExpired: define<{ id: string; agoS: number }>(
+  invitationExpired: define<{ id: string; agoS: number; command?: string }>(
     410,
     'the time of the invitation is over',
     (d) =>
       `The invitation ${d.id} expired ${d.agoS} s ago, by the clock of the cluster's leader. Nothing was changed. ` +
-      '"conclave invite" makes a new one.',
+      inviteAnew(d),
   ),
-  invitationUsedUp: define<{ id: string; uses: number }>(
+  invitationUsedUp: define<{ id: string; uses: number; command?: string }>(
     410,
     'the invitation has admitted as many nodes as it may',
     (d) =>
-      `The invitation ${d.id} is used up: it has admitted ${d.uses} ${d.uses === 1 ? 'node' : 'nodes'}. Nothing was changed. ` +
-      '"conclave invite" makes a new one.',
+      `The invitation ${d.id} is used up: it has admitted ${d.uses} ${d.command ? 'site' : 'node'}${d.uses === 1 ? '' : 's'}. ` +
+      `Nothing was changed. ${inviteAnew(d)}`,
   ),
-  invitationWithdrawn: define<{ id: string }>(
+  invitationWithdrawn: define<{ id: string; command?: string }>(
     410,
     'an operator withdrew the invitation, or removed a node that had used it',
     (d) =>
-      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a node that had used it. Nothing was ` +
-      'changed. "conclave invite" makes a new one.',
+      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a ${d.command ? 'site' : 'node'} that had ` +
+      `used it. Nothing was changed. ${inviteAnew(d)}`,
   ),
   siteUnknown: define<{ site: string }>(
     404,
@@ -575,6 +578,35 @@ const definitions = {
     (d) =>
       `The last requests to ${d.target} have failed, so this one was not sent. Nothing was changed. Send it again in ` +
       `${Math.ceil(d.retryAfterMs / 1_000)} s.`,
+  ),
+  // Remote sites.
+  remoteSiteUnknown: define<{ site: string }>(
+    404,
+    'there is no remote site of that name',
+    (d) => `There is no site "${d.site}". Nothing was changed. "conclave sites" lists them.`,
+  ),
+  siteExists: define<{ site: string }>(
+    409,
+    'a site of that name has joined',
+    (d) =>
+      `The site "${d.site}" has joined already. Nothing was changed. Use another name, or "conclave site remove" first.`,
+  ),
+  siteUnreachable: define<{ site: string; sinceMs: number }>(
+    503,
+    'the line to the site is cut',
+    (d) =>
+      `The line to the site "${d.site}" is cut. Nothing was changed. "conclave sites" shows when it is connected again.`,
+  ),
+  homeUnknown: define<Record<string, never>>(
+    404,
+    'this cluster is no site of another one',
+    () => 'This cluster is no site of another one. Nothing was changed. "conclave site join" makes it one.',
+  ),
+  homeExists: define<{ site: string }>(
+    409,
+    'this cluster is a site already',
+    (d) =>
+      `This cluster is the site "${d.site}" of a home already. Nothing was changed. Run "conclave site leave" first.`,
   ),
   // Messages between nodes, and internal errors.
   messageInvalid: define<{ reason: string }>(

@@ -212,6 +212,36 @@ export const eventCodes = {
   registrantReturned: cluster('info', 'an inactive container sends heartbeats again'),
   registrantRemoved: cluster('info', 'a container was deregistered, or forgotten after an hour of silence'),
   registrantNetworks: cluster('info', 'a node may call containers in other networks than before, or is gone'),
+  // Remote sites, at home.
+  siteInvited: cluster('info', 'an operator invited a site'),
+  siteJoined: cluster('info', 'a site used its invitation'),
+  siteConnected: cluster('info', 'a site has a link to this cluster'),
+  siteAutonomous: cluster('warn', 'the line to a site is cut; the site goes on by itself, and intents wait for it'),
+  siteFrameRefused: reported('warn', 'a site sent what this program cannot read: compare the releases of both sides'),
+  siteLeft: cluster('warn', 'the owner of a site has ended the connection; the agents stay there'),
+  siteRemoved: cluster('info', 'an operator removed a site, or withdrew its invitation'),
+  siteEvent: cluster('info', "an event at a site about this cluster's agents; `details.event` has its kind"),
+  siteEventsLost: cluster(
+    'warn',
+    'a site no longer has some of its events: the line was cut for long, or this cluster was restored',
+  ),
+  intentAccepted: cluster('info', 'an intent waits for its site'),
+  intentApplied: cluster('info', 'an intent has taken effect at its site'),
+  intentRefused: cluster('warn', 'a site refused an intent, with the reason; both sides report it'),
+  intentUnknown: cluster(
+    'warn',
+    'a site no longer remembers an intent of this restored cluster: see `conclave site show`',
+  ),
+  intentsRenumbered: cluster(
+    'warn',
+    'a site has had intents that this restored cluster has lost: see `conclave site show`',
+  ),
+  // Remote sites, at the site.
+  homeJoined: cluster('info', 'this cluster became a site of another one'),
+  homeConnected: cluster('info', 'the site has a link to its home'),
+  homeLost: cluster('warn', 'the line to home is cut; the site goes on by itself. `conclave site show` has the cause'),
+  homeAllowanceSet: cluster('info', 'the owner changed what home may do at this site'),
+  homeLeft: cluster('info', "the site has left its home, or was removed; home's agents are now the owner's"),
   // The webhook.
   webhookChanged: cluster('info', 'the webhook was turned on or off, or gets events of other levels'),
   webhookFailing: reported(

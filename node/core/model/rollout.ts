@@ -24,6 +24,8 @@ export interface Rollout {
   readonly failed?: string | undefined;
 }
 
+export const rolloutDefaults = { maxFailures: 2, settleMs: 10_000 } as const;
+
 /** End of a type's last rollout. */
 export interface RolloutEnd {
   readonly since: number;

@@ -16,6 +16,7 @@ import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
 import { registrantChecks } from '../interface/registrant-operations.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
+import { siteChecks } from '../interface/site-checks.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
@@ -24,6 +25,7 @@ import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount 
 import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
+import type { Sites } from '../sites/sites.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
@@ -37,6 +39,8 @@ import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
 import type { HubParts } from './hub/parts.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
+import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
+import * as site from './sites/site-requests.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
 import type { Views } from './views.ts';
@@ -62,6 +66,7 @@ export interface Parts {
   hub: HubParts;
   keys: KeyRotation;
   restores: Restores;
+  sites: Sites;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
@@ -352,6 +357,38 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'other',
     handle: (part, { restores }, _info, done) => restores.uploads.receive(part, done),
   },
+  siteInvite: command(siteChecks.siteInvite, site.inviteSite),
+  siteKey: query(siteChecks.siteKey, 'leader', ({ id }, at) => ({ ok: true, result: site.siteKey(at, id) })),
+  siteRedeem: command(siteChecks.siteRedeem, site.redeemSiteInvitation),
+  sites: query(siteChecks.sites, 'leader', (_, at) => ({ ok: true, result: site.siteViews(at) })),
+  site: query(siteChecks.site, 'leader', (operation, at) => site.readSite(at, operation.site)),
+  siteOrder: command(siteChecks.siteOrder, site.orderAtSite),
+  siteRemove: command(siteChecks.siteRemove, site.removeSite),
+  siteCall: {
+    check: siteChecks.siteCall,
+    target: (operation, at, tries) => site.linkNodeOf(at, operation.site, tries),
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, at, { request }, done) => site.callSite(at, operation, request, done),
+  },
+  siteAccount: {
+    check: siteChecks.siteAccount,
+    target: 'leader',
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { sites }, _info, done) => sites.accounts.take(operation, done),
+  },
+  siteLeft: {
+    check: siteChecks.siteLeft,
+    target: 'leader',
+    does: 'other',
+    handle: ({ siteId }, at, _info, done) => site.noteSiteLeft(at, siteId, done),
+  },
+  homeJoin: command(siteChecks.homeJoin, joinHome),
+  homeAddresses: command<'homeAddresses'>(siteChecks.homeAddresses, changeHome),
+  home: query(siteChecks.home, 'leader', (_, at) => readHome(at)),
+  homeAllow: command<'homeAllow'>(siteChecks.homeAllow, changeHome),
+  homeLeave: command(siteChecks.homeLeave, leaveHome),
 
   webhookNext: {
     check: check.checkWebhookProgress,

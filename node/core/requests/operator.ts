@@ -10,6 +10,7 @@ import type { RequesterLine } from '../model/access/requester.ts';
 import { lostText } from '../model/agent-loss.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
+import { rolloutDefaults } from '../model/rollout.ts';
 import type { LogFeature } from '../model/settings.ts';
 import type { TypeRuntime } from '../model/type-capability.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
@@ -40,9 +41,6 @@ const refusalsMax = 64;
 const placedWithinMs = 2_000;
 const movedWithinMs = 10_000;
 const awaitedMax = 1_000;
-/** Defaults of a rollout. */
-const maxFailuresDefault = 2;
-const settleMsDefault = 10_000;
 const askersMax = 16;
 /** Maximum number of agents for which an answer explains the placement: with many nodes, more would not fit a frame. */
 const explainedMax = 32;
@@ -289,7 +287,7 @@ export class Operator {
   /** Begins a rollout. Answers once the log holds the command; users query how far the rollout has come. */
   upgrade(operation: OperationOf<'upgrade'>, by: Serial, done: Done<'upgrade'>): void {
     const { type: _, agentType: type, ...order } = operation;
-    const { maxFailures = maxFailuresDefault, settleMs = settleMsDefault } = operation;
+    const { maxFailures = rolloutDefaults.maxFailures, settleMs = rolloutDefaults.settleMs } = operation;
     this.#decisions.propose({ ...order, kind: 'rolloutBegin', type, maxFailures, settleMs, by }, (result) =>
       done(result.ok ? this.#outcomeOfRollout(type) : result),
     );

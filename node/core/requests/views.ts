@@ -41,6 +41,7 @@ import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
+import { homeLine } from './sites/home-line.ts';
 import { typeView, typeViews } from './type-views.ts';
 
 /** The parts of the leader's work that users see. */
@@ -140,6 +141,7 @@ export class Views {
   }
 
   #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
+    const home = homeLine(this.#decisions);
     return {
       cluster,
       mode: this.#decisions.hearsQuorum() ? 'quorum' : 'autonomous',
@@ -147,6 +149,7 @@ export class Views {
       leader: this.leader(),
       nodes: this.nodes(),
       index: this.#decisions.state.index,
+      ...(home !== undefined && { home }),
     };
   }
 

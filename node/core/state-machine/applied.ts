@@ -19,6 +19,9 @@ export const accepted = (
   agents,
 });
 
+/** The result of a command that has no event. */
+export const unreported: Applied = { ok: true, kind: '', text: '', details: {}, agents: [] };
+
 export const refuse = (reason: string): Applied => ({ ok: false, error: errors.commandInvalid({ reason }) });
 
 /**

@@ -1,8 +1,9 @@
 import { errors, refusal } from '../model/errors.ts';
-import type { Applied, Result } from './applied.ts';
+import { type Applied, type Result, unreported } from './applied.ts';
 import { apply } from './apply.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Command } from './command.ts';
+import { noteForHome } from './sites/home-notes.ts';
 
 /**
  * The result of a command at its log index. `news`: the event to report; undefined when the command changed nothing.
@@ -39,5 +40,7 @@ function decide(state: ClusterState, command: Command, index: number): Decided {
   }
   const applied = apply(state, command, index);
   if (!applied.ok) return { result: refusal(applied.error) };
+  if (applied === unreported) return { result: { ok: true, index, agents: [] } };
+  noteForHome(state, command, applied);
   return { result: { ok: true, index, agents: applied.agents }, news: applied };
 }

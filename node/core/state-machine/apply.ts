@@ -50,6 +50,9 @@ import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
 import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
+import { siteAccountAppliers } from './sites/account-apply.ts';
+import { homeAppliers } from './sites/home-apply.ts';
+import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
 
@@ -92,6 +95,9 @@ const appliers: Appliers = {
   ...keyAppliers,
   ...restoreAppliers,
   ...clusterRestoreAppliers,
+  ...siteAppliers,
+  ...siteAccountAppliers,
+  ...homeAppliers(apply),
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
 

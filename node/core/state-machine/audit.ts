@@ -29,6 +29,13 @@ const rare: ReadonlySet<string> = new Set([
   'accountRemoved',
   'tokenListed',
   'tokenRevoked',
+  'siteInvited',
+  'siteJoined',
+  'siteLeft',
+  'siteRemoved',
+  'homeJoined',
+  'homeAllowanceSet',
+  'homeLeft',
 ]);
 
 /**

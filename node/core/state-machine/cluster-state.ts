@@ -23,6 +23,8 @@ import { Audit } from './audit.ts';
 import { NumberedNames } from './numbered-names.ts';
 import { RegistrantTable } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
+import { HomeState } from './sites/home-state.ts';
+import { SiteTable } from './sites/site-table.ts';
 import { WebhookBacklog } from './webhook-backlog.ts';
 
 export type { AgentRecord, Placement };
@@ -138,6 +140,9 @@ export class ClusterState {
   readonly trail = new AuditTrail();
   readonly webhook = new WebhookBacklog();
   readonly registrants = new RegistrantTable();
+  /** The remote sites of this cluster, and the home of which it is a site. */
+  readonly sites = new SiteTable();
+  readonly home = new HomeState();
   keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;

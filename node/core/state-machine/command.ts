@@ -25,6 +25,8 @@ import type { RebalanceCommand } from '../model/rebalance.ts';
 import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
+import type { HomeCommand } from '../model/sites/home.ts';
+import type { SiteCommand } from '../model/sites/site.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -117,6 +119,8 @@ export type Command = { atMs: number; by?: Attributed } & (
   | RegistrantCommand
   | RestoreCommand
   | TokenCommand
+  | SiteCommand
+  | HomeCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | KvCommand

@@ -12,6 +12,8 @@ import type { StoredAdmissions } from './access/admissions.ts';
 import type { StoredTrail } from './access/audit-trail.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
+import type { StoredHome } from './sites/home-state.ts';
+import type { StoredSites } from './sites/site-table.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
 
 /** The first part of a snapshot. The agents and the values of the key-value space follow, in the order given here. */
@@ -45,6 +47,8 @@ interface Head {
   /** Left out without a webhook. */
   webhook?: StoredBacklog | undefined;
   registrants?: StoredRegistrants | undefined;
+  sites?: StoredSites | undefined;
+  home?: StoredHome | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
@@ -148,6 +152,8 @@ function headOf(state: ClusterState): Head {
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
+    sites: state.sites.encode(),
+    home: state.home.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
@@ -230,6 +236,8 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.logVersion = head.logVersion ?? 1;
   state.webhook.load(head.webhook);
   state.registrants.load(head.registrants);
+  state.sites.load(head.sites);
+  state.home.load(head.home);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);

@@ -1,0 +1,33 @@
+/** Limits of what home and a site keep of each other, and the times of their link. */
+export const siteLimits = {
+  /** Sites and open invitations together. As many removed sites are remembered. */
+  sitesMax: 256,
+  /** Intents of one site that have no outcome yet. */
+  pendingMax: 64,
+  /** Characters of the pending intents of all sites, with their code. */
+  pendingLengthMax: 16 * 1024 * 1024,
+  /** Characters of the intents in one frame; the first intent is sent in any case. */
+  frameIntentsLengthMax: 512 * 1024,
+  /** Settled intents of one site that home shows. */
+  historyMax: 64,
+  /** Outcomes that a site remembers, for a home that is restored from a backup. */
+  outcomesMax: 256,
+  /** Events that wait at a site until home acknowledges them. */
+  eventsMax: 4_096,
+  frameEventsMax: 64,
+  /** Agents that one event names. */
+  eventAgentsMax: 16,
+  /** Characters of an event's text, or of a reason. */
+  textLengthMax: 500,
+  /** Agents of home at one site, and nodes that an account lists. */
+  agentsMax: 1_000,
+  nodesMax: 256,
+  addressesMax: 32,
+  /** Calls that wait for an answer on one link, and their bytes. */
+  callsMax: 1_024,
+  callBytesMax: 8 * 1024 * 1024,
+  heartbeatMs: 1_000,
+  /** A link without a frame for this long is closed, and both sides record that the line is cut. */
+  silentMs: 5_000,
+  dialMsMax: 15_000,
+} as const;

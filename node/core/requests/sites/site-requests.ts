@@ -1,0 +1,150 @@
+import type { Serial } from '../../../../consensus/sessions.ts';
+import type { Context } from '../../interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import { errors, refusal } from '../../model/errors.ts';
+import { logVersionFor } from '../../model/settings.ts';
+import type { Order } from '../../model/sites/intent.ts';
+import { type Site, type SiteKey, type SiteView, stateOfSite } from '../../model/sites/site.ts';
+import { hasCode, runtimeOf } from '../../model/type-capability.ts';
+import type { Sites } from '../../sites/sites.ts';
+import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { nameOf } from '../../state-machine/member-name.ts';
+import { intentsOf, redeemable } from '../../state-machine/sites/site-apply.ts';
+import type { NodeId } from '../../wire/message.ts';
+import type { Operator } from '../operator.ts';
+
+/** The parts of a node that the operations about sites need. */
+export interface SiteParts {
+  context: Context;
+  decisions: Decisions;
+  operator: Operator;
+  sites: Sites;
+}
+
+function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteView {
+  const { name, id, cluster, invitedBy, expiresMs, sinceMs, link, status, pending } = site;
+  return {
+    name,
+    id,
+    cluster,
+    invitedBy,
+    expiresMs,
+    state: stateOfSite(site, context.wallMs),
+    sinceMs,
+    via: link && nameOf(decisions.state, link.node),
+    status,
+    load: link && sites.accounts.loadOf(site),
+    pending: pending.length,
+    intents: intentsOf(site),
+  };
+}
+
+/** The sites by name. Only the view of a single site has its intents. */
+export const siteViews = (at: SiteParts): SiteView[] =>
+  [...at.decisions.state.sites.values()]
+    .map((site) => ({ ...siteView(at, site), intents: [] }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+
+export function readSite(at: SiteParts, name: string): Outcome<'site'> {
+  const site = at.decisions.state.sites.get(name);
+  return site === undefined
+    ? refusal(errors.remoteSiteUnknown({ site: name }))
+    : { ok: true, result: siteView(at, site) };
+}
+
+export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey {
+  const { sites } = decisions.state;
+  const site = sites.withId(id) ?? sites.removedWithId(id);
+  const keys = site && { site: site.name, homeKey: site.homeKey, relay: site.relay, publicKey: site.publicKey };
+  return { cluster: context.out.cluster, nowMs: context.wallMs, ...keys };
+}
+
+export function inviteSite(at: SiteParts, operation: OperationOf<'siteInvite'>, by: Serial, done: Done<'siteInvite'>) {
+  const { invitation, validMs } = operation;
+  const reason = at.operator.raiseLogVersion('sites');
+  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  at.decisions.propose({ kind: 'siteInvite', invitation, validMs, by }, (result) =>
+    done(result.ok ? readSite(at, invitation.site) : result),
+  );
+}
+
+/** Anybody who reaches a node can cause this, so only a valid first use writes to the log. */
+export function redeemSiteInvitation(
+  { context, decisions }: SiteParts,
+  { id, secretHash, publicKey, checksOnly }: OperationOf<'siteRedeem'>,
+  by: Serial,
+  done: Done<'siteRedeem'>,
+): void {
+  const redemption = { id, secretHash, publicKey };
+  decisions.read((leads) => {
+    if (!leads) return done(refusal(errors.notLeader({ leader: '' })));
+    const site = redeemable(decisions.state, redemption, context.wallMs);
+    if ('code' in site) return done(refusal(site));
+    const joined = { ok: true as const, result: { site: site.name, cluster: context.out.cluster } };
+    if (checksOnly || site.publicKey !== undefined) return done(joined);
+    decisions.propose({ kind: 'siteRedeem', ...redemption, by }, (result) => done(result.ok ? joined : result));
+  });
+}
+
+/** The log of a cluster that never had a site may have readers that do not know the commands about sites. */
+export const neverHadSites = ({ logVersion }: ClusterState): boolean => logVersion < logVersionFor.sites;
+
+/** An order that names a type without code gets home's code of it, if home has the type. */
+function withCode({ types }: ClusterState, order: Order): Order {
+  if ((order.kind !== 'deploy' && order.kind !== 'upgrade') || hasCode(order)) return order;
+  const type = types.get(order.agentType);
+  if (type === undefined) return order;
+  const code = { ...(type.source !== '' && { source: type.source }), ...runtimeOf(type) };
+  return { ...order, ...code, ...(order.kind === 'deploy' && { isFallback: true }) };
+}
+
+export function orderAtSite(
+  { context, decisions }: SiteParts,
+  { site, order: asked, request, contentHash }: OperationOf<'siteOrder'>,
+  by: Serial,
+  done: Done<'siteOrder'>,
+): void {
+  const { state } = decisions;
+  if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
+  const order = withCode(state, asked);
+  decisions.propose(
+    { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by },
+    (result) => {
+      if (!result.ok) return done(result);
+      const known = state.sites.get(site);
+      const intent = (known ? intentsOf(known) : []).find((each) =>
+        request === undefined ? each.index === result.index : each.request === request,
+      );
+      done(intent ? { ok: true, result: { intent } } : refusal(errors.outcomeUnknown({ what: 'intent' })));
+    },
+  );
+}
+
+export function removeSite(at: SiteParts, { site }: OperationOf<'siteRemove'>, by: Serial, done: Done<'siteRemove'>) {
+  const { state } = at.decisions;
+  if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
+  const agents = state.sites.get(site)?.status?.agents.map(({ id }) => id) ?? [];
+  at.decisions.propose({ kind: 'siteRemove', site, by }, (result) =>
+    done(result.ok ? { ok: true, result: { site, agents } } : result),
+  );
+}
+
+export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
+  if (neverHadSites(decisions.state)) return done({ ok: true, result: {} });
+  decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
+}
+
+/** The node that holds a site's link. A call that may have been sent waits for a link; a new one is refused here. */
+export function linkNodeOf({ context, decisions }: SiteParts, site: string, tries: number): NodeId | undefined {
+  return decisions.state.sites.get(site)?.link?.node ?? (tries === 0 ? context.self : undefined);
+}
+
+export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {
+  const site = at.decisions.state.sites.get(operation.site);
+  // Only the entry node knows that no earlier attempt has reached the site.
+  const isEntryNode = request.startsWith(`${at.context.start}-`);
+  if (!isEntryNode || site?.link !== undefined) return at.sites.links.call(request, operation, done);
+  if (site === undefined) return done(refusal(errors.remoteSiteUnknown({ site: operation.site })));
+  done(refusal(errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs })));
+}

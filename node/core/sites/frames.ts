@@ -1,0 +1,75 @@
+import { frameBytesMax } from '../interface/codec.ts';
+import { isAccount, isReceipt, isSiteCall } from '../interface/site-checks.ts';
+import { type ErrorBody, type ErrorCode, errorCodes } from '../model/errors.ts';
+import type { Account, Receipt, SiteCall } from '../model/sites/account.ts';
+import { type Fields, isObject } from '../primitives/plain-json.ts';
+import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
+
+/** Version of the frames; raised by a change that an older program would misread or refuse. */
+export const siteFrameVersion = 1;
+
+export type CallOutcome = { ok: true; value: Fields } | { ok: false; error: ErrorBody };
+
+/** No frame names a site: the link does, which the host has authenticated. */
+export type SiteFrame =
+  | { type: 'ping' }
+  | { type: 'account'; account: Account }
+  | { type: 'answer'; id: number; outcome: CallOutcome }
+  | { type: 'left' };
+
+export type HomeFrame =
+  | { type: 'ping' }
+  | { type: 'receipt'; receipt: Receipt }
+  /** There are new intents: the site sends its next account at once. */
+  | { type: 'poke' }
+  | { type: 'call'; id: number; call: SiteCall }
+  | { type: 'removed' };
+
+type Checks<F extends { type: string }> = { [T in F['type']]: (frame: Fields) => boolean };
+
+const errorLengthMax = 8_192;
+const isBare = (): boolean => true;
+
+function isOutcome(outcome: unknown): boolean {
+  if (!isObject(outcome)) return false;
+  const { ok, value, error } = outcome;
+  if (ok === true) return isObject(value);
+  if (ok !== false || !isObject(error) || JSON.stringify(error).length > errorLengthMax) return false;
+  return errorCodes.includes(error.code as ErrorCode) && typeof error.message === 'string' && isObject(error.details);
+}
+
+export const siteFrames: Checks<SiteFrame> = {
+  ping: isBare,
+  account: ({ account }) => isAccount(account),
+  answer: ({ id, outcome }) => Number.isSafeInteger(id) && isOutcome(outcome),
+  left: isBare,
+};
+
+export const homeFrames: Checks<HomeFrame> = {
+  ping: isBare,
+  receipt: ({ receipt }) => isReceipt(receipt),
+  poke: isBare,
+  call: ({ id, call }) => Number.isSafeInteger(id) && isSiteCall(call),
+  removed: isBare,
+};
+
+export const encodeFrame = (frame: SiteFrame | HomeFrame): Uint8Array =>
+  toBytes(toJson({ version: siteFrameVersion, ...frame }));
+
+/**
+ * Decodes and checks a frame of the other side. Returns the problem for a frame that ends the link, and undefined for
+ * one without meaning here: an empty frame, or a type of a later release.
+ */
+export function decodeFrame<F extends { type: string }>(bytes: Uint8Array, checks: Checks<F>): F | string | undefined {
+  if (bytes.byteLength === 0) return undefined;
+  if (bytes.byteLength > frameBytesMax) return `a frame has more than ${frameBytesMax} bytes`;
+  try {
+    const frame = fromJson(fromBytes(bytes));
+    if (!isObject(frame) || typeof frame.type !== 'string') return 'a frame has no type';
+    if (frame.version !== siteFrameVersion) return `a frame has another version than ${siteFrameVersion}`;
+    if (!Object.hasOwn(checks, frame.type)) return undefined;
+    return checks[frame.type as F['type']](frame) ? (frame as F) : `a frame of type ${frame.type} is malformed`;
+  } catch {
+    return 'a frame is no JSON';
+  }
+}

@@ -1,0 +1,239 @@
+import { mixOf } from '../../../strategies/mix.ts';
+import { strategies } from '../../../strategies/registry.ts';
+import type { Context } from '../interface/context.ts';
+import type { AgentView } from '../interface/operation.ts';
+import { checkOrder } from '../interface/site-checks.ts';
+import type { Decisions } from '../log/decisions.ts';
+import type { LoadBoard } from '../membership/load-board.ts';
+import { errors, refusal } from '../model/errors.ts';
+import { limits } from '../model/settings.ts';
+import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
+import type { Home } from '../model/sites/home.ts';
+import type { Intent } from '../model/sites/intent.ts';
+import { siteLimits } from '../model/sites/limits.ts';
+import { delayAfter } from '../primitives/backoff.ts';
+import { type Ask, answerCall } from './call-handlers.ts';
+import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
+import { Line, wallMsAt } from './line.ts';
+import { loadOfSite, statusOfSite } from './site-status.ts';
+
+export interface HomeLinkInit {
+  context: Context;
+  decisions: Decisions;
+  loads: LoadBoard;
+  ask: Ask;
+  views: { agent(id: string): AgentView | undefined };
+  /** The code of the types that are built into this program, by name. */
+  builtinTypes: ReadonlyMap<string, string> | undefined;
+}
+
+/** A link from its dial on. Each link begins knowing nothing of home, which may have been restored meanwhile. */
+interface Session {
+  link: string;
+  siteId: string;
+  dialledMs: number;
+  /** Undefined until the dial has succeeded. */
+  line?: Line<SiteFrame>;
+  /** The last account: its serial number, its time, and what it said. */
+  told: { serial: number; atMs: number; cursor: number; index: number; status: string };
+  isAnswered: boolean;
+  isPoked: boolean;
+  receipt?: Receipt;
+  /** Number of calls that have no answer yet. */
+  calls: number;
+}
+
+const dialPauses = { msMin: 200, msMax: 5_000 };
+
+/**
+ * HomeLink keeps the link of a site to its home, on the site's leader. It sends one account at a time, and proposes the
+ * intents that come with the receipt. Nothing else at the site waits for it.
+ */
+export class HomeLink {
+  /** Why the last link ended; undefined while there is a link that home has answered. */
+  lastError: string | undefined;
+  readonly #init: HomeLinkInit;
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  #session: Session | undefined;
+  #dials = 0;
+  /** Dials since home last answered. */
+  #failures = 0;
+  #dialAtMs = 0;
+  /** When home was last heard, or this node began to lead, ms; undefined on other nodes. */
+  #heardMs: number | undefined;
+
+  constructor(init: HomeLinkInit) {
+    this.#init = init;
+    this.#context = init.context;
+    this.#decisions = init.decisions;
+  }
+
+  /** Does what follows from the state and the time. Called after every event. */
+  reconcile(): void {
+    const home = this.#decisions.state.home.record;
+    if (home === undefined && this.#heardMs === undefined) return;
+    const { nowMs } = this.#context;
+    const session = this.#session;
+    const hasLeft = session !== undefined && session.siteId !== home?.siteId;
+    if (hasLeft) session.line?.send({ type: 'left' });
+    if (home === undefined || hasLeft || !this.#decisions.mayLead()) return this.#stop();
+    this.#heardMs ??= nowMs;
+    this.#recordLine(home, this.#heardMs);
+    if (session?.line !== undefined) this.#serve(home, session, session.line);
+    else if (session === undefined && nowMs >= this.#dialAtMs) this.#dial(home);
+    else if (session && nowMs - session.dialledMs >= siteLimits.dialMsMax) this.#close('home did not answer the dial');
+  }
+
+  #stop(): void {
+    this.#close(undefined);
+    this.#heardMs = undefined;
+    this.#failures = 0;
+    this.#dialAtMs = 0;
+  }
+
+  /** A change of leader on either side takes less than `silentMs`, and so does not count as a cut. */
+  #recordLine({ siteId, isConnected }: Home, heardMs: number): void {
+    const isSilent = this.#context.nowMs - heardMs >= siteLimits.silentMs;
+    if (isConnected ? !isSilent : isSilent || this.#session?.receipt === undefined) return;
+    const line = { siteId, isConnected: !isConnected, sinceMs: wallMsAt(this.#context, heardMs) };
+    this.#decisions.proposeOnce('home', 'line', { kind: 'homeLine', ...line });
+  }
+
+  #dial({ siteId, credentials, addresses }: Home): void {
+    const { start, nowMs, out } = this.#context;
+    const link = `${start}-home-${this.#dials}`;
+    const told = { serial: 0, atMs: Number.NEGATIVE_INFINITY, cursor: 0, index: -1, status: '' };
+    this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0 };
+    out.push({ type: 'dialHome', link, attempt: this.#dials, siteId, credentials, addresses });
+    this.#dials += 1;
+  }
+
+  #close(reason: string | undefined): void {
+    const link = this.#session?.link;
+    if (link === undefined) return;
+    this.#context.out.push({ type: 'closeLink', link });
+    this.onClosed(link, reason);
+  }
+
+  onOpened(link: string): void {
+    if (this.#session?.link === link) this.#session.line = new Line(this.#context, link);
+    else this.#context.out.push({ type: 'closeLink', link });
+  }
+
+  onClosed(link: string, reason: string | undefined): void {
+    if (this.#session?.link !== link) return;
+    const { nowMs, random } = this.#context;
+    this.#session = undefined;
+    this.lastError = reason;
+    this.#failures += 1;
+    // With jitter, so that the sites of a home that comes back do not all dial at once.
+    this.#dialAtMs = nowMs + delayAfter(this.#failures, dialPauses) * (0.5 + random() / 2);
+  }
+
+  #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
+    if (line.isSilent) return this.#close(`home was silent for ${siteLimits.silentMs / 1_000} s`);
+    // An intent on its way to the log would make the cursor in the account wrong.
+    const maySend = session.isAnswered && this.#decisions.countProposed('homeIntent') === 0;
+    if (maySend && this.#hasNews(home, session)) this.#sendAccount(home, session, line);
+    line.pingIfQuiet();
+  }
+
+  #hasNews({ cursor }: Home, { told, isPoked, receipt }: Session): boolean {
+    if (isPoked || cursor !== told.cursor || this.#context.nowMs - told.atMs >= siteLimits.heartbeatMs) return true;
+    return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
+  }
+
+  #sendAccount(home: Home, session: Session, line: Line<SiteFrame>): void {
+    const { nowMs, out } = this.#context;
+    const { state } = this.#decisions;
+    const { told, receipt } = session;
+    const { cursor } = home;
+    const outcomesFrom = Math.max((receipt?.settled ?? 0) + 1, home.outcomes[0]?.number ?? 1);
+    const outcomes = home.outcomes.filter(({ number }) => number >= outcomesFrom);
+    const events = state.home.eventsAfter(receipt?.eventsSettled ?? 0);
+    const status = this.#changedStatus(home, told);
+    Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor });
+    session.isAnswered = false;
+    session.isPoked = false;
+    const load = loadOfSite(state, this.#init.loads);
+    const { serial } = told;
+    line.send({
+      type: 'account',
+      account: { serial, cluster: out.cluster, cursor, outcomes, outcomesFrom, ...events, status, load },
+    });
+  }
+
+  #changedStatus(home: Home, told: Session['told']): SiteStatus | undefined {
+    const { state, decidedIndex } = this.#decisions;
+    if (told.index === decidedIndex) return undefined;
+    const status = statusOfSite(state, home, (agent) => this.#init.views.agent(agent));
+    const before = told.status;
+    told.index = decidedIndex;
+    told.status = JSON.stringify(status);
+    return told.status === before ? undefined : status;
+  }
+
+  onFrame(link: string, bytes: Uint8Array): void {
+    const session = this.#session;
+    const home = this.#decisions.state.home.record;
+    if (session?.link !== link || session.line === undefined || home?.siteId !== session.siteId) return;
+    const frame = decodeFrame<HomeFrame>(bytes, homeFrames);
+    if (typeof frame === 'string') return this.#close(frame);
+    if (frame?.type === 'receipt') this.#onReceipt(session, frame.receipt);
+    else if (frame?.type === 'poke') session.isPoked = true;
+    else if (frame?.type === 'call') this.#onCall(home, session, frame);
+    else if (frame?.type === 'removed')
+      this.#decisions.proposeOnce('home', 'removed', { kind: 'homeRemoved', siteId: home.siteId });
+    session.line.heardMs = this.#context.nowMs;
+    if (session.receipt !== undefined) this.#heardMs = this.#context.nowMs;
+  }
+
+  #onReceipt(session: Session, receipt: Receipt): void {
+    if (session.isAnswered) return this.#close('home sent a receipt for no account');
+    const { siteId } = session;
+    const { settled, eventsSettled: through, intents } = receipt;
+    session.isAnswered = true;
+    session.receipt = { ...receipt, intents: [] };
+    this.#failures = 0;
+    this.lastError = undefined;
+    if (through >= this.#decisions.state.home.eventsFrom)
+      this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
+    // An intent that the log does not take comes again with the next receipt.
+    for (const intent of intents)
+      this.#decisions.proposeOnce('homeIntent', intent.id, {
+        kind: 'homeIntent',
+        siteId,
+        settled,
+        ...this.#vet(intent),
+      });
+  }
+
+  /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */
+  #vet(intent: Intent): { intent: Intent; refusal?: string; builtin?: string | undefined } {
+    const { order } = intent;
+    const wrong = checkOrder(order);
+    if (wrong !== undefined) {
+      const refusal = `the site's program cannot read the order: it has a wrong ${wrong}`;
+      return { intent: { ...intent, order: { kind: 'delete', name: '' } }, refusal };
+    }
+    if (order.kind !== 'deploy') return { intent };
+    if (mixOf(order.strategy, strategies) === undefined)
+      return { intent, refusal: `the site has no strategy ${order.strategy}` };
+    return { intent, builtin: this.#init.builtinTypes?.get(order.agentType) };
+  }
+
+  #onCall(home: Home, session: Session, { id, call }: { id: number; call: SiteCall }): void {
+    const { callsMax: max } = siteLimits;
+    const answer = (outcome: CallOutcome): void => {
+      const bytes = encodeFrame({ type: 'answer', id, outcome });
+      const { answerBytesMax: bytesMax } = limits;
+      if (bytes.byteLength > bytesMax) return answer(refusal(errors.answerTooLarge({ bytesMax })));
+      session.calls -= 1;
+      if (this.#session === session) session.line?.sendBytes(bytes);
+    };
+    session.calls += 1;
+    if (session.calls > max) return answer(refusal(errors.backlogFull({ what: 'calls of home at the site', max })));
+    answerCall(call, { context: this.#context, decisions: this.#decisions, home, ask: this.#init.ask }, answer);
+  }
+}

@@ -1,0 +1,44 @@
+import type { AgentView } from '../interface/operation.ts';
+import type { LoadBoard } from '../membership/load-board.ts';
+import type { SiteAgent, SiteLoad, SiteStatus } from '../model/sites/account.ts';
+import type { Home } from '../model/sites/home.ts';
+import { siteLimits } from '../model/sites/limits.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
+
+/** What a site tells its home of its nodes, and of home's agents. */
+export function statusOfSite(
+  state: ClusterState,
+  { allow }: Home,
+  viewOf: (agent: string) => AgentView | undefined,
+): SiteStatus {
+  const members = state.members.values().filter(({ membership }) => membership !== 'left');
+  const nodes = members.map(({ profile, membership }) => ({ name: profile.name, isAlive: membership === 'alive' }));
+  const views = [...state.home.agents].flatMap((agent) => viewOf(agent) ?? []);
+  const groups = [...state.home.groups].flatMap((group) => state.groups.get(group) ?? []);
+  return {
+    nodes: nodes.take(siteLimits.nodesMax).toArray(),
+    agents: views.slice(0, siteLimits.agentsMax).map((view) => siteAgent(state, view)),
+    groups: groups.map(({ group, agentType, replicas }) => ({ group, type: agentType, replicas })),
+    allow,
+  };
+}
+
+function siteAgent(state: ClusterState, view: AgentView): SiteAgent {
+  const { id, type, status, hostName: node, epoch, version = 1 } = view;
+  const { group, gaveWay } = state.agents.get(id) ?? {};
+  // The reason of a preemption names an agent of the owner.
+  const why = gaveWay === undefined ? (view.crashLoop?.reason ?? view.reason) : 'it was preempted';
+  const reason = status === 'active' ? undefined : why.slice(0, siteLimits.textLengthMax);
+  return { id, type, status, node, epoch, version, group: group?.name, reason };
+}
+
+export function loadOfSite(state: ClusterState, loads: LoadBoard): SiteLoad {
+  const all = state.alive().flatMap(({ node }) => loads.of(node) ?? []);
+  const sum = (field: keyof SiteLoad): number => all.reduce((total, load) => total + load[field], 0);
+  return {
+    cpu: sum('cpu'),
+    memoryBytes: sum('memoryBytes'),
+    tasksPerS: sum('tasksPerS'),
+    queueDepth: sum('queueDepth'),
+  };
+}

@@ -1,0 +1,43 @@
+import type { EventOf } from '../interface/event.ts';
+import { HomeLink, type HomeLinkInit } from './home-link.ts';
+import { SiteAccounts } from './site-accounts.ts';
+import { SiteLinks } from './site-links.ts';
+
+/** The parts of a node that deal with remote sites. A cluster may be a home and a site at once. None sets a timer. */
+export class Sites {
+  readonly home: HomeLink;
+  readonly links: SiteLinks;
+  readonly accounts: SiteAccounts;
+
+  constructor(init: HomeLinkInit) {
+    const { context, decisions, ask } = init;
+    this.home = new HomeLink(init);
+    this.links = new SiteLinks(context, decisions.state, ask);
+    this.accounts = new SiteAccounts(context, decisions);
+  }
+
+  /** Called after every event, and again after what it has led to. */
+  reconcile(): void {
+    this.home.reconcile();
+    this.links.reconcile();
+  }
+
+  tick(): void {
+    this.links.tick();
+    this.accounts.tick();
+  }
+}
+
+/** Handlers of the events about links. Each part ignores the links that are not its own. */
+export const linkEvents = (sites: () => Sites) => ({
+  linkOpened: ({ link }: EventOf<'linkOpened'>) => sites().home.onOpened(link),
+  linkAccepted: ({ link, siteId }: EventOf<'linkAccepted'>) => sites().links.onAccepted(link, siteId),
+  linkFrame({ link, bytes }: EventOf<'linkFrame'>) {
+    sites().home.onFrame(link, bytes);
+    sites().links.onFrame(link, bytes);
+  },
+  linkClosed({ link, reason }: EventOf<'linkClosed'>) {
+    sites().home.onClosed(link, reason);
+    sites().links.onClosed(link);
+  },
+});
