@@ -18,7 +18,14 @@ ENV NODE_ENV=production \
 USER 1000:1000
 WORKDIR /opt/conclave
 EXPOSE 7000 8000
+VOLUME /data
 STOPSIGNAL SIGTERM
+# Node is the only program that every base has, and each check starts it anew, so checks are rare. They ask whether the
+# node lives: tools that replace unhealthy containers must leave alone a node that only waits for a majority.
+HEALTHCHECK --interval=60s --timeout=20s --retries=2 CMD ["/usr/local/bin/node", "-e", "const { env } = process; \
+require(env.CONCLAVE_HTTPS === 'on' || env.CONCLAVE_TLS_CERT_FILE ? 'https' : 'http').get( \
+{ host: env.CONCLAVE_ADMIN_HOST, port: env.CONCLAVE_ADMIN_PORT, path: '/health/live', rejectUnauthorized: false }, \
+({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
 # The young generation of the heap is small and collected by one thread: pauses are half as long as with 16 MB, it does
 # not grow while a node is idle, and on few cores the collector does not wait for helper threads.
 ENTRYPOINT ["/usr/local/bin/node", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/node.mjs"]

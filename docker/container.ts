@@ -123,6 +123,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
     CONCLAVE_JOIN: join.map((other) => addressOf(cluster, other)).join(','),
     CONCLAVE_EXPECT: String(expect),
+    CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
     CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,
     ...(plan.hasCertificate && {
@@ -168,7 +169,8 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
       ReadonlyRootfs: true,
       CapDrop: ['ALL'],
       SecurityOpt: ['no-new-privileges'],
-      RestartPolicy: { Name: 'no' },
+      // A node comes back after a crash or a reboot, but not after `kill` or `stop`.
+      RestartPolicy: { Name: 'unless-stopped' },
       LogConfig: { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '2' } },
       NetworkMode: adminNetworkOf(cluster),
     },
@@ -209,7 +211,12 @@ export function fileArchive(name: string, text: string): NodeJS.ReadableStream {
   return pack as unknown as NodeJS.ReadableStream;
 }
 
-const states: Record<string, NodeState> = { created: 'created', running: 'running', paused: 'paused' };
+const states: Record<string, NodeState> = {
+  created: 'created',
+  running: 'running',
+  restarting: 'running',
+  paused: 'paused',
+};
 
 /** Converts a listed container to a node; `undefined` for a container without our labels. */
 export function readContainer(info: ContainerInfo): FleetNode | undefined {

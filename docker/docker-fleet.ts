@@ -13,7 +13,6 @@ import {
   labels,
   networkOf,
   nodeNameOf,
-  readContainer,
   readLogFrames,
   secretsArchive,
   volumeOf,
@@ -44,6 +43,7 @@ import { findNodeEngine } from './node-engine.ts';
 import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
 import { inParallel } from './parallel.ts';
 import { explainRefusal } from './refusal.ts';
+import { readNodes } from './restart-policy.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
 
 /** The host name at which agent containers of the earlier system look for their manager. */
@@ -149,6 +149,8 @@ class ContainerFleet implements DockerFleet {
     const notices = new Set<string>();
     try {
       const address = await findAdminAddress(this.engine);
+      // The container of a held node runs, and has its ports.
+      for (const { name } of refused) await this.stop(name);
       await checkPorts(portFirst, missing, present.length > 0, address.isThisMachine);
       const peerBind = await findPeerBind(hostSettings, missing, address);
       const keptText = await this.#describeKept(kept, missing.length);
@@ -219,7 +221,7 @@ class ContainerFleet implements DockerFleet {
   /** Lists what exists of this cluster, and reads the settings that its nodes share. */
   async #survey() {
     const { infos, networks, ...others } = await this.#find();
-    const present = readNodes(infos);
+    const present = await readNodes(this.engine, infos);
     const founders = Math.max(0, ...infos.map((info) => Number(info.Labels[labels.expect] ?? 0)));
     const used = Number(infos[0]?.Labels[labels.portFirst] ?? 0);
     const { portFirst } = this.#options;
@@ -461,7 +463,7 @@ class ContainerFleet implements DockerFleet {
   }
 
   async list(): Promise<FleetNode[]> {
-    return readNodes(await this.#infos());
+    return readNodes(this.engine, await this.#infos());
   }
 
   async #container(name: string) {
@@ -477,7 +479,11 @@ class ContainerFleet implements DockerFleet {
   }
 
   async start(node: string): Promise<void> {
-    await unlessStatus((await this.#container(node)).start(), 304);
+    const { handle, state } = findNode(await this.list(), node);
+    const container = this.engine.getContainer(handle);
+    // The container of a held node runs.
+    if (state === 'exited') await unlessStatus(container.stop(), 304);
+    await unlessStatus(container.start(), 304);
   }
 
   async putDataFile(node: string, name: string, text: string): Promise<void> {
@@ -530,7 +536,9 @@ class ContainerFleet implements DockerFleet {
       unlessStatus(engine.getContainer(Id).remove({ force: true }), 404),
     );
     const agents = await this.#agentContainers();
-    await inParallel(agents, inFlightMax, (Id) => unlessStatus(engine.getContainer(Id).remove({ force: true }), 404));
+    await inParallel(agents, inFlightMax, (Id) =>
+      unlessStatus(engine.getContainer(Id).remove({ force: true, v: true }), 404),
+    );
     await inParallel(volumes, inFlightMax, ({ Name }) => unlessStatus(engine.getVolume(Name).remove(), 404));
     await inParallel(networks, 1, ({ Id }) => unlessStatus(engine.getNetwork(Id).remove(), 404));
     const used = infos.map(({ Image }) => Image);
@@ -588,11 +596,6 @@ async function readFileNamedBy(variable: string, content: string): Promise<Uint8
       `${variable} names a file that cannot be read (${error.message}). Nothing was changed. Name one with ${content}.`,
     );
   });
-}
-
-function readNodes(infos: Parameters<typeof readContainer>[0][]): FleetNode[] {
-  const nodes = infos.map(readContainer).filter((node) => node !== undefined);
-  return nodes.sort((a, b) => a.number - b.number);
 }
 
 function describeUp(count: number, created: number, revived: readonly string[]): string {

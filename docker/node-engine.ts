@@ -124,6 +124,7 @@ async function tryOut(
       throw new Error(said.trim().slice(0, 500) || 'the container that tested it printed nothing');
     return { answer: JSON.parse(line) as Answer, warnings };
   } finally {
-    await container.remove({ force: true });
+    // The image declares a volume, so the engine has made an anonymous one.
+    await container.remove({ force: true, v: true });
   }
 }

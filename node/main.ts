@@ -23,6 +23,7 @@ import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from './
 import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
+import { holdAfterFailure } from './failure-hold.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
@@ -633,6 +634,7 @@ const log = pino({ base: null }, lines);
 const waitLog = new WaitLog((text) => log.warn(text));
 process.on('unhandledRejection', (error) => fail(error, log));
 try {
+  await holdAfterFailure(process.env, log);
   const environment = readEnvironment(process.env);
   log.level = environment.logLevel;
   await run(environment, log);

@@ -63,7 +63,7 @@ async function startBare(bench: Bench, image: string, i: number): Promise<number
   const network = await engine.createNetwork({ Name: name, Internal: true });
   const made: string[] = [];
   const close = bench.scratch.defer(async () => {
-    await Promise.all(made.map((id) => engine.getContainer(id).remove({ force: true })));
+    await Promise.all(made.map((id) => engine.getContainer(id).remove({ force: true, v: true })));
     await network.remove();
   });
   const startOne = async (): Promise<void> => {

@@ -101,7 +101,11 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     expect(text).not.toContain(key);
     expect(text).not.toContain('BEGIN');
     expect(text).toContain('"uid":1000');
-    expect(seen.HostConfig).toMatchObject({ CapDrop: ['ALL'], ReadonlyRootfs: true, RestartPolicy: { Name: 'no' } });
+    expect(seen.HostConfig).toMatchObject({
+      CapDrop: ['ALL'],
+      ReadonlyRootfs: true,
+      RestartPolicy: { Name: 'unless-stopped' },
+    });
     expect(seen.Config.Labels).toMatchObject({ [labels.node]: 'node-1', 'autogen.agent.capable': 'true' });
   });
 
@@ -202,7 +206,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       await expect(own.inspect()).rejects.toMatchObject({ statusCode: 404 });
       expect((await others.inspect()).Id).toBe(others.id);
     } finally {
-      await others.remove();
+      await others.remove({ v: true });
     }
   });
 
@@ -307,7 +311,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       expect(await leftovers(fleet.engine, name)).toEqual([]);
       expect(await refused.home.secrets()).toBeUndefined();
     } finally {
-      await blocker.remove();
+      await blocker.remove({ v: true });
     }
   });
 

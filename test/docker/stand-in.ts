@@ -11,9 +11,18 @@ const program = `
 import { createServer as createHttp } from 'node:http';
 import { createServer, connect } from 'node:net';
 import { createPublicKey, verify } from 'node:crypto';
-import { existsSync, readFileSync, writeFileSync, mkdirSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync, mkdirSync } from 'node:fs';
 const env = process.env;
 mkdirSync(env.CONCLAVE_DATA, { recursive: true });
+const failedFile = env.CONCLAVE_DATA + '/failed';
+if (existsSync(failedFile)) {
+  const held = Number(readFileSync(failedFile, 'utf8'));
+  rmSync(failedFile);
+  process.on('SIGTERM', () => process.exit(held));
+  console.log(JSON.stringify({ time: Date.now(), held }));
+  await new Promise(() => setInterval(() => {}, 1e6));
+}
+if (env.CONCLAVE_ON_FAILURE === 'hold') process.on('exit', (code) => code !== 0 && writeFileSync(failedFile, String(code)));
 const bootFile = env.CONCLAVE_DATA + '/boot';
 const boot = existsSync(bootFile) ? Number(readFileSync(bootFile, 'utf8')) + 1 : 1;
 writeFileSync(bootFile, String(boot));

@@ -115,7 +115,7 @@ describeWithDocker('containers with one alias', () => {
         HostConfig: { NetworkMode: Name },
         NetworkingConfig: { EndpointsConfig: { [Name]: { Aliases: ['nodes'] } } },
       });
-      onTestFinished(() => container.remove({ force: true }));
+      onTestFinished(() => container.remove({ force: true, v: true }));
       await container.putArchive(secretsArchive(secrets), { path: '/data' });
       await container.start();
       return container;

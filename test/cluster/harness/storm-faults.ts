@@ -88,10 +88,22 @@ export class Storm {
     }
     await Promise.all(this.#mending);
     if (this.#failed !== undefined) throw this.#failed;
+    await this.#checkNoCrash();
+  }
+
+  /** The engine restarts a node that crashes, which would hide the crash. A fault that starts the node resets the count. */
+  async #checkNoCrash(): Promise<void> {
+    const { testbed } = this.#weather;
+    if (testbed.fleet.kind !== 'docker') return;
+    for (const { name, handle } of await testbed.fleet.list()) {
+      const { RestartCount } = await testbed.docker.engine.getContainer(handle).inspect();
+      if (RestartCount > 0) throw new Error(`${name} has ended by itself`);
+    }
   }
 
   async #strike(): Promise<void> {
     const { testbed, say } = this.#weather;
+    await this.#checkNoCrash();
     const status = await testbed.status();
     const kind = this.#draw(isWhole(status, testbed.nodes.length));
     const leader = status.leader?.name ?? '';
