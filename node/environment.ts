@@ -16,11 +16,13 @@ import {
 import type { Profile } from './core/wire/message.ts';
 import { readDiscovery } from './discovery-settings.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
+import { readExpect } from './founder-settings.ts';
 import { type AdminSettings, readAdmin } from './https-settings.ts';
 import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from './peer-address.ts';
 import { readRegistrantNetworks } from './registrant-settings.ts';
+import { stopTimeoutSDefault } from './stop-settings.ts';
 import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
@@ -82,6 +84,8 @@ export interface Environment extends AdminSettings {
   /** The networks in which this node may call registered containers. */
   registrantNetworks: string[];
   onDamage: OnDamage;
+  /** Time from a request to stop until the process has ended at the latest. */
+  stopTimeoutS: number;
   logLevel: LogLevel;
   /** The variables for traces, unchecked; undefined without the address of a collector. */
   tracingVariables: Variables | undefined;
@@ -271,14 +275,15 @@ export function readEnvironment(given: Variables): Environment {
   };
   const addresses = (name: string, otherwise: string, kind: AddressKind): string[] =>
     readAddresses(name, list(name, otherwise), kind);
+  const name = checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname())));
   return {
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
-    name: checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname()))),
+    name,
     listen: addresses('CONCLAVE_LISTEN', '/ip4/0.0.0.0/tcp/7000', listened),
     announce: addresses('CONCLAVE_ANNOUNCE', '', announced).slice(0, 8),
     join: addresses('CONCLAVE_JOIN', '', joined),
     dnsServers: addresses('CONCLAVE_DNS_SERVERS', '', dnsServer),
-    expect: whole('CONCLAVE_EXPECT', 0, 0, 1_000),
+    expect: readExpect(name, list('CONCLAVE_FOUNDERS'), whole('CONCLAVE_EXPECT', 0, 0, 1_000)),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
     timeoutProfile: oneOf('CONCLAVE_TIMEOUTS', timeoutProfileNames, 'lan'),
@@ -296,6 +301,7 @@ export function readEnvironment(given: Variables): Environment {
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
     registrantNetworks: readRegistrantNetworks(text('CONCLAVE_REGISTRANT_NETWORKS', '')),
     webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
+    stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
     tracingVariables: tracingVariablesIn(variables),

@@ -23,6 +23,8 @@ export function readInvitationSettings(
   if (keyFile !== undefined) throw wrong(`excludes ${keyFile}: an invited node gets its keys from the cluster`);
   if (Number(text('CONCLAVE_EXPECT', '0')) > 0)
     throw wrong('excludes CONCLAVE_EXPECT: an invited node founds no cluster');
+  if (text('CONCLAVE_FOUNDERS', '') !== '')
+    throw wrong('excludes CONCLAVE_FOUNDERS: an invited node founds no cluster');
   const directory = join(text('CONCLAVE_DATA', ''), 'invited');
   const networkKey = join(directory, 'network.key');
   return { file, files: { directory, networkKey, tokenPublicKey: join(directory, 'token-public.pem') } };

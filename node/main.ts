@@ -59,6 +59,7 @@ import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
+import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
 import { loadStrategies } from './strategy-modules.ts';
 import { WaitLog } from './wait-log.ts';
 import { readWebhookKeys } from './webhook-settings.ts';
@@ -90,8 +91,8 @@ const exitCodes = {
 let announceEnd: ((code: number, reason: string) => Promise<void>) | undefined;
 /** Timer that ends a node whose shutdown takes too long. */
 let lastMoment: NodeJS.Timeout | undefined;
-/** Time of the stop request on the monotonic clock. */
-let askedAtMs: number | undefined;
+/** Time on the monotonic clock by which a node that was asked to stop has to be gone. */
+let goneByMs: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
 let discovery: Discovery | undefined;
@@ -312,6 +313,7 @@ const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> =
   votersMax: environment.voters,
   leaseReads: environment.leaseReads,
   timeoutProfile: environment.timeoutProfile,
+  ...stopSettingsOf(environment.stopTimeoutS),
   inboxSource: parts.inboxSource,
   webhookLevel: environment.webhook?.level,
 });
@@ -368,7 +370,7 @@ function createHost(
       webhookSender?.onReport(report);
       if (report.kind === 'stopUndone') {
         clearTimeout(lastMoment);
-        askedAtMs = undefined;
+        goneByMs = undefined;
       }
       logReport(report, log);
     },
@@ -524,7 +526,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   const exit: Exit = (code, reason) => {
     log[code === 0 ? 'info' : 'error']({ code, reason }, 'ending');
-    const leftMs = askedAtMs === undefined ? agentsEndWithinMs : askedAtMs + goneWithinMs - performance.now();
+    const leftMs = goneByMs === undefined ? agentsEndWithinMs : goneByMs - performance.now();
     const agentsMs = Math.min(agentsEndWithinMs, leftMs - endWithinMs);
     setTimeout(() => {
       void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
@@ -546,13 +548,13 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   if (rejoin !== undefined) reportEvent('storeDamaged', rejoin.text, { reason: rejoin.reason, aside: rejoin.aside });
   server = await openServer(environment, parts, host, reports, log);
   leave = () => {
-    askedAtMs ??= performance.now();
+    goneByMs ??= performance.now() + goneWithinMs + extraStopMs(environment.stopTimeoutS);
     host.dispatch({ type: 'stop' });
     clearTimeout(lastMoment);
     lastMoment = setTimeout(() => {
       host.announceEnd(0, 'it was asked to stop, and its drain was not done in time');
       exit(0, 'not waiting longer');
-    }, leaveWithinMs).unref();
+    }, leaveWithinMs + extraStopMs(environment.stopTimeoutS)).unref();
   };
   await server.listen({ host: environment.adminHost, port: environment.adminPort });
   await host.start();

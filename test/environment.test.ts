@@ -38,6 +38,8 @@ const wrong: [string, string, RegExp][] = [
   ['CONCLAVE_VOTERS', '9', /is "9", not a whole number from 3 to 7/],
   ['CONCLAVE_EARLIER_API', 'true', /is "true", not one of off, on/],
   ['CONCLAVE_LEASE_READS', 'yes', /is "yes", not one of/],
+  ['CONCLAVE_STOP_TIMEOUT', '9', /is "9", not a whole number from 10 to 86400/],
+  ['CONCLAVE_FOUNDERS', 'a,b c', /has "b c", not up to 63 letters/],
   ['CONCLAVE_ON_DAMAGE', 'ignore', /is "ignore", not one of rejoin, stop/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example/', /has "https:\/\/a.example\/", not the scheme/],
   ['CONCLAVE_CORS_ORIGINS', 'https://a.example,*', /has "\*"/],
@@ -188,4 +190,10 @@ describe('the resources of a node', () => {
   ])('%s=%s is refused with its name', (name, value) => {
     expect(() => readEnvironment({ ...needed, [name]: value })).toThrow(name);
   });
+});
+
+test('only the nodes that CONCLAVE_FOUNDERS names found a cluster', () => {
+  const expectOf = (founders: string): number => readEnvironment({ ...needed, CONCLAVE_FOUNDERS: founders }).expect;
+  expect([expectOf('m,n,o'), expectOf('n,n'), expectOf('a,b,c')]).toEqual([3, 1, 0]);
+  expect(problemWith({ CONCLAVE_FOUNDERS: 'n', CONCLAVE_EXPECT: '1' })).toMatch(/excludes CONCLAVE_EXPECT/);
 });
