@@ -19,6 +19,7 @@ import { allRoutes } from './routes/all-routes.ts';
 import { type CallContainer, createHub } from './routes/hub/hub.ts';
 import { proxyBase, proxyRoutes } from './routes/hub/proxy-routes.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
+import { Settling } from './routes/orchestration/settling.ts';
 import { noDiscovery } from './routes/registrants/discovery-routes.ts';
 import type { Api, Route } from './routes/route.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from './streams/event-stream.ts';
@@ -138,6 +139,7 @@ function servicesOf(init: ServerInit): Api {
     hub: createHub(init.self, init.callContainer),
     ask,
     nodeName,
+    settling: new Settling(init.self, ask),
     isRevoked,
     reports,
     ready,

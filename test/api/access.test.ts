@@ -34,7 +34,7 @@ async function allowedFor(token: string): Promise<string[]> {
 }
 
 /** Written out, so that a new route fails here until somebody has chosen its role. */
-const open = ['GET /health/live', 'GET /health/ready', 'GET /openapi.json'];
+const open = ['GET /health/live', 'GET /health/ready', 'GET /health/settled', 'GET /openapi.json'];
 const read = [
   'GET /metrics',
   'GET /status',
@@ -42,6 +42,7 @@ const read = [
   'GET /nodes/:node',
   'GET /nodes/:node/drain',
   'GET /rebalance',
+  'GET /demand',
   'GET /timeouts',
   'GET /agents',
   'GET /agents/:agent',

@@ -235,6 +235,7 @@ export const counts: CountsView = {
   agents: { pending: 1, recovering: 0, active: 2, crash_looping: 0 },
   registrants: { registering: 0, active: 1, inactive: 0 },
   replicasMissing: 3,
+  waitingForRoom: 1,
   webhook: { waiting: 5, ageMs: 1_500 },
   log: {
     entries: 40,
@@ -365,6 +366,7 @@ const defaults: Required<Answers> = {
   redeemInvitation: () => ({ invitedBy: 'operator', mayVote: true }),
   audit: () => ({ entries: [], gapThrough: 0 }),
   rebalance: () => rebalanceView(),
+  settling: () => ({ waitsFor: '' }),
   accounts: () => [],
   addAccount: ({ account }) => [{ ...account, changedMs: 1_000 }],
   setAccountPassword: () => [],

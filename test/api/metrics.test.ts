@@ -32,6 +32,7 @@ describe('GET /metrics', () => {
     expect(await valuesOf('conclave_agents')).toEqual({ pending: 1, recovering: 0, active: 2, crash_looping: 0 });
     expect(await valuesOf('conclave_agents_here')).toEqual({ '': 1 });
     expect(await valuesOf('conclave_replicas_missing')).toEqual({ '': 3 });
+    expect(await valuesOf('conclave_agents_waiting_for_room')).toEqual({ '': 1 });
     expect(await valuesOf('conclave_term')).toEqual({ '': 7 });
     expect(await valuesOf('conclave_log_size_bytes')).toEqual({ '': 9_000 });
     expect(await valuesOf('conclave_snapshot_size_bytes')).toEqual({ '': 700 });

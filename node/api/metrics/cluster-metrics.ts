@@ -55,6 +55,11 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
     byState('conclave_nodes', 'Nodes by state, as this node sees them', countNodes(nodes)),
     gauge('conclave_voters', 'Nodes that vote', nodes.filter(({ voter }) => voter).length),
     byState('conclave_agents', 'Agents by state', agents),
+    gauge(
+      'conclave_agents_waiting_for_room',
+      'Agents that wait, and that a further node would take',
+      counts.waitingForRoom,
+    ),
     byState('conclave_registrants', 'Containers that registered or were found, by state', counts.registrants),
     gauge('conclave_agents_here', 'Agents on this node', own?.agents ?? 0),
     gauge('conclave_tasks_waiting', 'Tasks that wait for the agents on this node', own?.load?.queueDepth ?? 0),

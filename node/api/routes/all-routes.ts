@@ -18,6 +18,8 @@ import { kvRoutes } from './kv-routes.ts';
 import { metricsRoutes } from './metrics-routes.ts';
 import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
+import { demandRoutes } from './orchestration/demand-routes.ts';
+import { settledRoutes } from './orchestration/settled-routes.ts';
 import { planRoutes } from './plan-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
 import { discoveryRoutes } from './registrants/discovery-routes.ts';
@@ -32,7 +34,9 @@ import { typeRoutes } from './type-routes.ts';
 /** Every route but those for the values of keys (`kvRoutes`). */
 export const allRoutes: readonly Route[] = [
   ...healthRoutes,
+  ...settledRoutes,
   ...metricsRoutes,
+  ...demandRoutes,
   ...nodeRoutes,
   ...removalRoutes,
   ...invitationRoutes,

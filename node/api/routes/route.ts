@@ -14,6 +14,7 @@ import type { ReportSource } from '../streams/report-log.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
+import type { Settling } from './orchestration/settling.ts';
 
 /** The keys of a node, which change while it runs. */
 export interface ApiKeys {
@@ -45,6 +46,7 @@ export interface Api {
   taskStreams: TaskStreams;
   tickets: EventTickets;
   hub: Hub;
+  settling: Settling;
   keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean;

@@ -123,6 +123,7 @@ export type Operation =
   | RemovalOperation
   /** Reads how evenly the agents are spread and what the leader is doing about it. */
   | { type: 'rebalance'; consistency: 'leader' }
+  | { type: 'settling'; node: NodeId; consistency: 'leader' }
   | { type: 'orderRebalance'; wish: RebalanceWish }
   | { type: 'timeouts'; consistency: 'leader' }
   | { type: 'setTimeouts'; profile: TimeoutProfile }
@@ -411,6 +412,8 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   agents: Record<AgentView['status'], number>;
   /** Replicas of agent states that are wanted and have no node, or a node that is not alive. */
   replicasMissing: number;
+  /** Agents that wait, and that a further node would take. */
+  waitingForRoom: number;
   registrants: Record<RegistrantState, number>;
   log: LogCounts;
   /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
@@ -460,6 +463,8 @@ export interface Results extends HubResults, RegistrantResults, RestoreResults, 
   plan: Plan;
   applyPlan: PlanApplied;
   rebalance: RebalanceView;
+  /** What a node still has to receive since its start; empty when it has settled. */
+  settling: { waitsFor: string };
   orderRebalance: RebalanceView;
   timeouts: TimeoutsView;
   setTimeouts: TimeoutsView;

@@ -254,6 +254,11 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     result: decisions.state.trail.page(filter, limit),
   })),
   rebalance: query(check.checkLeaderQuery, 'leader', (_, { views }) => ({ ok: true, result: views.rebalance() })),
+  settling: query(
+    (f) => check.checkNode(f) ?? check.checkLeaderQuery(f),
+    'leader',
+    ({ node }, { views }) => ({ ok: true, result: { waitsFor: views.whyUnsettled(node) ?? '' } }),
+  ),
   plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
   kvGet: {
     ...query<'kvGet'>(check.checkKvGet, 'leader', ({ key }, { decisions }) => getKv(decisions.state, key)),

@@ -6,6 +6,7 @@ import type { LossDelay } from '../controllers/loss-delay.ts';
 import type { PlanController } from '../controllers/plan-controller.ts';
 import type { Rebalancer } from '../controllers/rebalancer.ts';
 import type { RolloutController } from '../controllers/rollout-controller.ts';
+import { whyUnsettled } from '../controllers/settling.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import type {
@@ -33,6 +34,7 @@ import type { TypeView } from '../model/rollout.ts';
 import { engineDownText, explanationOf, type Pending } from '../placement/explanation.ts';
 import type { Health } from '../placement/health.ts';
 import { lacksEngine } from '../placement/placement.ts';
+import { countWaitingForRoom } from '../placement/room-wait.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
 import { priorityOf } from '../state-machine/priority.ts';
@@ -134,6 +136,7 @@ export class Views {
         return status === 'active' ? (this.#withoutEngine(agent)?.status ?? status) : status;
       }),
       replicasMissing: this.#census.missingReplicas(),
+      waitingForRoom: countWaitingForRoom(state),
       registrants: state.registrants.countByState(),
       log: counter.counts(raft),
       webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
@@ -167,6 +170,10 @@ export class Views {
     if (id === '') return undefined;
     const profile = this.#decisions.state.members.get(id)?.profile;
     return { id, name: profile?.name ?? '', admin: profile?.admin ?? '', term: this.#decisions.raft.term };
+  }
+
+  whyUnsettled(node: NodeId): string | undefined {
+    return whyUnsettled(this.#decisions.state, this.#holders, node);
   }
 
   rebalance(): RebalanceView {

@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest';
+import { nodeView } from './fake-node.ts';
+import { Served } from './served.ts';
+
+const served = new Served('/api/v1/cluster');
+const settled = async () => {
+  const answer = await served.server.inject('/health/settled');
+  return [answer.statusCode, answer.json().reason];
+};
+
+it('an autoscaler reads the number of agents that wait for room', async () => {
+  const answer = await served.send('GET', '/demand');
+  expect(answer.json()).toEqual({ agents_waiting_for_room: 1, agents_pending: 1, index: 42 });
+});
+
+it('a node has settled when the leader says so, and from then on whenever it is ready', async () => {
+  const { node } = served;
+  node.answers.settling = () => ({ waitsFor: 'an agent lacks a replica' });
+  const refusals = await Promise.all([settled(), settled(), settled()]);
+  expect(refusals).toEqual(Array(3).fill([503, 'an agent lacks a replica']));
+  expect(node.asked).toEqual([{ type: 'settling', node: nodeView(1).id, consistency: 'leader' }]);
+
+  node.answers.settling = () => ({ waitsFor: '' });
+  await expect.poll(settled, { timeout: 60_000 }).toEqual([200, '']);
+  node.asked.length = 0;
+  node.readiness = { ready: false, reason: 'it was asked to stop' };
+  expect(await settled()).toEqual([503, 'it was asked to stop']);
+  node.readiness = { ready: true, reason: '' };
+  expect([await settled(), node.asked]).toEqual([[200, ''], []]);
+});

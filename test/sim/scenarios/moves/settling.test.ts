@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest';
+import type { AgentView, Results } from '../../../../node/core/interface/operation.ts';
+import { stopSettingsOf } from '../../../../node/stop-settings.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+function waitsFor(cluster: Cluster, node: string): string {
+  const outcome = cluster.ask(cluster.leader, { type: 'settling', node, consistency: 'leader' });
+  return outcome.ok ? (outcome.result as Results['settling']).waitsFor : outcome.error.code;
+}
+
+/** Returns the reasons that the leader gave until the node had settled. */
+function untilSettled(cluster: Cluster, node: string): string[] {
+  const reasons = new Set<string>();
+  for (let tries = 0; tries < 3_000; tries++) {
+    const reason = waitsFor(cluster, node);
+    if (reason === '') return [...reasons];
+    reasons.add(reason);
+    cluster.world.runFor(5);
+  }
+  throw cluster.world.failure(`${node} does not settle: ${[...reasons].join('; ')}`);
+}
+
+const followers = ({ world, leader }: Cluster): string[] => world.nodes.filter((node) => node !== leader);
+
+test('a restarted node settles when it holds the replicas that were missing', () => {
+  const cluster = new Cluster('settling', { nodes: 3 }, { agents: 6 }).begin();
+  const { world } = cluster;
+  const [node = ''] = followers(cluster);
+  world.stop(node);
+  world.runUntil(() => world.host(node).state === 'off', 10_000, `${node} is gone`);
+  world.runFor(8_000);
+  world.restart(node);
+  expect(untilSettled(cluster, node)).toContainEqual(expect.stringMatching(/^an agent /));
+  const { result: agents } = cluster.ask(cluster.leader, { type: 'agents' }) as { result: AgentView[] };
+  expect(agents.map(({ status, holders }) => [status, holders.includes(node)])).toEqual(
+    Array(6).fill(['active', true]),
+  );
+  cluster.finish();
+});
+
+test('a node settles although another one is dead and an agent has no node', () => {
+  const cluster = new Cluster('settling degraded', { nodes: 5 }, { agents: 4 }).begin();
+  const { world } = cluster;
+  const [dead = '', node = ''] = followers(cluster);
+  const affinities = [{ kind: 'node' as const, to: dead, weight: 100, required: true }];
+  cluster.ask(cluster.leader, deployment('bound', { constraints: { affinities } }));
+  cluster.ask(cluster.leader, deployment('wide', { holders: 5 }));
+  world.runFor(1_000);
+  world.crash(dead);
+  world.crash(node);
+  world.runFor(3_000);
+  world.restart(node);
+  expect(untilSettled(cluster, node)).toContain('it is no living member');
+});
+
+test('a longer stop timeout gives all its time to the drain', () => {
+  const cluster = new Cluster('long stop', { nodes: 3, settings: stopSettingsOf(40) }, { agents: 1 }).begin();
+  const { world } = cluster;
+  const [node = ''] = followers(cluster);
+  const affinities = [{ kind: 'node' as const, to: node, weight: 100, required: true }];
+  cluster.ask(cluster.leader, deployment('bound', { constraints: { affinities } }));
+  world.runFor(1_000);
+  world.stop(node);
+  world.runFor(35_000);
+  expect(cluster.hostOf('bound')).toBe(node);
+  world.runUntil(() => world.host(node).state === 'off', 3_000, `${node} is gone`);
+});
