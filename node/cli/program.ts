@@ -23,6 +23,7 @@ import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { registerOpen } from './commands/open.ts';
+import { registerImage } from './commands/operations/image.ts';
 import { registerRejoin } from './commands/operations/rejoin.ts';
 import { registerTimeouts } from './commands/operations/timeouts.ts';
 import { registerPlan } from './commands/plan.ts';
@@ -69,7 +70,7 @@ Examples:
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
-  'Several hosts': ['invite', 'invitations', 'join'],
+  'Several hosts': ['invite', 'invitations', 'join', 'image'],
   'Cluster and nodes': [
     'status',
     'top',
@@ -133,6 +134,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerInvite(program, session);
   registerInvitations(program, session);
   registerJoin(program, session);
+  registerImage(program, session);
   registerViewCommands(program, session);
   registerAudit(program, session);
   registerTop(program, session);

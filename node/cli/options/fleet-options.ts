@@ -31,6 +31,9 @@ export function joinAddressOf(text: string): JoinAddress {
   );
 }
 
+export const pullOption = (): Option =>
+  new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices(['missing', 'never']);
+
 /** Adds the options that say what nodes run in, which `up` and `join` share. */
 export function withFleetOptions(command: Command): Command {
   return command
@@ -38,12 +41,7 @@ export function withFleetOptions(command: Command): Command {
     .option('--processes', 'run the nodes as local processes, not in containers')
     .option('--docker', 'run the nodes in containers, or fail')
     .option('--base <image>', 'in Docker: base image of the nodes, with Node and the programs that agents need')
-    .addOption(
-      new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices([
-        'missing',
-        'never',
-      ]),
-    )
+    .addOption(pullOption())
     .option(
       '--interpreters <name=path...>',
       'programs that may run agents as processes, with their paths on the nodes',
