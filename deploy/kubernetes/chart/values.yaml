@@ -1,0 +1,39 @@
+# The image that "conclave image" built, where your Kubernetes nodes can pull it. Required.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# A Secret with the files network.key and token-public.pem of "conclave keys make". Required.
+keysSecret: ""
+# A Secret of type kubernetes.io/tls. With it, the API uses HTTPS.
+tlsSecret: ""
+
+# null leaves the number to an autoscaler.
+replicas: 3
+# The first so many pods found the cluster, and all others join it. It matters only at the first start.
+founders: 3
+
+# Time for the drain of a pod that is replaced or evicted. Most drains take seconds, and the pod then ends at once.
+stopTimeoutSeconds: 300
+
+# "required" refuses to run two pods on one Kubernetes node.
+antiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+# A node offers its limits to agents as resources.
+resources:
+  requests: { cpu: 250m, memory: 512Mi }
+  limits: { memory: 2Gi }
+
+storage:
+  size: 10Gi
+  # Empty: the default class.
+  className: ""
+
+serviceType: ClusterIP
+clusterDomain: cluster.local
+
+# Further settings of the nodes, such as CONCLAVE_AGENTS_MAX: 200.
+settings: {}

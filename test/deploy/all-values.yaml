@@ -1,0 +1,16 @@
+image: images.example/conclave:1
+imagePullPolicy: Always
+imagePullSecrets: [{ name: login }]
+keysSecret: keys
+tlsSecret: certificate
+replicas: null
+founders: 5
+stopTimeoutSeconds: 600
+antiAffinity: required
+nodeSelector: { pool: agents }
+tolerations: [{ key: agents, operator: Exists }]
+podAnnotations: { team: trading }
+storage: { size: 1Gi, className: fast }
+serviceType: NodePort
+clusterDomain: example.internal
+settings: { CONCLAVE_AGENTS_MAX: 200, CONCLAVE_SITE: eu-west }
