@@ -26,6 +26,13 @@ export async function run(program: string, ...args: string[]): Promise<string> {
 
 const ip = (words: string): Promise<string> => run('ip', ...words.split(' '));
 
+async function unmountBelow(directory: string): Promise<void> {
+  const mounts = (await run('findmnt', '-rno', 'TARGET'))
+    .split('\n')
+    .filter((path) => path.startsWith(`${directory}/`));
+  for (const path of mounts.sort().reverse()) await run('umount', '--lazy', path);
+}
+
 export interface Ran {
   code: number | null;
   out: string;
@@ -92,7 +99,7 @@ export class Machine {
     const daemon = spawn(program, args, { stdio: ['ignore', log, log] });
     this.#daemon = daemon;
     await expect.poll(() => this.engine().then(Boolean, () => daemon.exitCode !== null), patience).toBe(true);
-    if (daemon.exitCode !== null) throw new Error(await readFile(at('docker.log'), 'utf8'));
+    if (daemon.exitCode !== null) throw new Error((await readFile(at('docker.log'), 'utf8')).slice(-1_000));
   }
 
   /** Stops the engine as an operating system does before a reboot. */
@@ -103,15 +110,18 @@ export class Machine {
   /** Ends the engine and all its containers without warning. */
   async losePower(): Promise<void> {
     const engine = await this.engine();
-    const containers = await Promise.all((await engine.listContainers()).map(({ Id }) => engine.getContainer(Id).inspect()));
+    const containers = await Promise.all(
+      (await engine.listContainers()).map(({ Id }) => engine.getContainer(Id).inspect()),
+    );
     const daemon = this.#daemon as ChildProcess;
     daemon.kill('SIGKILL');
     await once(daemon, 'exit');
     for (const { State } of containers) process.kill(State.Pid, 'SIGKILL');
-    // The proxies of the engine's published ports outlive it.
+    // Its containerd and the proxies of its published ports outlive the engine.
     for (const pid of (await ip(`netns pids ${this.namespace}`)).split('\n').filter(Boolean))
       spawnSync('kill', ['-KILL', pid]);
-    await rm(join(this.directory, 'docker.pid'));
+    await unmountBelow(this.directory);
+    for (const file of ['docker.pid', 'run']) await rm(join(this.directory, file), { recursive: true });
   }
 
   engine(): Promise<Engine> {
@@ -149,8 +159,7 @@ export async function openLab(count: number): Promise<{ machines: Machine[]; dir
     await ip(`link delete ${prefix}`).catch(() => {});
     for (const name of [prefix, ...machines.map(({ namespace }) => namespace)])
       await ip(`netns delete ${name}`).catch(() => {});
-    const mounts = (await run('findmnt', '-rno', 'TARGET')).split('\n').filter((path) => path.startsWith(directory));
-    for (const path of mounts.reverse()) await run('umount', '--lazy', path);
+    await unmountBelow(directory);
     await rm(directory, { recursive: true, force: true });
   });
   // The switch has a namespace of its own: the packet filter of this machine's engine would drop what it forwards.
