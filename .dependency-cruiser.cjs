@@ -19,6 +19,7 @@ const orders = {
     'branches',
     'controllers',
     'sites',
+    'backup',
     'requests',
   ],
   'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],

@@ -1,4 +1,6 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
+import { Backups } from './backup/backups.ts';
+import { MessageHold } from './backup/message-hold.ts';
 import { Autonomy } from './branches/autonomy.ts';
 import { Manager } from './controllers/manager.ts';
 import { TimeoutsController } from './controllers/timeouts-controller.ts';
@@ -25,6 +27,7 @@ import { Membership } from './membership/membership.ts';
 import { type PeerFacts, Peers } from './membership/peers.ts';
 import { RegistrantProbes } from './membership/registrant-probes.ts';
 import { RemovedNodes } from './membership/removed-nodes.ts';
+import type { ScheduledBackups } from './model/backup/schedule.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
 import { pastStates } from './model/inspection.ts';
@@ -164,6 +167,8 @@ export class Node {
   readonly #restores: Restores;
   readonly #requests: Requests;
   readonly #hub: HubParts;
+  readonly #backups: Backups;
+  readonly #hold = new MessageHold();
   readonly #membership: Membership;
   readonly #removed: RemovedNodes;
   readonly #reportedEvents: ReportedEvents;
@@ -230,12 +235,27 @@ export class Node {
     this.#restores = new Restores(context, decisions, manager, holder);
     this.#sites = new Sites({ context, decisions, loads, views, ask: this.#ask, builtinTypes: init.builtinTypes });
     const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub, sites: this.#sites };
-    this.#requests = new Requests({ ...parts, keys: this.#keys, restores: this.#restores, events: this.#taskEvents });
+    this.#backups = this.#createBackups();
+    const forBackups = { backups: this.#backups, restores: this.#restores };
+    this.#requests = new Requests({ ...parts, ...forBackups, keys: this.#keys, events: this.#taskEvents });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);
+  }
+
+  #createBackups(): Backups {
+    return new Backups({
+      context: this.#context,
+      state: this.#decisions.state,
+      peers: this.#peers,
+      hosting: this.#hosting,
+      holder: this.#holder,
+      hold: this.#hold,
+      hearsQuorum: () => this.#decisions.hearsQuorum(),
+      ask: (operation, done) => this.#ask(operation, done as Done),
+    });
   }
 
   /** Takes up what the stored log says of other nodes. */
@@ -286,6 +306,11 @@ export class Node {
     return [
       ...new Set(this.#decisions.state.sites.values().flatMap(({ relay }) => (relay === undefined ? [] : [relay]))),
     ];
+  }
+
+  /** The schedule of backups with its outcomes, as far as this node has applied the log. Each change is a new object. */
+  scheduledBackups(): ScheduledBackups | undefined {
+    return this.#decisions.state.backups;
   }
 
   /** The profiles of the members that are alive. */
@@ -358,6 +383,7 @@ export class Node {
     this.#membership.tick();
     this.#hosting.tick();
     this.#autonomy.tick();
+    this.#backups.tick();
     this.#requests.tick();
     this.#hub.tick();
     this.#restores.uploads.tick();
@@ -603,8 +629,10 @@ export class Node {
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
     resolve: (to, unsent) => this.#addressing.resolve(to, unsent),
-    ask: (operation, done, trace) =>
-      this.#requests.ask(operation, done as (outcome: Outcome) => void, undefined, trace),
+    ask: (operation, done, trace) => {
+      const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
+      this.#hold.pass(() => this.#requests.ask(operation, answer, undefined, trace));
+    },
   };
 
   readonly #taskEvents: TaskEvents = {

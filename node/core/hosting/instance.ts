@@ -11,7 +11,7 @@ import { isThread } from '../model/type-capability.ts';
 import { changeFor, type VersionChange } from '../model/version-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import { reasonBytes, toBytes, whyIn } from '../primitives/text.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { Holder, Kept } from '../replication/holder.ts';
 import { Replication } from '../replication/replication.ts';
 import {
   type RecoveredState,
@@ -640,6 +640,12 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   read(done: (read: StateRead | undefined) => void): boolean {
     if (this.#phase !== 'active') return false;
     return this.#epoch.reads.begin(this.sequence, this.#history.state, done, this.onConfirmed);
+  }
+
+  /** Like `read`, for the whole checkpoint. Later steps do not change it. */
+  readCheckpoint(done: (step: Kept | undefined) => void): boolean {
+    const step = { ...this.#history.newest(), epoch: this.assignment.epoch, results: this.#history.all() };
+    return this.read((read) => done(read && step));
   }
 
   confirm(done: () => void): void {

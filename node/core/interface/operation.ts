@@ -11,6 +11,8 @@ import type { RemovalOperation, RemovedNode } from '../model/access/removal.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
+import type { CutOperation, CutResults } from '../model/backup/cut.ts';
+import type { ScheduleOperation, ScheduleResults } from '../model/backup/schedule.ts';
 import type { BranchEntry } from '../model/branch.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
 import type { DrainView } from '../model/drain.ts';
@@ -149,6 +151,8 @@ export type Operation =
   | SiteOperation
   | TaskOperation
   | HubOperation
+  | CutOperation
+  | ScheduleOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
   | { type: 'tasks'; agent: string; ttlMs: number }
   /** Cancels a task without an effect: a waiting or dead-lettered one, or a running one if its code allows that. */
@@ -418,6 +422,8 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   log: LogCounts;
   /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
   webhook: { waiting: number; ageMs: number };
+  /** With a schedule: time since the last whole scheduled backup, or since the schedule was set if there is none. */
+  backup?: { ageMs: number; hasFailed: boolean } | undefined;
 }
 
 /** The origin of an answer that only an agent's host can give. `branch`: a branch of the agent answered. */
@@ -427,7 +433,13 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends HubResults, RegistrantResults, RestoreResults, SiteResults {
+export interface Results
+  extends CutResults,
+    ScheduleResults,
+    HubResults,
+    RegistrantResults,
+    RestoreResults,
+    SiteResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];

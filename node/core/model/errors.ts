@@ -608,6 +608,20 @@ const definitions = {
     (d) =>
       `This cluster is the site "${d.site}" of a home already. Nothing was changed. Run "conclave site leave" first.`,
   ),
+  // Backups.
+  backupFailed: define<{ reason: string }>(
+    503,
+    'a node or the store that a backup needs is not available',
+    (d) => `The backup failed: ${d.reason}. Nothing was changed. See "conclave status", and take it again.`,
+  ),
+  agentsUnreadable: define<{ agents: { name: string; reason: string }[]; count: number }>(
+    409,
+    'a backup cannot read the state of some agents',
+    (d) =>
+      `The backup cannot read ${d.agents.map(({ name, reason }) => `"${name}" (${reason})`).join(', ')}` +
+      `${d.count > d.agents.length ? ` and ${d.count - d.agents.length} more` : ''}. Nothing was changed. Bring the ` +
+      'nodes back, or allow a backup without these agents by "--partial".',
+  ),
   // Messages between nodes, and internal errors.
   messageInvalid: define<{ reason: string }>(
     0,

@@ -242,6 +242,12 @@ export const eventCodes = {
   homeLost: cluster('warn', 'the line to home is cut; the site goes on by itself. `conclave site show` has the cause'),
   homeAllowanceSet: cluster('info', 'the owner changed what home may do at this site'),
   homeLeft: cluster('info', "the site has left its home, or was removed; home's agents are now the owner's"),
+  // Backups.
+  backupBegan: node('info', 'a backup has its cut, and is read through this node'),
+  backupScheduleChanged: cluster('info', 'an operator set or ended the schedule of backups'),
+  backupDone: cluster('info', 'a scheduled backup is stored'),
+  backupPartial: cluster('warn', 'a scheduled backup is stored without some agents: see `conclave status`'),
+  backupFailed: cluster('error', 'a scheduled backup failed, with the reason: fix that before the next one is due'),
   // The webhook.
   webhookChanged: cluster('info', 'the webhook was turned on or off, or gets events of other levels'),
   webhookFailing: reported(

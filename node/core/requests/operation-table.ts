@@ -1,4 +1,5 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
 import type { Context } from '../interface/context.ts';
@@ -32,6 +33,8 @@ import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from './access/keys.ts';
 import { changeAccounts } from './accounts.ts';
+import { backupChecks } from './backup/backup-checks.ts';
+import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
@@ -63,6 +66,7 @@ export interface Parts {
   views: Views;
   operator: Operator;
   hostAsks: HostAsks;
+  backups: Backups;
   hub: HubParts;
   keys: KeyRotation;
   restores: Restores;
@@ -394,6 +398,34 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   home: query(siteChecks.home, 'leader', (_, at) => readHome(at)),
   homeAllow: command<'homeAllow'>(siteChecks.homeAllow, changeHome),
   homeLeave: command(siteChecks.homeLeave, leaveHome),
+  backupSchedule: query(backupChecks.backupSchedule, 'self', (_, at) => scheduleOf(at)),
+  setBackupSchedule: command(backupChecks.setBackupSchedule, setBackupSchedule),
+  recordBackup: command(backupChecks.recordBackup, recordBackup),
+  backupBegin: {
+    check: backupChecks.backupBegin,
+    target: 'self',
+    does: 'other',
+    handle: (operation, { backups }, { request }, done) => backups.begin(request, operation, done),
+  },
+  backupEnd: {
+    check: backupChecks.backupEnd,
+    target: 'self',
+    does: 'other',
+    handle: ({ backup }, { backups }, _info, done) => done(backups.end(backup)),
+  },
+  backupStep: {
+    check: backupChecks.backupStep,
+    target: ({ node }) => node,
+    does: 'other',
+    handle: (operation, { backups }, _info, done) => backups.pins.step(operation, done),
+  },
+  backupPiece: {
+    check: backupChecks.backupPiece,
+    target: ({ node }) => node,
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
+  },
 
   webhookNext: {
     check: check.checkWebhookProgress,

@@ -1,17 +1,23 @@
 import type { Operation, Outcome } from '../interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
+import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson, whyIn } from '../primitives/text.ts';
 import type { MessageOf } from '../wire/message.ts';
 import { whatDoes } from './operation-table.ts';
 
+/** Marks a result that is only bytes, which travel as they are. No JSON begins with it. */
+const bytesMark = 0;
+
 /** Encodes an outcome for the way back to the entry node. */
 export function encodeOutcome(outcome: Outcome): Uint8Array {
+  if (outcome.ok && outcome.result instanceof Uint8Array) return joined([Uint8Array.of(bytesMark), outcome.result]);
   return toBytes(toJson(outcome));
 }
 
 /** Decodes an outcome; undefined for bytes that are none. */
 export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
+  if (bytes[0] === bytesMark) return { ok: true, result: new Uint8Array(bytes.subarray(1)) };
   let parsed: unknown;
   try {
     parsed = fromJson(fromBytes(bytes));

@@ -140,6 +140,10 @@ export class Views {
       registrants: state.registrants.countByState(),
       log: counter.counts(raft),
       webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
+      backup: state.backups && {
+        ageMs: Math.max(0, wallMs - state.backups.wholeMs),
+        hasFailed: state.backups.failure !== undefined,
+      },
     };
   }
 

@@ -27,6 +27,7 @@ import { removalAppliers } from './access/removal-apply.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
 import { accountAppliers } from './appliers/account-apply.ts';
+import { backupAppliers } from './appliers/backup-apply.ts';
 import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
 import { drainAppliers, drainOfNextStart } from './appliers/drain-apply.ts';
@@ -86,6 +87,7 @@ const appliers: Appliers = {
   ...rebalanceAppliers,
   ...registrantAppliers,
   ...accountAppliers,
+  ...backupAppliers,
   ...tokenAppliers,
   ...goneMembersAppliers,
   ...invitationAppliers,

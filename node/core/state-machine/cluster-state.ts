@@ -4,6 +4,7 @@ import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { ClusterRestore } from '../model/backup/restore.ts';
+import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupRecord } from '../model/group.ts';
@@ -136,6 +137,8 @@ export class ClusterState {
   readonly accounts = new Map<string, Account>();
   /** The tokens that can be revoked, by id. */
   readonly tokens = new Map<string, ListedToken>();
+  /** Undefined without a schedule. */
+  backups: ScheduledBackups | undefined;
   readonly audit = new Audit();
   readonly trail = new AuditTrail();
   readonly webhook = new WebhookBacklog();

@@ -11,6 +11,7 @@ import type { AgentRecoverCommand } from '../model/agent-loss.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import type { NamedRequest } from '../model/asked-before.ts';
 import type { RestoreCommand } from '../model/backup/restore.ts';
+import type { ScheduleCommand } from '../model/backup/schedule.ts';
 import type { BranchCommand, StepName } from '../model/branch.ts';
 import type { CrashLoopCommand } from '../model/crash-loop.ts';
 import type { DrainCommand } from '../model/drain.ts';
@@ -126,6 +127,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | KvCommand
   | EventCommand
   | WebhookCommand
+  | ScheduleCommand
   | KeyCommand
   | ExitReasonCommand
   /**

@@ -2,6 +2,7 @@ import type { Report } from '../interface/effect.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
+import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
@@ -42,6 +43,7 @@ interface Head {
   accounts?: [string, Account][] | undefined;
   /** Left out when there are none. */
   tokens?: [string, ListedToken][] | undefined;
+  backups?: ScheduledBackups | undefined;
   /** Left out when it is 1. */
   logVersion?: number | undefined;
   /** Left out without a webhook. */
@@ -149,6 +151,7 @@ function headOf(state: ClusterState): Head {
     accounts: state.accounts.size > 0 ? [...state.accounts] : undefined,
     trail: state.trail.encode(),
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
+    backups: state.backups,
     logVersion: state.logVersion > 1 ? state.logVersion : undefined,
     webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
@@ -230,6 +233,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   fill(state.voters, head.voters);
   state.voterNote = head.voterNote;
   state.rebalance = head.rebalance;
+  state.backups = head.backups;
   state.timeouts = head.timeouts;
   state.audit.load(head.audit);
   state.trail.load(head.trail, head.index);

@@ -1,0 +1,186 @@
+import { describe, expect, test } from 'vitest';
+import type { AgentView, Results } from '../../../../node/core/interface/operation.ts';
+import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { joined } from '../../../../node/core/primitives/bytes.ts';
+import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
+import { loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import type { Taken, TakenBackup } from '../../../../sim/clients/backup/taking.ts';
+import { Relays } from './relays.ts';
+
+function backupOf(taken: Taken): TakenBackup {
+  if (!taken.ok) throw new Error(taken.error);
+  return taken.backup;
+}
+
+function viewOf({ cluster }: Relays, agent: string): AgentView {
+  const outcome = cluster.ask(cluster.leader, { type: 'agent', agent, consistency: 'leader' });
+  if (!outcome.ok) throw new Error(outcome.error.message);
+  return outcome.result as AgentView;
+}
+
+const textOf = ({ checkpoints }: TakenBackup, agent: string): string =>
+  fromBytes(checkpoints.get(agent)?.state as Uint8Array);
+
+describe('a backup of a running cluster', () => {
+  test('is a consistent cut while agents exchange messages and move, and nodes are killed', () => {
+    const relays = new Relays('backup-faults', { network: { latencyMsMin: 1, latencyMsMax: 25 } });
+    const { cluster, random, agents } = relays;
+    const { world } = cluster;
+    let underWay = 0;
+    for (let round = 0; round < 6; round++) {
+      const [entry = '', other = ''] = random.shuffle(world.nodes);
+      const agent = random.pick(agents);
+      const isKill = round % 3 === 2;
+      if (round % 3 === 1) world.request(entry, { type: 'migrate', agent, target: other });
+      relays.sendSome(8);
+      world.runFor(random.between(20, 150));
+      const kill = () => world.crash(other, round % 2 === 0 ? 'noticed' : 'silent');
+      let taken = relays.take(entry, { meanwhile: () => void (isKill && world.timeline.after(round * 30, kill)) });
+      // Only a node that dies with checkpoints that are still to be read makes a backup fail.
+      if (isKill && !taken.ok) taken = relays.take(entry);
+      const { checkpoints } = backupOf(taken);
+      for (const one of agents)
+        underWay += decodeMailbox(checkpoints.get(one)?.state as Uint8Array).mailbox.letters.length;
+      if (!isKill) continue;
+      world.runUntil(() => !world.running.includes(other), 1_000);
+      world.restart(other);
+      awaitSettled(world, [...cluster.agents, ...agents], 30_000);
+    }
+    expect(underWay).toBeGreaterThan(10);
+  });
+
+  // The entry node reaches one of two hosts in 200 ms, so that host holds at 200 ms and captures at 600; the other at 400.
+  test.each([
+    ['a message leaves after the capture of its sender, before that of its receiver', 'b', 450],
+    ['a message is answered after the capture of its receiver, before that of its sender', 'a', 100],
+  ])('is a consistent cut when %s', (_, late, sendMs) => {
+    const exact = { latencyMsMin: 2, latencyMsMax: 2, tailChance: 0 };
+    const relays = new Relays('backup-skew', { network: exact, disk: { stallChance: 0 } });
+    const { cluster } = relays;
+    const { network, timeline, nodes } = cluster.world;
+    const [from = '', to = ''] = ['a', 'b'].map((agent) => cluster.hostOf(agent));
+    const entry = nodes.find((node) => node !== from && node !== to) ?? '';
+    expect(from).not.toBe(to);
+    network.slow(entry, cluster.hostOf(late), 100);
+    timeline.after(sendMs, () => {
+      if (late === 'a') network.slow(from, to, 170);
+      relays.send({ route: ['a', 'b'] }, from);
+      timeline.after(90, () => network.slow(from, to, 1));
+    });
+    const backup = backupOf(relays.take(entry));
+    expect(textOf(backup, 'a').includes('"route":["a","b"]')).toBe(late === 'a');
+    expect(relays.acknowledged.at(-1)?.route).toEqual(['a', 'b']);
+  });
+
+  test('has the replicated state and a large state in pieces, and leaves the log version as it is', () => {
+    const relays = new Relays('backup-large', { nodes: 3 });
+    const { cluster } = relays;
+    for (const letter of 'xyz') relays.sendAndWait({ route: ['a'], padding: letter.repeat(200_000) });
+    cluster.ask(cluster.leader, { type: 'kvPut', key: 'k', value: Uint8Array.of(7) });
+    const backup = backupOf(relays.take(cluster.world.nodes.find((node) => node !== cluster.hostOf('a')) ?? ''));
+    expect(textOf(backup, 'a')).toContain('z'.repeat(200_000));
+    const state = new ClusterState();
+    loadState(state, joined(backup.cut.state));
+    expect(state).toMatchObject({ index: backup.cut.index, logVersion: 1 });
+    expect(state.kv.get('k')?.value).toEqual(Uint8Array.of(7));
+    expect([...state.agents.keys()]).toEqual([...backup.checkpoints.keys()]);
+  });
+
+  test('waits for a step that no majority has yet', () => {
+    const relays = new Relays('backup-unacknowledged');
+    const { cluster } = relays;
+    const { world } = cluster;
+    const host = cluster.hostOf('a');
+    const others = viewOf(relays, 'a').holders.filter((node) => node !== host);
+    for (const node of others) world.host(node).disk.slowness = 400;
+    const hop = relays.send({ route: ['a'] });
+    world.runFor(50);
+    let wasAcknowledged: boolean | undefined;
+    world.watch({
+      answered(_node, _request, { type }) {
+        if (type === 'backupBegin') wasAcknowledged = relays.acknowledged.includes(hop);
+      },
+    });
+    expect(relays.acknowledged).not.toContain(hop);
+    expect(textOf(backupOf(relays.take(host)), 'a')).toContain(hop.id);
+    expect(wasAcknowledged).toBe(true);
+  });
+
+  test('reads an agent that waits for a node from its holders, and names one whose holders are gone', () => {
+    const relays = new Relays('backup-waiting', { agentsMax: 2, nodes: 5 });
+    const { cluster } = relays;
+    const { world } = cluster;
+    for (const name of ['f', 'g', 'h', 'i']) relays.add(name);
+    const host = cluster.hostOf('a');
+    const [second = ''] = viewOf(relays, 'a').holders.filter((node) => node !== host);
+    const entry = world.nodes.find((node) => node !== host && node !== second) ?? '';
+    relays.sendAndWait({ route: ['a'], padding: 'the last step' });
+    world.crash(host);
+    expect(textOf(backupOf(relays.take(entry)), 'a')).toContain('the last step');
+    expect(world.instances().filter(({ agent }) => agent === 'a')).toEqual([]);
+
+    world.crash(second);
+    expect(relays.take(entry)).toMatchObject({
+      error: expect.stringMatching(/^agentsUnreadable: .*"a" \(its holders /),
+    });
+    const { cut, checkpoints } = backupOf(relays.take(entry, { partial: true }));
+    expect(cut.missing.map(({ name }) => name)).toContain('a');
+    expect(checkpoints.size + cut.missing.length).toBe(cut.contents.agents);
+  });
+
+  test('does not hold messages back for good when its entry node dies during the cut', () => {
+    const relays = new Relays('backup-entry-dies');
+    const { cluster } = relays;
+    const { world } = cluster;
+    const entry = world.nodes.find((node) => ['a', 'b'].every((agent) => cluster.hostOf(agent) !== node)) ?? '';
+    world.request(entry, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    world.runFor(0);
+    world.pause(entry);
+    let hasArrived = false;
+    world.watch({ began: (_node, agent) => void (hasArrived ||= agent === 'b') });
+    world.runFor(100);
+    world.crash(entry);
+    relays.sendAndWait({ route: ['a', 'b'] });
+    world.runFor(1_000);
+    expect(hasArrived).toBe(false);
+    world.runUntil(() => hasArrived, 15_000, 'the message');
+  });
+
+  test('is refused by a node without a majority', () => {
+    const { cluster } = new Relays('backup-minority', { nodes: 3 });
+    const [alone = '', ...others] = cluster.world.nodes;
+    cluster.world.partition([[alone], others]);
+    expect(cluster.ask(alone, { type: 'backupBegin', partial: true, ttlMs: 6_000 })).toMatchObject({
+      error: { code: 'backupFailed' },
+    });
+  });
+});
+
+describe('the schedule of backups', () => {
+  test('gives each time one outcome, also across leaders, and raises the log version only when it is set', () => {
+    const { cluster } = new Relays('backup-schedule', { nodes: 3 });
+    const { world, leader } = cluster;
+    const kinds: string[] = [];
+    const other = world.nodes.find((node) => node !== leader) ?? '';
+    world.watch({
+      reported: (node, { kind }) => void (node === other && /^(backup|logV)/.test(kind) && kinds.push(kind)),
+    });
+    expect(cluster.ask(other, { type: 'setBackupSchedule' }).ok).toBe(true);
+    expect(kinds).toEqual([]);
+    const schedule = { when: { everyMs: 60_000 }, to: '/backups', keep: 2, encrypt: false, partial: false };
+    const set = cluster.ask(other, { type: 'setBackupSchedule', schedule });
+    const { setMs = 0 } = (set.ok && (set.result as Results['backupSchedule']).backups) || {};
+    const outcome = { name: 'first', bytes: 1, takenMs: setMs, missing: 0 };
+    const record = { type: 'recordBackup', setMs, dueMs: setMs + 60_000, outcome } as const;
+    expect(cluster.ask(leader, record).ok).toBe(true);
+    world.crash(leader);
+    expect(cluster.ask(other, record)).toMatchObject({ error: { code: 'commandInvalid' } });
+    expect(cluster.ask(other, { ...record, dueMs: setMs + 120_000, outcome: { reason: 'full' } })).toMatchObject({
+      result: { backups: { last: outcome, failure: { reason: 'full' } } },
+    });
+    world.runFor(500);
+    expect(kinds).toEqual(['logVersionRaised', 'backupScheduleChanged', 'backupDone', 'backupFailed']);
+  });
+});
