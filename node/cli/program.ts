@@ -31,6 +31,7 @@ import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
 import { registerContainers } from './commands/registrants/containers.ts';
 import { registerSimCommand } from './commands/sim.ts';
+import { registerSites } from './commands/sites/site.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
 import { registerToken } from './commands/token.ts';
 import { registerTop } from './commands/top.ts';
@@ -71,6 +72,7 @@ Examples:
 export const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
   'Several hosts': ['invite', 'invitations', 'join', 'image'],
+  'Remote sites': ['sites', 'site'],
   'Cluster and nodes': [
     'status',
     'top',
@@ -135,6 +137,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerInvitations(program, session);
   registerJoin(program, session);
   registerImage(program, session);
+  registerSites(program, session);
   registerViewCommands(program, session);
   registerAudit(program, session);
   registerTop(program, session);

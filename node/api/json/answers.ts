@@ -3,6 +3,7 @@ import { errorCodes, meaningOf, statusOf } from '../../core/model/errors.ts';
 import { eventCodes, eventLevels } from '../../core/model/event-codes.ts';
 import { ConstraintsBody } from './constraints-json.ts';
 import { codeOf, flag, list, mapOf, number, orNull, text } from './fields.ts';
+import { HomeLineAnswer } from './home-line-json.ts';
 
 // The schemas of what `views.ts` makes, for the OpenAPI document and `conclave api`. Those with a title are listed by it,
 // and referred to.
@@ -272,6 +273,7 @@ export const StatusAnswer = Type.Object({
   leader: orNull(LeaderAnswer),
   nodes: list(NodeAnswer),
   agents: list(AgentAnswer),
+  home: Type.Optional(HomeLineAnswer),
   autonomy: orNull(
     Type.Object({
       since_ms: number(),

@@ -47,7 +47,7 @@ export function nameIn(text: string): string {
   throw errors.bodyMalformed({ reason: `the name ${JSON.stringify(name.slice(0, 80))} ${problem}` });
 }
 
-function amountsIn(resources: Readonly<Record<string, number>>): Amounts {
+export function amountsIn(resources: Readonly<Record<string, number>>): Amounts {
   const amounts = Object.entries(resources).map(([name, amount]): [string, number] => {
     const exact = name === 'cpu' ? amount * perCore : amount;
     const whole = Math.round(exact);

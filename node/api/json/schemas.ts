@@ -31,7 +31,7 @@ export const patternWords: ReadonlyMap<string, string> = new Map([
   [limitPattern, 'a whole number from 1 to 1000'],
 ]);
 
-const Id = Type.String({ pattern: idPattern });
+export const Id = Type.String({ pattern: idPattern });
 const idOf = (description: string) => Type.String({ pattern: idPattern, description });
 const capabilities = (description: string) =>
   Type.Array(Type.String({ minLength: 1, maxLength: 128 }), { maxItems: 64, description });

@@ -37,6 +37,7 @@ import type {
   WaitsAnswer,
 } from './answers.ts';
 import { amountsJson, constraintsJson } from './constraints-json.ts';
+import { homeLineJson } from './home-line-json.ts';
 
 /**
  * The functions in this file convert the core's views to JSON with keys in snake_case. They name every field, because a
@@ -306,6 +307,7 @@ export function statusJson({
   nodes,
   agents,
   autonomy,
+  home,
   index,
 }: StatusView): Static<typeof StatusAnswer> {
   return {
@@ -316,6 +318,7 @@ export function statusJson({
     nodes: nodes.map(nodeJson),
     agents: agents.map(agentJson),
     autonomy: autonomy === undefined ? null : autonomyJson(autonomy),
+    ...(home !== undefined && { home: homeLineJson(home) }),
     index,
   };
 }

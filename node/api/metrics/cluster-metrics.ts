@@ -33,6 +33,27 @@ const logMetrics = ({ entries, bytes, snapshotBytes, termChanges, commitTimes, m
   ),
 ];
 
+/** Only a home or a site has these. */
+function siteMetrics({ sites = [], home }: CountsView): Metric[] {
+  const bySite = (name: string, help: string, valueOf: (site: (typeof sites)[number]) => number): Metric => ({
+    name,
+    help,
+    type: 'gauge',
+    values: sites.map((site) => ({ value: valueOf(site), labels: { remote_site: site.name } })),
+  });
+  const ofSites = [
+    bySite('conclave_site_connected', 'Whether a remote site has a link', ({ isConnected }) => Number(isConnected)),
+    bySite('conclave_site_intents_pending', 'Intents that wait for a remote site', ({ pending }) => pending),
+    bySite('conclave_site_agents', 'Agents of this cluster at a remote site, as last reported', ({ agents }) => agents),
+  ];
+  const ofHome = gauge(
+    'conclave_home_connected',
+    'Whether this site has a link to its home',
+    home?.state === 'connected',
+  );
+  return [...(sites.length > 0 ? ofSites : []), ...(home === undefined ? [] : [ofHome])];
+}
+
 /** What this node knows of the cluster. */
 export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
   const { cluster, mode, self, leader, nodes, agents, replicasMissing, index, webhook } = counts;
@@ -66,5 +87,6 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
     gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', replicasMissing),
     gauge('conclave_webhook_backlog', 'Events that wait for the receiver of the webhook', webhook.waiting),
     gauge('conclave_webhook_backlog_age_seconds', 'Age of the first of these events', webhook.ageMs / 1_000),
+    ...siteMetrics(counts),
   ];
 }

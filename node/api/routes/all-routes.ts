@@ -25,6 +25,8 @@ import { rebalanceRoutes } from './rebalance-routes.ts';
 import { discoveryRoutes } from './registrants/discovery-routes.ts';
 import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
+import { homeRoutes } from './sites/home-routes.ts';
+import { siteRoutes } from './sites/site-routes.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
 import { timeoutRoutes } from './timeout-routes.ts';
@@ -51,6 +53,8 @@ export const allRoutes: readonly Route[] = [
   ...taskRoutes,
   ...typeRoutes,
   ...groupRoutes,
+  ...siteRoutes,
+  ...homeRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,
   ...messageRoutes,

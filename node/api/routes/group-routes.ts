@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
 import type { GroupOperation } from '../../core/interface/operation.ts';
+import type { AgentSpec, CodeSpec } from '../../core/model/agent-spec.ts';
 import { errors } from '../../core/model/errors.ts';
 import type { GroupCondition, GroupView } from '../../core/model/group.ts';
 import { agentPriorityDefault, limits } from '../../core/model/settings.ts';
@@ -24,7 +25,7 @@ import { runtimeIn } from './type-code.ts';
 const groupOf = (request: FastifyRequest): string => (request.params as GroupParams).group;
 
 /** Reads the precondition of a write: the number of replicas that the client believes the group to have. */
-function conditionIn(request: FastifyRequest): GroupCondition {
+export function conditionIn(request: FastifyRequest): GroupCondition {
   const { 'if-replicas': known } = request.query as GroupWriteQuery;
   return known === undefined ? {} : { ifReplicas: Number(known) };
 }
@@ -83,30 +84,21 @@ export function groupJson({
 }
 
 /** Reads the code in a request body and the runtime for it. */
-function codeIn(body: CodeBody) {
+export function codeIn(body: CodeBody) {
   if (body.source !== undefined) refuseAbove(limits.sourceBytesMax, Buffer.byteLength(body.source), '"source"');
   return { ...(body.source !== undefined && { source: body.source }), ...runtimeOf(runtimeIn(body)) };
 }
 
-function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
-  const body = request.body as GroupBody;
-  const condition = conditionIn(request);
-  const group = groupOf(request);
-  const { type, replicas, constraints, topics, partition, together } = body;
+/** Reads the declaration of a group's agents; undefined when the body only scales the group. */
+export function declarationIn(body: GroupBody): (AgentSpec & CodeSpec) | undefined {
+  const { type, constraints, topics, partition, together } = body;
   if (type === undefined) {
-    if (Object.keys(body).length === 1) return { type: 'scaleGroup', group, replicas, ...condition };
+    if (Object.keys(body).length === 1) return undefined;
     throw errors.bodyMalformed({ reason: 'a group has a "type"; only "replicas" may stand alone' });
   }
-  const code = codeIn(body);
-  const builtin = hasCode(code) ? undefined : api.builtinTypes.get(type);
   return {
-    type: 'setGroup',
-    group,
     agentType: type,
-    replicas,
-    ...condition,
-    ...code,
-    ...(builtin !== undefined && { source: builtin, builtin: true }),
+    ...codeIn(body),
     strategy: strategyText(body.strategy ?? strategyDefault),
     capabilities: [...new Set(body.capabilities?.map(nameIn))],
     holders: body.holders ?? holdersDefault,
@@ -116,6 +108,20 @@ function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
     ...(together !== undefined && { together }),
     ...(body.priority !== undefined && { priority: body.priority }),
     ...(body.preempt !== undefined && { preempts: body.preempt }),
+  };
+}
+
+function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
+  const body = request.body as GroupBody;
+  const size = { group: groupOf(request), replicas: body.replicas, ...conditionIn(request) };
+  const declaration = declarationIn(body);
+  if (declaration === undefined) return { type: 'scaleGroup', ...size };
+  const builtin = hasCode(declaration) ? undefined : api.builtinTypes.get(declaration.agentType);
+  return {
+    type: 'setGroup',
+    ...size,
+    ...declaration,
+    ...(builtin !== undefined && { source: builtin, builtin: true }),
   };
 }
 

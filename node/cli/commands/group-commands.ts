@@ -8,6 +8,7 @@ import { CommandRefused } from '../output/command-error.ts';
 import { confirmLoss } from '../output/confirm.ts';
 import { print, tableOf } from '../output/output.ts';
 import { agentsText, type GroupJson, lossText, surplusOf } from './changes.ts';
+import { atOption, scaleAt } from './sites/intents.ts';
 
 const pollMs = 200;
 const pathOfGroup = (group: string): string => `/groups/${partOf(group)}`;
@@ -49,9 +50,11 @@ export function registerGroupCommands(program: Command, session: Session): void 
     .description('change the size of a group; surplus agents are deleted with their states, the youngest first')
     .option('--yes', 'confirm that agents are deleted with their states')
     .option('--wait', 'wait until all agents answer')
+    .option(...atOption)
     .addHelpText('after', '\nExamples:\n  conclave scale trading 8 --wait\n  conclave scale trading 2 --yes')
-    .action((group: string, replicas: number, { yes, wait }: { yes?: boolean; wait?: boolean }) =>
+    .action((group: string, replicas: number, { yes, wait, at }: { yes?: boolean; wait?: boolean; at?: string }) =>
       session.withClient(async (client, { json, timeout }) => {
+        if (at !== undefined) return scaleAt(session, client, at, { group, replicas }, yes);
         const tell = (text: string): void => void console.err.write(`${text}\n`);
         const before = await client.get<GroupJson>(pathOfGroup(group));
         const deletes = surplusOf(before, replicas);

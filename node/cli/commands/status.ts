@@ -4,6 +4,7 @@ import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
 import { stuckText } from '../output/stuck-text.ts';
 import { branchesTable } from './agents/forks.ts';
+import { homeLineText } from './sites/site-text.ts';
 
 export type StatusJson = ReturnType<typeof statusJson>;
 export type NodeJson = ReturnType<typeof nodeJson>;
@@ -198,6 +199,7 @@ export function statusText(status: StatusJson): string {
   const side = status.autonomy === null ? [] : [sideText(status.autonomy, status.nodes)];
   return [
     `cluster ${status.cluster}   ${leader}   mode ${mode}`,
+    ...(status.home === undefined ? [] : [homeLineText(status.home)]),
     ...plainApiLines(status.nodes).map(colors.yellow),
     ...side,
     nodesTable(status.nodes),

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { typeJson } from '../../api/routes/type-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
@@ -8,6 +8,7 @@ import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
 import { type Module, readModule, typeOf } from '../packaging/bundle.ts';
+import { atOption, upgradeAt } from './sites/intents.ts';
 
 export type TypeJson = ReturnType<typeof typeJson>;
 
@@ -17,6 +18,7 @@ interface UpgradeOptions {
   rollback?: boolean;
   maxFailures?: number;
   settleMs?: number;
+  at?: string;
 }
 
 const pollMs = 200;
@@ -31,6 +33,7 @@ export function registerUpgrade(program: Command, session: Session): void {
     .option('--wait', 'wait until all agents run it, and print the progress; exit code 1 if it is rolled back')
     .option('--cancel', 'roll back a rollout that is in progress')
     .option('--rollback', 'return to the previous version')
+    .addOption(new Option(...atOption).conflicts(['wait', 'cancel', 'rollback']))
     .option(
       '--max-failures <n>',
       'failures of an agent that are tolerated while it is watched (default: 2)',
@@ -48,6 +51,10 @@ export function registerUpgrade(program: Command, session: Session): void {
     .action((argument: string, options: UpgradeOptions) =>
       session.withClient(async (client, { json }) => {
         const tell = (text: string): void => void session.console.err.write(`${text}\n`);
+        if (options.at !== undefined) {
+          const module = await readModule(argument);
+          return upgradeAt(session, client, options.at, module.type, { ...codeBody(module), ...watchBody(options) });
+        }
         let answer = await begin(client, argument, options);
         if (options.wait) answer = await untilOver(client, answer, options.cancel === true, tell);
         print(session.console, json, answer, () => typeText(answer));
@@ -81,8 +88,13 @@ export const codeBody = ({ source, interpreter, container }: Omit<Module, 'type'
   ...(container !== undefined && { runtime: 'container', container }),
 });
 
+const watchBody = ({ maxFailures, settleMs }: UpgradeOptions) => ({
+  ...(maxFailures !== undefined && { max_failures: maxFailures }),
+  ...(settleMs !== undefined && { settle_ms: settleMs }),
+});
+
 async function begin(client: Client, argument: string, options: UpgradeOptions): Promise<TypeJson> {
-  const { cancel, rollback, maxFailures, settleMs } = options;
+  const { cancel, rollback } = options;
   if (cancel && rollback) throw new UsageError('Give --cancel or --rollback, not both. Nothing was changed.');
   // A cancellation does not read the folder, whose code may be broken by now.
   if (cancel) return client.delete<TypeJson>(pathOf(typeOf(argument), '/upgrade'));
@@ -97,8 +109,7 @@ async function begin(client: Client, argument: string, options: UpgradeOptions):
   const code = codeBody(module);
   return client.post<TypeJson>(pathOf(type, '/upgrade'), {
     ...(rollback ? { previous: true } : code),
-    ...(maxFailures !== undefined && { max_failures: maxFailures }),
-    ...(settleMs !== undefined && { settle_ms: settleMs }),
+    ...watchBody(options),
   });
 }
 

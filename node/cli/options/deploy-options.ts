@@ -77,7 +77,7 @@ export const withRemoteOptions = (command: Command): Command =>
     );
 
 /** Converts the argument and the options to a deployment of the API. Throws `UsageError`. */
-export async function deploymentOf(argument: string, options: DeployOptions): Promise<object> {
+export async function deploymentOf(argument: string, options: DeployOptions) {
   const { type, source, interpreter, container }: Module = options.remote
     ? { type: argument, source: undefined }
     : await readModule(argument);

@@ -420,6 +420,8 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   waitingForRoom: number;
   registrants: Record<RegistrantState, number>;
   log: LogCounts;
+  /** The remote sites that have joined. */
+  sites?: { name: string; isConnected: boolean; pending: number; agents: number }[];
   /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
   webhook: { waiting: number; ageMs: number };
   /** With a schedule: time since the last whole scheduled backup, or since the schedule was set if there is none. */

@@ -39,6 +39,7 @@ import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-mac
 import { offerOf } from '../state-machine/offer.ts';
 import { priorityOf } from '../state-machine/priority.ts';
 import { registrantName } from '../state-machine/remote-placement.ts';
+import { isJoined } from '../state-machine/sites/site-apply.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
@@ -139,6 +140,14 @@ export class Views {
       waitingForRoom: countWaitingForRoom(state),
       registrants: state.registrants.countByState(),
       log: counter.counts(raft),
+      sites: [...state.sites.values()]
+        .filter(isJoined)
+        .map(({ name, link, pending, status }) => ({
+          name,
+          isConnected: link !== undefined,
+          pending: pending.length,
+          agents: status?.agents.length ?? 0,
+        })),
       webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
       backup: state.backups && {
         ageMs: Math.max(0, wallMs - state.backups.wholeMs),

@@ -12,6 +12,7 @@ import {
 } from '../../options/deploy-options.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
+import { atOption, deleteAt, deployAt } from '../sites/intents.ts';
 import { agentsTable, agentText } from '../status.ts';
 import { registerUpgrade } from '../upgrade.ts';
 import { registerExplain } from './explain.ts';
@@ -52,9 +53,12 @@ export function registerAgentCommands(program: Command, session: Session): void 
   program
     .command('delete')
     .argument('<agent>')
-    .description('delete an agent and its state')
-    .action((agent: string) =>
+    .description('delete an agent and its state; at a remote site also a group')
+    .option(...atOption)
+    .option('--yes', 'confirm the deletion of a group')
+    .action((agent: string, { at, yes }: { at?: string; yes?: boolean }) =>
       session.withClient(async (client, { json }) => {
+        if (at !== undefined) return deleteAt(session, client, at, agent, yes);
         const answer = await client.delete<{ agent: string }>(pathOf(agent));
         print(console, json, answer, () => `${answer.agent} is deleted.`);
       }),
@@ -64,12 +68,14 @@ export function registerAgentCommands(program: Command, session: Session): void 
 function registerDeploy(program: Command, session: Session): void {
   withRemoteOptions(withDeployOptions(program.command('deploy')))
     .description('create agents and place them on nodes')
+    .option(...atOption)
     .addHelpText(
       'after',
-      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
+      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy worker --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
-    .action((argument: string, options: DeployOptions) =>
+    .action((argument: string, options: DeployOptions & { at?: string }) =>
       session.withClient(async (client, { json }) => {
+        if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
         const body = await deploymentOf(argument, options);
         const answer = await client.post<{ agents: FullAgent[] }>('/agents/deploy', body);
         const agents = await withFailures(client, answer.agents);

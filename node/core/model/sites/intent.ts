@@ -1,14 +1,14 @@
 import type { CodeSpec } from '../agent-spec.ts';
 import type { NamedRequest } from '../asked-before.ts';
-import type { GroupSpec } from '../group.ts';
+import type { GroupCondition, GroupSpec } from '../group.ts';
 
 /** `isFallback`: home added the code by itself, so a site that offers the type runs its own code instead. */
 export type OrderCode = CodeSpec & { isFallback?: boolean | undefined };
 
 /** What home wants at a site. Deployed agents form a group there, so the site keeps their number by itself. */
 export type Order =
-  | ({ kind: 'deploy' } & GroupSpec & OrderCode)
-  | { kind: 'scale'; group: string; replicas: number }
+  | ({ kind: 'deploy' } & GroupSpec & GroupCondition & OrderCode)
+  | ({ kind: 'scale'; group: string; replicas: number } & GroupCondition)
   | ({ kind: 'upgrade'; agentType: string; maxFailures?: number | undefined; settleMs?: number | undefined } & CodeSpec)
   /** `name`: a group of home, or a single agent of home. */
   | { kind: 'delete'; name: string };

@@ -27,12 +27,12 @@ const notOfHome = (name: string): string => `home has no group or agent ${name} 
 /** Each applier returns the result of a command, or why the order is refused. Orders are copied field by field. */
 const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderScope) => Applied | string } = {
   deploy(order, { state, home, builtin, run }) {
-    const { group, replicas, agentType: type } = order;
+    const { group, replicas, ifReplicas, agentType: type } = order;
     if (state.groups.has(group) && !state.home.groups.has(group))
       return `the name ${group} is taken at the site; use another one`;
     const isNew = !state.types.has(type);
     const isOffered = home.allow.types.includes(type) && (!isNew || builtin !== undefined);
-    const bringsCode = hasCode(order) && !(order.isFallback === true && isOffered);
+    const bringsCode = hasCode(order) && !(order.isFallback === true && (isOffered || !home.allow.code));
     const code = bringsCode ? codeOf(order) : { source: isNew ? builtin : undefined };
     const wanted = { ...order, runtime: hasCode(code) ? code : undefined };
     const refusal = bringsCode ? whyNotCode(state, home, type, code) : whyNotType(state, home, type);
@@ -40,13 +40,21 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
     if (reason !== undefined) return reason;
     // Home may not evict a type of the owner to make room for its own.
     if (isNew && state.types.size >= limits.typesMax) return 'the site has reached its limit of agent types';
-    const applied = run({ kind: 'groupSet', ...agentSpecOf(order), ...code, group, replicas, versioned: true });
+    const applied = run({
+      kind: 'groupSet',
+      ...agentSpecOf(order),
+      ...code,
+      group,
+      replicas,
+      ifReplicas,
+      versioned: true,
+    });
     if (applied.ok) state.home.groups.add(group);
     if (applied.ok && isNew && bringsCode) state.home.types.add(type);
     return applied;
   },
 
-  scale({ group, replicas }, { state, home, run }) {
+  scale({ group, replicas, ifReplicas }, { state, home, run }) {
     const known = state.groups.get(group);
     if (known === undefined || !state.home.groups.has(group)) return notOfHome(group);
     // A group may always shrink, also when the owner has since allowed less than it has.
@@ -54,7 +62,7 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
       replicas > known.replicas
         ? (whyNotType(state, home, known.agentType) ?? whyNotAllowed(state, home, known, replicas))
         : undefined;
-    return reason ?? run({ kind: 'groupScale', group, replicas });
+    return reason ?? run({ kind: 'groupScale', group, replicas, ifReplicas });
   },
 
   upgrade(order, { state, home, run }) {
@@ -78,6 +86,8 @@ export function applyOrder(order: Order, scope: OrderScope): Extract<Applied, { 
   const result = (orderAppliers[order.kind] as (order: Order, scope: OrderScope) => Applied | string)(order, scope);
   if (typeof result === 'string' || result.ok) return result;
   const { code, details, message } = result.error;
+  if (code === 'groupChanged')
+    return `the group has ${details.replicas} agents; "conclave scale" deletes some of them with their states`;
   // The rest of an error's message advises the user who has typed the command.
   return code === 'commandInvalid' ? String(details.reason) : (message.split('. Nothing was changed')[0] ?? message);
 }

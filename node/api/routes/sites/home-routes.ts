@@ -1,0 +1,39 @@
+import { ReadQuery } from '../../json/schemas.ts';
+import { base, consistencyIn, perform, type Route, read } from '../route.ts';
+import { AllowBody, allowanceOf, HomeAnswer, homeJson, PartedAnswer } from './site-json.ts';
+
+/** The routes for the owner of a site. */
+export const homeRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    url: `${base}/home`,
+    summary: 'Returns the home of this site, and what it may do here',
+    answer: HomeAnswer,
+    errors: ['homeUnknown'],
+    querystring: ReadQuery,
+    handle: async (api, request, reply) =>
+      homeJson(await read(api, { type: 'home', ...consistencyIn(request) }, reply)),
+  },
+  {
+    method: 'PUT',
+    url: `${base}/home/allowance`,
+    role: 'admin',
+    summary: 'Changes what home may do at this site',
+    description: 'Omitted fields keep their values. The change applies to later requests of home, and stops no agent.',
+    answer: HomeAnswer,
+    errors: ['homeUnknown'],
+    body: AllowBody,
+    handle: async (api, request) =>
+      homeJson(await perform(api, { type: 'homeAllow', allow: allowanceOf(request.body as AllowBody) })),
+  },
+  {
+    method: 'DELETE',
+    url: `${base}/home`,
+    role: 'admin',
+    summary: 'Ends the connection of this site to its home',
+    description: "Home's agents go on, as the owner's. Home learns of it if the site is connected.",
+    answer: PartedAnswer,
+    errors: ['homeUnknown'],
+    handle: (api) => perform(api, { type: 'homeLeave' }),
+  },
+];
