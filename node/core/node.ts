@@ -628,7 +628,7 @@ export class Node {
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
-    resolve: (to, unsent) => this.#addressing.resolve(to, unsent),
+    resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
       this.#hold.pass(() => this.#requests.ask(operation, answer, undefined, trace));

@@ -25,7 +25,7 @@ export interface InstanceEvents {
   answer(task: QueuedTask, answer: MessageOf<'taskAnswer'>): void;
   progress(task: QueuedTask, progress: MessageOf<'taskProgress'>): void;
   /** The agents to which an address refers now. */
-  resolve(to: Address, unsent: Unsent): string[];
+  resolve(to: Address, unsent: Unsent, from: string): string[];
   /** Sends a task to another agent. */
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */

@@ -18,10 +18,15 @@ const changing: ReadonlySet<string> = new Set([
   'agentsCreated',
   'agentDeleted',
   topicsChanged,
+  'groupSet',
+  'homeLeft',
 ]);
 
 /** Number of tasks that wait for an agent, as far as this node knows. */
 type WaitingFor = (agent: string) => number;
+
+/** The name of a type has no space. */
+const typeOnSide = (type: string, isOfHome: boolean): string => (isOfHome ? `${type} of home` : type);
 
 const noneUnsent: Unsent = () => 0;
 /** Maximum number of agents of a type that are compared for one message. */
@@ -88,18 +93,29 @@ export class Addressing {
     this.#answeringAgents.clear();
   }
 
-  /** The agents that an address means now, at most one of a type; empty if there are none. */
-  resolve(to: Address, unsent = noneUnsent): string[] {
+  /**
+   * The agents that an address means now, at most one of a type; empty if there are none. At a remote site, a sender
+   * that belongs to home reaches only home's agents, and a type means the agents on the sender's side.
+   */
+  resolve(to: Address, unsent = noneUnsent, from = ''): string[] {
+    const ofHome = this.#state.home.agents;
+    const isFromHome = ofHome.has(from);
+    const found = this.#resolve(to, unsent, isFromHome);
+    return isFromHome ? found.filter((agent) => ofHome.has(agent)) : found;
+  }
+
+  #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {
     if (typeof to === 'string') return [to];
     if ('topic' in to) {
       this.#byTopic ??= this.#grouped(({ topics }) => topics ?? []);
       return (this.#byTopic.get(to.topic) ?? []).filter((agent) => !isOrphan(this.#state, agent));
     }
     if (!('type' in to)) return this.#containersAt(to).map(({ id }) => inboxOf(id));
-    this.#byType ??= this.#grouped(({ type }) => [type]);
-    const agents = this.#byType.get(to.type) ?? [];
+    this.#byType ??= this.#grouped(({ id, type }) => [typeOnSide(type, this.#state.home.agents.has(id))]);
+    const type = typeOnSide(to.type, isFromHome);
+    const agents = this.#byType.get(type) ?? [];
     const { key } = to;
-    const chosen = key === undefined ? this.#leastBusy(to.type, agents, unsent) : chosenBy(key, agents);
+    const chosen = key === undefined ? this.#leastBusy(type, agents, unsent) : chosenBy(key, agents);
     return chosen === undefined ? [] : [chosen];
   }
 

@@ -140,14 +140,12 @@ export class Views {
       waitingForRoom: countWaitingForRoom(state),
       registrants: state.registrants.countByState(),
       log: counter.counts(raft),
-      sites: [...state.sites.values()]
-        .filter(isJoined)
-        .map(({ name, link, pending, status }) => ({
-          name,
-          isConnected: link !== undefined,
-          pending: pending.length,
-          agents: status?.agents.length ?? 0,
-        })),
+      sites: [...state.sites.values()].filter(isJoined).map(({ name, link, pending, status }) => ({
+        name,
+        isConnected: link !== undefined,
+        pending: pending.length,
+        agents: status?.agents.length ?? 0,
+      })),
       webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
       backup: state.backups && {
         ageMs: Math.max(0, wallMs - state.backups.wholeMs),

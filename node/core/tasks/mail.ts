@@ -51,7 +51,7 @@ export interface MailHost {
 /** The way to other agents. */
 export interface MailCarrier {
   /** The agents that an address stands for now; empty if there are none. */
-  resolve(to: Sending['to'], unsent: Unsent): string[];
+  resolve(to: Sending['to'], unsent: Unsent, from: string): string[];
   /** Sends a task to an agent, wherever it runs. */
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /**
@@ -338,7 +338,7 @@ export class Mail {
     { to, task, priority = taskPriorityDefault, key, ttlMs, reply }: Sending,
     { sequence, place, sendersMs, unsent }: { sequence: number; place: number; sendersMs: number; unsent: Unsent },
   ): AgentMessage[] {
-    const found = this.#carrier.resolve(to, unsent);
+    const found = this.#carrier.resolve(to, unsent, this.#agent);
     // A message without receivers gets an error reply as well.
     const targets = found.length === 0 && reply !== undefined ? [''] : found;
     const post = (): Post => ({
