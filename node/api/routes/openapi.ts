@@ -22,6 +22,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Types', /\/cluster\/types/],
   ['Groups', /\/cluster\/groups/],
+  ['Remote sites', /\/cluster\/(sites|home)/],
   ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],
