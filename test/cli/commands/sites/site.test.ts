@@ -1,0 +1,74 @@
+import { describe, expect, it } from 'vitest';
+import type { IntentView } from '../../../../node/core/model/sites/intent.ts';
+import { homeView, intentView, siteView } from '../../../api/sites/site-answers.ts';
+import { atNode } from '../../run.ts';
+
+const here = atNode();
+const asked = (type: string) => here.node.asked.filter((operation) => operation.type === type);
+const answerWith = (intent: Partial<IntentView>, state: 'connected' | 'autonomous' = 'connected'): void => {
+  here.node.answers.site = () => siteView({ state, intents: [intentView(intent)] });
+};
+
+describe('remote sites', () => {
+  it('sites and status say since when a site is autonomous', async () => {
+    here.node.answers.sites = () => [siteView({ state: 'autonomous', load: undefined, via: undefined, pending: 2 })];
+    expect((await here.conclave('sites')).out).toMatch(
+      /eu-1 .*autonomous since 2026-01-02T03:04:05Z .*1\/1 .*1\/1 .* 2 /,
+    );
+    const status = {
+      cluster: 'c1',
+      mode: 'quorum' as const,
+      self: 'n',
+      leader: undefined,
+      nodes: [],
+      agents: [],
+      index: 1,
+    };
+    here.node.answers.status = () => ({ ...status, home: homeView({ state: 'autonomous' }) });
+    expect((await here.conclave('status')).out).toMatch(
+      /site eu-1 of cluster c0 +autonomous since 2026-01-02T03:04:05Z/,
+    );
+  });
+
+  it('deploy --at orders a group that it never shrinks, and prints its agents', async () => {
+    const { code, out } = await here.conclave('deploy', 'worker', '--at', 'eu-1', '--resource', 'cpu=0.5');
+    const order = {
+      kind: 'deploy',
+      group: 'worker',
+      replicas: 1,
+      ifReplicas: 0,
+      constraints: { resources: { cpu: 500 } },
+    };
+    expect(asked('siteOrder')).toMatchObject([{ site: 'eu-1', order }]);
+    expect(code).toBe(0);
+    expect(out).toMatch(/applied[^]*worker-1 .*active .*edge-1/);
+  });
+
+  it('a refused intent fails with the reason as plain text, and one that waits does not fail', async () => {
+    answerWith({ outcome: 'refused', reason: 'not\u001b[31m\ntoday' });
+    const refused = await here.conclave('upgrade', 'worker', '--at', 'eu-1');
+    expect([refused.code, refused.err]).toEqual([1, 'eu-1 refused it: not [31m today. Nothing was changed there.\n']);
+    answerWith({ outcome: 'pending' }, 'autonomous');
+    const waiting = await here.conclave('scale', 'worker', '3', '--at', 'eu-1');
+    expect([waiting.code, waiting.out]).toEqual([0, expect.stringMatching(/autonomous since .* The intent waits/)]);
+  });
+
+  it.each([
+    ['scale worker 0 --at eu-1', 'siteOrder'],
+    ['delete worker --at eu-1', 'siteOrder'],
+    ['site remove eu-1', 'siteRemove'],
+  ])('%s needs --yes, since home loses states', async (line, type) => {
+    here.node.answers.site = () => siteView({ state: 'autonomous' });
+    expect([(await here.conclave(...line.split(' '))).code, asked(type).length]).toEqual([4, 0]);
+    expect([(await here.conclave(...line.split(' '), '--yes')).code, asked(type).length]).toEqual([0, 1]);
+  });
+
+  it('site allow changes only what it names', async () => {
+    const { out } = await here.conclave('site', 'allow', '--code', 'yes', '--types', 'none', '--resources', 'cpu=0.5');
+    expect(asked('homeAllow')).toEqual([
+      { type: 'homeAllow', allow: { code: true, types: [], resources: { cpu: 500 } } },
+    ]);
+    expect(out).toMatch(/--code yes[^]*--types none[^]*--agents 16[^]*--resources cpu=0.5/);
+    expect((await here.conclave('site', 'allow', '--runtimes', 'vm')).code).toBe(2);
+  });
+});

@@ -1,0 +1,257 @@
+import { describe, expect, it } from 'vitest';
+import type { Outcome } from '../../../node/core/interface/operation.ts';
+import { siteLimits } from '../../../node/core/model/sites/limits.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
+import { encodeState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { deploy, Pair, type Side } from './pair.ts';
+
+const scale = (replicas: number) => ({ kind: 'scale' as const, group: 'web', replicas });
+const reconnectMs = 12_000;
+const intentsApplied = (site: Side): unknown[] => site.events.flatMap(({ details }) => details.intentId ?? []);
+const reasonsAtHome = ({ home }: Pair) =>
+  home.eventsOf('siteEvent').flatMap(({ text }) => /waits: (.*)/.exec(text)?.[1] ?? []);
+
+/** A connected pair with the agent web-1 of home. */
+function withAgent(): Pair {
+  const pair = new Pair();
+  pair.order(deploy('web'));
+  pair.fill('web');
+  return pair.run();
+}
+
+function addEvents({ site }: Pair, from: number, count: number): string[] {
+  const reasons = Array.from({ length: count }, (_, at) => `event ${from + at}`);
+  const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
+  for (const reason of reasons) site.apply({ kind: 'agentPending', agent: 'web-1', reason, decision });
+  return reasons;
+}
+
+describe('the line between a site and its home', () => {
+  it('an idle link writes nothing into either log', () => {
+    const pair = withAgent();
+    const indexes = [pair.home.state.index, pair.site.state.index];
+    pair.run(20_000);
+    expect([pair.home.state.index, pair.site.state.index]).toEqual(indexes);
+    expect(pair.dials).toHaveLength(1);
+  });
+
+  it('both sides record a silent line with the time at which they last heard the other', () => {
+    const pair = withAgent();
+    const cutMs = pair.home.context.wallMs;
+    pair.isCut = true;
+    pair.run(7_000);
+    expect(pair.record.link).toBeUndefined();
+    expect(pair.site.state.home.record?.isConnected).toBe(false);
+    for (const sinceMs of [pair.record.sinceMs, pair.site.state.home.record?.sinceMs ?? 0])
+      expect(Math.abs(cutMs - sinceMs)).toBeLessThanOrEqual(siteLimits.heartbeatMs + 100);
+    expect(pair.site.sites.home.lastError).toBe('no route');
+    pair.isCut = false;
+    pair.run(reconnectMs);
+    expect(pair.home.eventsOf('siteConnected')).toHaveLength(2);
+    expect(pair.site.eventsOf('homeConnected')).toHaveLength(2);
+  });
+
+  it('the pauses between dials grow up to a limit', () => {
+    const pair = new Pair();
+    pair.isCut = true;
+    pair.run(30_000);
+    const pauses = pair.dials.slice(1).map((atMs, at) => atMs - (pair.dials[at] ?? 0));
+    expect(pauses).toEqual(pauses.toSorted((a, b) => a - b));
+    expect([pauses[0], pauses.at(-1)]).toEqual([150, 3_750]);
+  });
+
+  it("the link of a site's new leader replaces the older one, and no cut is reported", () => {
+    const pair = withAgent();
+    const older = pair.record.link?.id ?? '';
+    pair.site.restart();
+    pair.run(7_000);
+    expect(pair.record.link?.id).not.toBe(older);
+    expect(pair.home.apply({ kind: 'siteCut', siteId: 's1', link: older, sinceMs: 0 }).ok).toBe(false);
+    expect([...pair.home.eventsOf('siteAutonomous'), ...pair.site.eventsOf('homeLost')]).toEqual([]);
+  });
+
+  it('a removed site learns of it with its next link, and keeps the agents as its own', () => {
+    const pair = withAgent();
+    pair.isCut = true;
+    pair.home.apply({ kind: 'siteRemove', site: 'eu-1' });
+    pair.run(7_000).isCut = false;
+    pair.run(reconnectMs);
+    const { home, agents } = pair.site.state;
+    expect([home.record, home.agents.size, agents.has('web-1')]).toEqual([undefined, 0, true]);
+    const dials = pair.dials.length;
+    expect(pair.run(reconnectMs).dials).toHaveLength(dials);
+  });
+
+  it('home learns that a connected site has left, and takes no more intents for it', () => {
+    const pair = withAgent();
+    pair.site.apply({ kind: 'homeLeave' });
+    expect(pair.run().record).toMatchObject({ hasLeft: true, link: undefined });
+    expect(pair.submit(scale(2)).ok).toBe(false);
+  });
+});
+
+describe('intents', () => {
+  it('intents from the time of a cut are applied in order, and a refused one blocks none', () => {
+    const pair = new Pair().run();
+    pair.isCut = true;
+    for (const order of [deploy('web', 2), scale(17), scale(3)]) pair.submit(order);
+    pair.run(7_000).isCut = false;
+    expect(pair.run(reconnectMs).outcomes).toEqual([
+      '1 deploy 2 of type worker as web: applied',
+      '2 scale web to 17: refused',
+      '3 scale web to 3: applied',
+    ]);
+    expect(pair.record).toMatchObject({ pending: [], status: { groups: [{ group: 'web', replicas: 3 }] } });
+  });
+
+  it.each(['home', 'site'] as const)('a new leader at %s in any moment repeats and loses nothing', (side) => {
+    for (let steps = 0; steps < 12; steps++) {
+      const pair = withAgent();
+      for (const replicas of [2, 3, 4]) pair.submit(scale(replicas));
+      const reasons = addEvents(pair, 0, 100);
+      for (let step = 0; step < steps; step++) pair.step();
+      pair[side].restart();
+      pair.run(8_000);
+      expect(intentsApplied(pair.site)).toEqual(
+        pair.home.eventsOf('intentApplied').map(({ details }) => details.intentId),
+      );
+      expect([intentsApplied(pair.site).length, reasonsAtHome(pair)]).toEqual([4, reasons]);
+    }
+  });
+
+  it('an order that the site cannot read is refused', () => {
+    const pair = new Pair();
+    expect(pair.order(deploy('web', -1))).toMatch(/cannot read the order: it has a wrong replicas/);
+    expect(pair.order(deploy('web', 1, { strategy: 'lucky' }))).toBe('the site has no strategy lucky');
+    expect(pair.order(deploy('web'))).toBe('applied');
+  });
+
+  it('a restored home settles what the site has had, and renumbers what is new', () => {
+    const pair = withAgent();
+    pair.submit(scale(2));
+    const backup = encodeState(pair.home.state);
+    for (const replicas of [3, 4]) pair.order(scale(replicas));
+    pair.home.restart('home', backup);
+    for (const replicas of [5, 6, 7]) pair.submit(scale(replicas));
+    expect(pair.run(reconnectMs).outcomes.slice(1)).toEqual([
+      '2 scale web to 2: applied',
+      '5 scale web to 5: applied',
+      '6 scale web to 6: applied',
+      '7 scale web to 7: applied',
+    ]);
+    expect(new Set(intentsApplied(pair.site)).size).toBe(7);
+    expect(intentsApplied(pair.site)).toHaveLength(7);
+    expect(pair.home.eventsOf('intentsRenumbered')).toMatchObject([{ details: { lost: 2 } }]);
+  });
+
+  it("an intent of a backup that is older than the site's memory is not sent again", () => {
+    const pair = withAgent();
+    pair.submit(scale(2));
+    const backup = encodeState(pair.home.state);
+    for (let round = 0; round < 5; round++) {
+      for (let at = 0; at < 60; at++) pair.submit(scale(3));
+      pair.run();
+    }
+    pair.home.restart('home', backup);
+    expect(pair.run(reconnectMs).outcomes.at(-1)).toBe('2 scale web to 2: unknown');
+    expect(pair.site.state.groups.get('web')?.replicas).toBe(3);
+    expect(pair.order(scale(4))).toBe('applied');
+  });
+
+  it('a restored site goes on with the next intent, and its new events arrive', () => {
+    const pair = withAgent();
+    const backup = encodeState(pair.site.state);
+    const before = addEvents(pair, 0, 3);
+    pair.order(scale(2));
+    pair.site.restart('restored', backup);
+    const after = addEvents(pair, 3, 2);
+    expect(pair.order(scale(3))).toBe('applied');
+    expect(reasonsAtHome(pair)).toEqual([...before, ...after]);
+    expect(pair.home.eventsOf('siteConnected').at(-1)?.text).toMatch(/was restored/);
+  });
+});
+
+describe("the events of a site's log", () => {
+  it('home reports the gap when the backlog has overflowed, and the site drops what home has', () => {
+    const pair = withAgent();
+    pair.isCut = true;
+    const reasons = addEvents(pair, 0, siteLimits.eventsMax + 10);
+    pair.run(7_000).isCut = false;
+    pair.run(30_000);
+    expect(pair.home.eventsOf('siteEventsLost')).toMatchObject([{ details: { from: 2, through: 11 } }]);
+    expect(reasonsAtHome(pair)).toEqual(reasons.slice(10));
+    expect(pair.site.state.home.eventsAfter(0).events).toEqual([]);
+  });
+});
+
+describe('frames', () => {
+  const load = { cpu: 0, memoryBytes: 0, tasksPerS: 0, queueDepth: 0 };
+  const account = {
+    serial: 9,
+    cluster: 'site',
+    cursor: 0,
+    outcomes: [],
+    outcomesFrom: 1,
+    events: [],
+    eventsFrom: 1,
+    load,
+  };
+  const frameOf = (frame: object): string => JSON.stringify({ version: 1, ...frame });
+  const accountWith = (changes: object): string => frameOf({ type: 'account', account: { ...account, ...changes } });
+
+  function closes(pair: Pair, side: Side, ...frames: string[]): boolean {
+    for (const frame of frames) side.on.linkFrame({ type: 'linkFrame', link: pair.link, bytes: toBytes(frame) });
+    return side.context.out.take().some(({ type }) => type === 'closeLink');
+  }
+
+  it.each([
+    ['no JSON', ['{']],
+    ['another version', [frameOf({ type: 'ping', version: 2 })]],
+    ['the name of a site', [accountWith({ site: 'us-1' })]],
+    ['a cursor that is no number', [accountWith({ cursor: '1' })]],
+    ['a long event', [accountWith({ events: [{ kind: 'a', text: 'x'.repeat(501), agents: [], atMs: 0 }] })]],
+    [
+      'an error with an unknown code',
+      [frameOf({ type: 'answer', id: 1, outcome: { ok: false, error: { code: 'x' } } })],
+    ],
+    ['a second account before the receipt', [accountWith({}), accountWith({})]],
+  ])('home closes a link that sends %s', (_, frames) => {
+    const pair = new Pair().run(600);
+    expect(closes(pair, pair.home, ...frames)).toBe(true);
+  });
+
+  it('a valid account, an empty frame and a type of a later release close no link', () => {
+    const pair = new Pair().run(600);
+    expect(closes(pair, pair.home, accountWith({}), '', frameOf({ type: 'novel' }))).toBe(false);
+  });
+
+  it.each([{ intents: [] }, { intents: 'all' }])(
+    'a site closes a link with a receipt that is not due or malformed',
+    (part) => {
+      const pair = new Pair().run(600);
+      const receipt = { settled: 0, eventsSettled: 0, ...part };
+      expect(closes(pair, pair.site, frameOf({ type: 'receipt', receipt }))).toBe(true);
+    },
+  );
+
+  it('a call gets the answer of the site, and is sent again when its link ends first', () => {
+    const pair = withAgent();
+    const outcomes: Outcome[] = [];
+    const call = (request: string, kind: string): void =>
+      pair.home.sites.links.call(
+        request,
+        { type: 'siteCall', site: 'eu-1', call: { kind }, ttlMs: 60_000 },
+        (outcome) => outcomes.push(outcome),
+      );
+    call('r1', 'cursor');
+    call('r2', 'constructor');
+    pair.run().isCut = true;
+    call('r3', 'cursor');
+    pair.run(7_000);
+    expect(outcomes).toMatchObject([
+      { result: { value: { cursor: 1 } } },
+      { error: { code: 'commandInvalid' } },
+      { error: { code: 'notLeader' } },
+    ]);
+  });
+});
