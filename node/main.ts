@@ -26,6 +26,7 @@ import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
+import { ownProgram } from './program.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
@@ -352,6 +353,7 @@ function createHost(
           admin,
           agentsMax,
           offer,
+          program: ownProgram(),
           ...(environment.isPlainExposed && { plainApi: true }),
         },
         records,

@@ -197,9 +197,9 @@ const notForNodes = new Set([
 /** Whether a node in a container needs the file. */
 const isForNodes = (name) => !notForNodes.has(name) && (!name.startsWith('native') || name.includes('linux-'));
 
-/** Name and bytes of every file that a node runs. */
-function hashOf(files) {
-  const hash = createHash('sha256');
+/** The version, and name and bytes of every file that a node runs. */
+function hashOf(files, version) {
+  const hash = createHash('sha256').update(version);
   for (const [name, bytes] of [...files].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (isForNodes(name)) hash.update(`${name}\0${bytes.length}\0`).update(bytes);
   }
@@ -222,6 +222,12 @@ function writeDist(files) {
   }
 }
 
+/** The formats that the program knows. "conclave upgrade-nodes" reads them before it starts the program. */
+async function readFormats() {
+  const { outputFiles } = await build({ ...shared, entryPoints: ['node/program.ts'] });
+  return (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0].text)}`)).formats;
+}
+
 /** Builds everything and writes dist/build.json last. Throws if a source does not compile; dist/ is unchanged then. */
 export async function buildAll() {
   generateWire();
@@ -234,9 +240,9 @@ export async function buildAll() {
   for (const [name, bytes] of readNativeLevels()) files.set(name, bytes);
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   // After the files of the hash, because no node runs them.
-  const hash = hashOf(files);
+  const hash = hashOf(files, version);
   for (const [path, text] of types) files.set(join('types', path), Buffer.from(text));
-  files.set('build.json', Buffer.from(`${JSON.stringify({ version, hash })}\n`));
+  files.set('build.json', Buffer.from(`${JSON.stringify({ version, hash, formats: await readFormats() })}\n`));
   writeDist(files);
 }
 

@@ -74,6 +74,7 @@ export function nodeView(number: number, changes: Partial<NodeView> = {}): NodeV
     name: `node-${number}`,
     admin: `http://127.0.0.1:${number}`,
     addresses: ['/ip4/127.0.0.1/tcp/7000'],
+    program: { version: '0.1.0', build: '9059377e95c8', wire: 2, disk: 2, log: 4 },
     site: 'default',
     machine: 'm1',
     capabilities: ['gpu'],

@@ -38,6 +38,17 @@ export const NodeAnswer = Type.Object(
     name: text(),
     admin: text('address of its HTTP API'),
     plain_api: flag('its API is bound to more than the loopback interface, without HTTPS'),
+    program: orNull(
+      Type.Object({
+        version: text(),
+        build: orNull(text(), "beginning of the hash of the program's files; `null`: an early build, which tells none"),
+        formats: Type.Object(
+          { wire: number(), disk: number(), log: number() },
+          { description: 'the newest formats that the program knows' },
+        ),
+      }),
+      "that of the node's last start; `null` until the answering node has heard of it",
+    ),
     addresses: list(text(), 'where other nodes reach it'),
     site: text(),
     machine: text(),
@@ -270,6 +281,7 @@ export const StatusAnswer = Type.Object({
     description: '`autonomous`: the node hears no leader with a majority',
   }),
   self: text('the node that answers'),
+  log_version: orNull(number(), 'the version that every member has to know; `null` in the view of an early build'),
   leader: orNull(LeaderAnswer),
   nodes: list(NodeAnswer),
   agents: list(AgentAnswer),

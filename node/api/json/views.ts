@@ -7,6 +7,7 @@ import type {
   AutonomyView,
   LeaderView,
   NodeView,
+  ProgramView,
   Results,
   StatusView,
 } from '../../core/interface/operation.ts';
@@ -73,6 +74,12 @@ const healthJson = ({ score, degradedSinceMs, reason }: HealthView) => ({
 
 const exitJson = ({ code, reason, endedMs }: ExitReason) => ({ code, reason, at_ms: endedMs });
 
+const programJson = ({ version, build, wire, disk, log }: ProgramView) => ({
+  version,
+  build: build ?? null,
+  formats: { wire, disk, log },
+});
+
 export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
   const { load } = node;
   return {
@@ -80,6 +87,7 @@ export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
     name: node.name,
     admin: node.admin,
     plain_api: node.plainApi === true,
+    program: node.program === undefined ? null : programJson(node.program),
     addresses: node.addresses,
     site: node.site,
     machine: node.machine,
@@ -309,6 +317,7 @@ export function statusJson({
   autonomy,
   home,
   index,
+  logVersion,
 }: StatusView): Static<typeof StatusAnswer> {
   return {
     cluster,
@@ -320,6 +329,7 @@ export function statusJson({
     autonomy: autonomy === undefined ? null : autonomyJson(autonomy),
     ...(home !== undefined && { home: homeLineJson(home) }),
     index,
+    log_version: logVersion ?? null,
   };
 }
 

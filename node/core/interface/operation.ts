@@ -237,6 +237,8 @@ export interface NodeView {
   admin: string;
   /** Whether other machines may reach the API without TLS. */
   plainApi?: boolean | undefined;
+  /** The program of the node's last start; undefined while the node that answers has not heard of it. */
+  program?: ProgramView | undefined;
   addresses: string[];
   site: string;
   machine: string;
@@ -270,6 +272,16 @@ export interface NodeView {
   exit?: ExitReason | undefined;
   /** Whether an operator has removed the node for good; its membership is `left` then. */
   removed?: boolean;
+}
+
+/** A node's program, and the newest formats that it knows. It reads all earlier ones. */
+export interface ProgramView {
+  version: string;
+  /** Undefined for a program from before nodes told theirs. */
+  build: string | undefined;
+  wire: number;
+  disk: number;
+  log: number;
 }
 
 export interface LoadView {
@@ -409,6 +421,8 @@ export interface StatusView {
   home?: HomeLine | undefined;
   /** Log index up to which this view holds. */
   index: number;
+  /** The version of the log, which a program has to know to be a member. Early builds leave it out. */
+  logVersion?: number;
 }
 
 /** The status with numbers in place of the agents. */

@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { LoadSample } from '../interface/event.ts';
-import { limits, logVersion } from '../model/settings.ts';
-import type { Load, MessageOf, NodeId } from '../wire/message.ts';
+import { limits, logVersionOf } from '../model/settings.ts';
+import type { Load, MessageOf, NodeId, Profile } from '../wire/message.ts';
 
 const cpuChange = 0.15;
 const memoryChange = 0.2;
@@ -27,6 +27,8 @@ const hashStart = 0x811c9dc5;
 /** Number of reports that a receiver accepts in one message. */
 const viewLoadsMax = 1_024;
 
+type Members = ReadonlyMap<NodeId, { boot: number; profile: Profile } | undefined>;
+
 interface Group {
   nodes: Set<NodeId>;
   hash: number | undefined;
@@ -46,7 +48,7 @@ export class LoadBoard {
   readonly #heardMs = new Map<NodeId, number>();
   #latest: LoadSample | undefined;
   /** The members of the cluster, kept up to date by the log. */
-  #members: ReadonlyMap<NodeId, unknown> = new Map();
+  #members: Members = new Map();
   #sequence = 0;
   #reportedMs = Number.NEGATIVE_INFINITY;
   #hasReported = false;
@@ -87,7 +89,7 @@ export class LoadBoard {
    * reports would keep the machine too busy to admit them.
    */
   sample(sample: LoadSample, own: Pick<Load, 'agents' | 'queueDepth' | 'keptBytes'>): void {
-    const { self, boot, nowMs, out, random } = this.#context;
+    const { self, boot, nowMs, out, random, settings } = this.#context;
     this.#latest = sample;
     const seconds = Math.max(0.001, (nowMs - this.#tasksSinceMs) / 1_000);
     const load: Load = {
@@ -98,7 +100,8 @@ export class LoadBoard {
       memoryBytes: sample.memoryBytes,
       loopDelayMs: sample.loopDelayMs,
       ...own,
-      logVersion,
+      logVersion: logVersionOf(settings),
+      ...this.#programUnlessLogged(),
       tasksPerS: this.#tasks / seconds,
       writeDelayMs: out.writeDelay.takeMs(nowMs),
       ...(sample.engineDown === true && { engineDown: true }),
@@ -125,6 +128,14 @@ export class LoadBoard {
     this.#tell(load);
   }
 
+  /** An older leader leaves the program out of the entry that admits a node. Only then do the reports carry it. */
+  #programUnlessLogged(): Pick<Load, 'program'> {
+    const { self, boot, profile } = this.#context;
+    const member = this.#members.get(self);
+    const isLogged = member?.boot === boot && member.profile.program !== undefined;
+    return isLogged || profile?.program === undefined ? {} : { program: profile.program };
+  }
+
   /** In a small cluster every node gets the report directly. By gossip, it would get several copies. */
   #tell(load: Load): void {
     const { self, out, settings } = this.#context;
@@ -149,7 +160,7 @@ export class LoadBoard {
   }
 
   /** Takes the members of the cluster, which may change later, and forgets other nodes. */
-  keep(members: ReadonlyMap<NodeId, unknown>): void {
+  keep(members: Members): void {
     this.#members = members;
     for (const node of this.#loads.keys()) if (node !== this.#context.self && !members.has(node)) this.forget(node);
   }

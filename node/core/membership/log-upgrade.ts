@@ -1,9 +1,9 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type LogFeature, logVersionFor } from '../model/settings.ts';
-import type { Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
+import { logVersionKnownTo } from './member-program.ts';
 
 /** With more members, the limit of log version 1 is near. */
 const manyMembers = 900;
@@ -52,17 +52,12 @@ export class LogUpgrade {
     const version = logVersionFor[feature];
     // A dead member counts, since it may come back with the program that it had.
     const older = [...members.values()].filter(
-      (member) => this.#versionOf(member) < version && member.membership !== 'left' && member.node !== leaving,
+      (member) =>
+        logVersionKnownTo(member, this.#loads) < version && member.membership !== 'left' && member.node !== leaving,
     );
     if (logVersion >= version || older.length === 0) return undefined;
     const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);
     const more = older.length > namesToldMax ? ` and ${older.length - namesToldMax} more` : '';
     return `every member needs a program of log version ${version}, so upgrade ${names.join(', ')}${more} first`;
-  }
-
-  /** An older leader leaves the version out of the entry that admits a node, so the node's load reports have it as well. */
-  #versionOf({ node, boot, profile }: Member): number {
-    const load = this.#loads.of(node);
-    return profile.logVersion ?? (load?.boot === boot ? load.logVersion : undefined) ?? 1;
   }
 }

@@ -2,7 +2,7 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { limits, logVersion } from '../model/settings.ts';
+import { limits, logVersionOf } from '../model/settings.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
@@ -26,8 +26,8 @@ const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
 
 const exitCodeOtherFormat = 73;
-const whyTooOld = (version: number): string =>
-  `the log has version ${version}, and this program knows only ${logVersion}. Keep the data directory, and start the ` +
+const whyTooOld = (version: number, known: number): string =>
+  `the log has version ${version}, and this program knows only ${known}. Keep the data directory, and start the ` +
   'node with the program of the others';
 
 /** Lets this node join the cluster, stay a member and leave. On the leader, it also admits other nodes. */
@@ -101,10 +101,11 @@ export class Membership {
    * on, least of all as a voter. Also exits when this program is too old for the log.
    */
   #isOver(): boolean {
-    const { self, boot, start, profile, out } = this.#context;
+    const { self, boot, start, profile, settings, out } = this.#context;
     const { state } = this.#decisions;
-    if (state.logVersion > logVersion) {
-      out.push({ type: 'exit', code: exitCodeOtherFormat, reason: whyTooOld(state.logVersion) });
+    const known = logVersionOf(settings);
+    if (state.logVersion > known) {
+      out.push({ type: 'exit', code: exitCodeOtherFormat, reason: whyTooOld(state.logVersion, known) });
       return true;
     }
     if (!state.isOutdated(self, boot, start)) return false;
@@ -145,13 +146,13 @@ export class Membership {
   }
 
   #join(): MessageOf<'join'> {
-    const { self, boot, start, profile } = this.#context;
+    const { self, boot, start, profile, settings } = this.#context;
     const foundBatch = this.#foundBatch();
     return {
       node: self,
       boot,
       start,
-      profile: { ...profile, logVersion },
+      profile: { ...profile, logVersion: logVersionOf(settings) },
       ...(foundBatch !== undefined && { foundBatch }),
     };
   }

@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { DialFailure } from '../interface/event.ts';
-import { limits, logVersion } from '../model/settings.ts';
+import { limits, logVersionOf } from '../model/settings.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import type { Contact, MessageOf, NodeId, Profile } from '../wire/message.ts';
 import { DialBackoff } from './dial-backoff.ts';
@@ -279,7 +279,7 @@ export class Peers {
 
   #sendHello(node: NodeId, wants: boolean, known: Contact[]): void {
     const { boot, out, nowMs } = this.#context;
-    const profile = { ...this.#context.profile, logVersion };
+    const profile = { ...this.#context.profile, logVersion: logVersionOf(this.#context.settings) };
     this.#introducedMs.set(node, nowMs);
     const joinsOnly = this.#joinsOnly;
     const body = { boot, profile, known, wants, joinsOnly, closesIdle: true, ...this.#facts.introduction(node) };

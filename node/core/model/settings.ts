@@ -6,6 +6,8 @@ import type { EventLevel } from './event-codes.ts';
  * same values.
  */
 export interface Settings {
+  /** Makes the node act as an earlier program, which knows the log only up to this version. For the simulator. */
+  logVersionMax?: number | undefined;
   /** Interval of the timer that drives everything except consensus. */
   tickMs: number;
   /** A watched node that was silent for this long is probed. */
@@ -351,6 +353,9 @@ export type LogFeature = keyof typeof logVersionFor;
 
 /** The newest version of the rules by which this program can apply the log. */
 export const logVersion = Math.max(...Object.values(logVersionFor));
+
+/** The newest version of the log that a node with these settings applies. */
+export const logVersionOf = ({ logVersionMax = logVersion }: Settings): number => logVersionMax;
 
 /** Limits on what a node stores. Beyond them, a node refuses requests instead of using more memory. */
 export const limits = {

@@ -24,6 +24,7 @@ import type { Decisions } from '../log/decisions.ts';
 import type { Detector } from '../membership/detector.ts';
 import type { ExitReasons } from '../membership/exit-reasons.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import { programOf } from '../membership/member-program.ts';
 import type { VoterChanges } from '../membership/voter-changes.ts';
 import type { DrainView } from '../model/drain.ts';
 import { refusal } from '../model/errors.ts';
@@ -164,6 +165,7 @@ export class Views {
       nodes: this.nodes(),
       index: this.#decisions.state.index,
       ...(home !== undefined && { home }),
+      logVersion: this.#decisions.state.logVersion,
     };
   }
 
@@ -221,6 +223,7 @@ export class Views {
       name: profile.name,
       admin: profile.admin,
       plainApi: profile.plainApi,
+      program: programOf(member, this.#loads),
       addresses: profile.addresses,
       site: profile.site,
       machine: profile.machine ?? '',
