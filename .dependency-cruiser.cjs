@@ -23,7 +23,7 @@ const orders = {
     'requests',
   ],
   'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],
-  'node/cli': ['local-cluster', 'output', 'client', 'packaging', 'options', 'top', 'verify', 'commands'],
+  'node/cli': ['local-cluster', 'output', 'client', 'rolling', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [
     'metrics',
     'runner',

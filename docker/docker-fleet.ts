@@ -36,15 +36,18 @@ import {
   type UpResult,
 } from './fleet.ts';
 import { checkPorts, isAnswered } from './host-port.ts';
-import { ensureImage, type ImageSource, imageOf, removeImages } from './image.ts';
+import { ensureImage, type ImageSource, removeImages } from './image.ts';
 import { boundHostOf, checkPeerPorts, hasOtherSettings, isLoopback } from './join-address.ts';
-import { describeKept, type KeptNode } from './kept-settings.ts';
+import { describeKept, describeOtherBuilds } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
 import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
 import { inParallel } from './parallel.ts';
+import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
 import { readNodes } from './restart-policy.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
+import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
+import { keptNodeOf, type Replacer } from './upgrade/node-setup.ts';
 
 /** The host name at which agent containers of the earlier system look for their manager. */
 const earlierManagerName = 'app';
@@ -72,6 +75,8 @@ export interface DockerFleetOptions extends Omit<ImageSource, 'name'> {
   /** Address range of the cluster's network, such as 10.77.0.0/24; the engine chooses when it is left out. */
   subnet?: string | undefined;
   engine?: Engine;
+  /** Existing nodes get the settings afterwards, so `up` neither refuses nor mentions those that they lack. */
+  isRolling?: boolean | undefined;
 }
 
 /** A fleet of containers, whose nodes can also be disconnected from the cluster's network. */
@@ -99,6 +104,9 @@ type Undo = () => Promise<unknown>;
 
 interface CreatePlan {
   image: string;
+  programs: AgentPrograms;
+  /** The environment variables that are passed on. */
+  settings: Readonly<Record<string, string>>;
   count: number;
   portFirst: number;
   address: AdminAddress;
@@ -121,12 +129,20 @@ class ContainerFleet implements DockerFleet {
   readonly kind = 'docker';
   readonly name: string;
   readonly engine: Engine;
+  readonly replacer: Replacer;
   readonly #options: DockerFleetOptions;
 
   constructor(options: DockerFleetOptions, engine: Engine) {
     this.name = options.name;
     this.engine = engine;
     this.#options = options;
+    this.replacer = new ContainerReplacer({
+      engine,
+      options,
+      givenSecrets,
+      list: () => this.list(),
+      plan: (node) => this.#planAgain(node),
+    });
   }
 
   async up(
@@ -135,7 +151,7 @@ class ContainerFleet implements DockerFleet {
     signal?: AbortSignal,
     isHealthy: HealthCheck = async () => true,
   ): Promise<UpResult> {
-    const { present, founders, portFirst, images, volumes, networks } = await this.#survey();
+    const { present, founders, portFirst, volumes, networks } = await this.#survey();
     checkCount(this.name, count, Math.max(founders, ...present.map((node) => node.number), 0));
     // A container keeps the settings that it was created with. A node that rejected them gets a new container with the
     // old volume.
@@ -157,15 +173,24 @@ class ContainerFleet implements DockerFleet {
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
       let start: Starts<number>['start'] = async () => {};
       if (missing.length > 0) {
+        const { programs = {} } = this.#options;
         const secrets = await this.#secrets(present, undo);
         // The networks are created after the image is ready: a pull may take minutes, and an `up` that is killed
         // meanwhile leaves nothing behind.
         const image = await ensureImage(this.engine, this.#options, onProgress, signal);
-        const engine = await this.#nodeEngine(image, notices);
+        const engine = await this.#nodeEngine(image, notices, programs);
         await this.#ensureNetworks(networks, undo);
         const expect = founders === 0 ? Math.min(count, foundersMax) : founders;
         const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
-        const plan: CreatePlan = { ...shared, refused, known, volumes, notices };
+        const plan: CreatePlan = {
+          ...shared,
+          programs,
+          settings: given(settingNames),
+          refused,
+          known,
+          volumes,
+          notices,
+        };
         start = (number) => this.#create(number, plan, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
@@ -179,10 +204,7 @@ class ContainerFleet implements DockerFleet {
         hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${missing.length} nodes started` }),
       });
-      const text =
-        describeUp(count - kept.filter(isRemoved).length, missing.length, revived) +
-        keptText +
-        (await this.#describeOlder(kept.map(({ handle }) => images.get(handle) ?? '')));
+      const text = describeUp(count - kept.filter(isRemoved).length, missing.length, revived) + keptText;
       onProgress({ phase: 'nodes', text, done: true });
       return {
         nodes: await this.list(),
@@ -210,8 +232,8 @@ class ContainerFleet implements DockerFleet {
   }
 
   /** Returns access to the engine, only for nodes that run agents in containers or look for containers. */
-  async #nodeEngine(image: string, notices: Set<string>): Promise<NodeEngine | undefined> {
-    const option = engineOption(this.#options.programs);
+  async #nodeEngine(image: string, notices: Set<string>, programs: AgentPrograms): Promise<NodeEngine | undefined> {
+    const option = engineOption(programs);
     if (option === undefined) return undefined;
     const { engine, notices: found } = await findNodeEngine(this.engine, image, this.name, option);
     for (const notice of option === '--containers' ? found : []) notices.add(notice);
@@ -231,45 +253,53 @@ class ContainerFleet implements DockerFleet {
           `Nothing was changed. Leave "--port" out, or "conclave down --name ${this.name}" first, which removes its data.`,
       );
     }
-    const images = new Map(infos.map((info) => [info.Id, info.Image]));
     const volumes = new Set(others.volumes.map(({ Name }) => Name));
-    return { present, founders, portFirst: used || portFirst || portFirstDefault, images, volumes, networks };
+    return { present, founders, portFirst: used || portFirst || portFirstDefault, volumes, networks };
   }
 
-  /** See `describeKept`. A container keeps its settings for good, also when it is restarted. */
+  /** See `describeKept`. A container keeps its program and its settings, also when it is restarted. */
   async #describeKept(nodes: readonly FleetNode[], taking: number): Promise<string> {
-    const { programs = {}, base } = this.#options;
-    const baseLayers = base === undefined ? undefined : await this.#layersOf(base).catch(() => undefined);
-    const read = async ({ name, handle }: FleetNode): Promise<KeptNode> => {
-      const { Config, Image } = await this.engine.getContainer(handle).inspect();
-      const variables = Object.fromEntries(Config.Env.map((line) => line.split(/=(.*)/s).slice(0, 2)));
-      // Inside its container a node always listens on all addresses, so the published port decides who reaches it.
-      variables.CONCLAVE_ADMIN_HOST = variables.CONCLAVE_ADMIN_PUBLISHED_ON;
-      if (base === undefined) return { name, variables };
-      const layers = await this.#layersOf(Image).catch(() => []);
-      return { name, variables, hasBase: baseLayers?.every((layer, index) => layer === layers[index]) === true };
-    };
-    return describeKept({
-      cluster: this.name,
+    if (nodes.length === 0) return '';
+    const setups = (await this.replacer.setups()).filter(({ name }) => nodes.some((node) => node.name === name));
+    const { programs = {}, distDirectory, isRolling } = this.#options;
+    const own = await readProgram(distDirectory).catch(() => undefined);
+    const builds = setups.map(({ build }) => build);
+    return (
+      (own === undefined ? '' : describeOtherBuilds(builds, buildOf(own.hash), this.name)) +
+      (isRolling ? '' : describeKept({ cluster: this.name, programs, kept: setups.map(keptNodeOf), taking }))
+    );
+  }
+
+  /** See `ContainerHost`. */
+  async #planAgain(node: Remade): Promise<() => Promise<void>> {
+    const { number, image, programs, settings, container } = node;
+    const { present, founders, volumes } = await this.#survey();
+    const hostSettings = await this.#options.home.hostSettings();
+    const address = await findAdminAddress(this.engine);
+    const { apiCertificate, ...keys } = await this.#secrets(present, []);
+    const before = present.filter((one) => one.number === number);
+    const moved = before.filter((one) => one.joinAddress === undefined).map((one) => one.number);
+    const plan: CreatePlan = {
+      image,
       programs,
-      kept: await Promise.all(nodes.map(read)),
-      taking,
-      remedy:
-        `Leave it out, add nodes that have it with "conclave up ${nodes.length + 1} --name ${this.name}" and the same options, or ` +
-        `"conclave down --name ${this.name}" first, which removes its data.`,
-    });
-  }
-
-  async #layersOf(image: string): Promise<readonly string[]> {
-    return (await this.engine.getImage(image).inspect()).RootFS.Layers ?? [];
-  }
-
-  /** Mentions existing nodes that run another build: they keep the program that they were created with. */
-  async #describeOlder(images: readonly string[]): Promise<string> {
-    const image = await imageOf(this.engine, this.#options).catch(() => undefined);
-    const older = image === undefined ? [] : images.filter((each) => each !== image);
-    if (older.length === 0) return '';
-    return `; ${older.length} of them with another build than ${image}: only "down" and "up" change that`;
+      settings,
+      count: Math.max(number, ...present.map((one) => one.number)),
+      expect: Math.max(founders, container.expect),
+      portFirst: container.portFirst,
+      address,
+      secrets: { ...keys, ...node.secrets, ...(node.https && { apiCertificate }) },
+      engine: await this.#nodeEngine(image, new Set(), programs),
+      hostSettings,
+      peerBind: await findPeerBind(hostSettings, moved, address),
+      refused: before,
+      known: new Set(present.map((one) => one.number)),
+      volumes,
+      notices: new Set(),
+    };
+    return async () => {
+      for (const { name } of before) await this.stop(name);
+      await this.#create(number, plan, []);
+    };
   }
 
   /**
@@ -349,8 +379,8 @@ class ContainerFleet implements DockerFleet {
     const join = Array.from({ length: count }, (_, index) => index + 1).filter(
       (other) => other !== number && isThere(other),
     );
-    const { home, programs = {} } = this.#options;
-    const own = { cluster: this.name, number, join, home: home.directory, programs, settings: given(settingNames) };
+    const { programs } = plan;
+    const own = { cluster: this.name, number, join, home: this.#options.home.directory };
     const founds = { expect: number <= expect ? expect : 0 };
     const hasAgentVariables = secrets.agentVariables !== undefined;
     const hasOtlpHeaders = secrets.otlpHeaders !== undefined;

@@ -1,3 +1,5 @@
+import type { Replacer } from './upgrade/node-setup.ts';
+
 /** Current step of a fleet operation; `text` is one line for people. */
 export interface Progress {
   phase: 'image' | 'nodes' | 'cluster';
@@ -71,6 +73,8 @@ export interface Fleet {
   readonly kind: 'docker' | 'processes';
   /** The cluster's name. */
   readonly name: string;
+  /** Gives existing nodes another program or other settings. */
+  readonly replacer: Replacer;
   /**
    * Makes sure that nodes 1 to `count` run; running nodes are left alone. Resolves when the nodes are started, which is
    * before they have found each other. After a failure, `whatIsLeft` says what became of the new nodes.

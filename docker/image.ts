@@ -5,7 +5,7 @@ import tar from 'tar-stream';
 import { type BaseOptions, ensureBaseImage, hasImage, imageId } from './base-image.ts';
 import { type Engine, engineMessage, engineStatus, readProgress } from './engine.ts';
 import { FleetError, type OnProgress } from './fleet.ts';
-import { type Program, readProgram } from './program.ts';
+import { noteOf, type Program, readProgram } from './program.ts';
 
 const repository = 'conclave';
 const tagPattern = /^conclave:[0-9a-f]{12}$/;
@@ -111,7 +111,7 @@ async function build(engine: Engine, plan: Build, signal?: AbortSignal): Promise
   const { image, base, cluster, program, dockerfile } = plan;
   const pack = tar.pack();
   pack.entry({ name: 'Dockerfile' }, dockerfile);
-  pack.entry({ name: 'dist/build.json', mode: 0o644 }, JSON.stringify({ hash: program.hash }));
+  pack.entry({ name: 'dist/build.json', mode: 0o644 }, noteOf(program));
   for (const file of program.files) {
     pack.entry({ name: `dist/${file}`, mode: 0o644 }, await readFile(join(program.directory, file)));
   }

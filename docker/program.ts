@@ -13,7 +13,16 @@ export interface Program {
   files: string[];
   /** Hash that changes with the program. */
   hash: string;
+  version?: string | undefined;
+  /** The newest formats that the program knows. Early builds do not record them. */
+  formats?: { wire: number; disk: number; log: number } | undefined;
 }
+
+/** The name of a build: the beginning of its hash. */
+export const buildOf = (hash: string): string => hash.slice(0, 12);
+
+/** The content of `build.json` for a copy of the program. */
+export const noteOf = ({ version, hash, formats }: Program): string => JSON.stringify({ version, hash, formats });
 
 /** Files that nodes do not need: the command line, the simulator that it starts, and modules for authors of agents. */
 const notForNodes: ReadonlySet<string> = new Set([
@@ -42,13 +51,19 @@ export async function readProgram(directory: string): Promise<Program> {
       `There is no built program in ${directory} (node.mjs is missing). Nothing was changed. Run "npm run build" first.`,
     );
   }
-  return { directory, files, hash: (await notedHash(directory)) ?? (await contentHash(directory, files)) };
+  const { hash, version, formats } = await readNote(directory);
+  const isHash = typeof hash === 'string' && /^[0-9a-f]{12,}$/.test(hash);
+  return { directory, files, hash: isHash ? hash : await contentHash(directory, files), version, formats };
 }
 
-async function listFiles(directory: string): Promise<string[]> {
+/** Lists the files that a node needs, in a container or as a process of this machine. */
+export const runtimeFilesOf = (directory: string): Promise<string[]> =>
+  listFiles(directory, (path) => isForNodes(path) || path.startsWith('native/'));
+
+async function listFiles(directory: string, isWanted = isForNodes): Promise<string[]> {
   try {
     const entries = await readdir(directory, { recursive: true });
-    const paths = entries.map((path) => path.replaceAll('\\', '/')).filter(isForNodes);
+    const paths = entries.map((path) => path.replaceAll('\\', '/')).filter(isWanted);
     if (paths.length > filesMax)
       throw new FleetError(`${directory} has more than ${filesMax} files. Nothing was changed.`);
     const files: string[] = [];
@@ -70,12 +85,11 @@ async function listFiles(directory: string): Promise<string[]> {
   );
 }
 
-async function notedHash(directory: string): Promise<string | undefined> {
+async function readNote(directory: string): Promise<Partial<Program>> {
   try {
-    const { hash } = JSON.parse(await readFile(join(directory, 'build.json'), 'utf8')) as { hash?: unknown };
-    return typeof hash === 'string' && /^[0-9a-f]{12,}$/.test(hash) ? hash : undefined;
+    return { ...JSON.parse(await readFile(join(directory, 'build.json'), 'utf8')) };
   } catch {
-    return undefined;
+    return {};
   }
 }
 

@@ -1,6 +1,7 @@
 import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
+import { withPrograms } from './client/node-programs.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
@@ -36,13 +37,16 @@ import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } 
 import { registerToken } from './commands/token.ts';
 import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
+import { registerNodesWait } from './commands/upgrade/nodes-wait.ts';
+import { registerUpgradeNodes } from './commands/upgrade/upgrade-nodes.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
-import { joinAddressOf, upTimeoutS, withFleetOptions } from './options/fleet-options.ts';
+import { allowPauseOption, joinAddressOf, upTimeoutS, withFleetOptions } from './options/fleet-options.ts';
 import { addTrustOptions } from './options/trust-options.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
+import { programLines } from './output/program-text.ts';
 import { completeUsageError } from './output/wrong-usage.ts';
 
 const eventLevels: EventLevel[] = ['info', 'warn', 'error'];
@@ -64,13 +68,14 @@ const upExamples = `
 Examples:
   conclave up 5
   conclave up 3 --join-address host-1.example:7000
+  CONCLAVE_LOG_LEVEL=debug conclave up 5 --rolling
   conclave up 5 --docker --interpreters node=/usr/local/bin/node
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1
   conclave up 5 --docker --containers conversation-agent:1`;
 
 /** Headings of `conclave help` and of docs/cli.md, with their commands. */
 export const commandGroups: Record<string, readonly string[]> = {
-  'Local cluster': ['up', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
+  'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
   'Several hosts': ['invite', 'invitations', 'join', 'image'],
   'Remote sites': ['sites', 'site'],
   'Cluster and nodes': [
@@ -180,11 +185,14 @@ function registerFleetCommands(program: Command, session: Session): void {
       joinAddressOf,
     );
   withFleetOptions(upCommand)
+    .option('--rolling', 'give running nodes these settings too, by restarting one after the other')
+    .addOption(allowPauseOption())
     .addHelpText('after', upExamples)
     .action(async (count: number, options: UpOptions) => {
-      const { name, json, timeout = upTimeoutS } = session.globals;
-      session.exitCode = await up(count, { ...options, name, json, timeoutMs: timeout * 1_000 }, console);
+      const { name, json, token, timeout = upTimeoutS } = session.globals;
+      session.exitCode = await up(count, { ...options, name, json, token, timeoutMs: timeout * 1_000 }, console);
     });
+  registerUpgradeNodes(program, session);
   program
     .command('down')
     .description('remove a cluster that "up" started, with all its data')
@@ -248,7 +256,7 @@ function registerViewCommands(program: Command, session: Session): void {
     .addOption(consistencyOption())
     .action((given: Reading) =>
       session.withClient(async (client, { json }) => {
-        const status = await readOf<StatusJson>(client, '/status', given);
+        const status = await withPrograms(client, await readOf<StatusJson>(client, '/status', given));
         print(console, json, status, () => statusText(status));
       }),
     );
@@ -258,11 +266,12 @@ function registerViewCommands(program: Command, session: Session): void {
     .addOption(consistencyOption())
     .action((given: Reading) =>
       session.withClient(async (client, { json }) => {
-        const answer = await readOf<{ nodes: StatusJson['nodes'] }>(client, '/nodes', given);
-        print(console, json, answer, () => nodesTable(answer.nodes));
+        const answer = await withPrograms(client, await readOf<Pick<StatusJson, 'nodes'>>(client, '/nodes', given));
+        print(console, json, answer, () => [nodesTable(answer.nodes), ...programLines(answer.nodes)].join('\n'));
       }),
     );
   registerRemoveNode(nodes, session);
+  registerNodesWait(nodes, session);
   program
     .command('agents')
     .description('list the agents')

@@ -2,6 +2,7 @@ import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
+import { mixedText, versionText } from '../output/program-text.ts';
 import { stuckText } from '../output/stuck-text.ts';
 import { branchesTable } from './agents/forks.ts';
 import { homeLineText } from './sites/site-text.ts';
@@ -58,6 +59,7 @@ export function nodesTable(nodes: readonly NodeJson[]): string {
         role === 'leader' ? colors.green(role) : role,
         votingOf(node),
         colored(node.status),
+        versionText(node.program),
         `${node.agents}/${node.agents_max}`,
         cpu,
         memory,
@@ -65,7 +67,7 @@ export function nodesTable(nodes: readonly NodeJson[]): string {
         node.admin,
       ];
     });
-  const head = ['node', 'id', 'role', 'why', 'status', 'agents', 'cpu', 'memory', 'health', 'admin address'];
+  const head = ['node', 'id', 'role', 'why', 'status', 'version', 'agents', 'cpu', 'memory', 'health', 'admin address'];
   return [tableOf(head, rows), ...endedText(nodes), ...degradedText(nodes)].join('\n');
 }
 
@@ -203,6 +205,7 @@ export function statusText(status: StatusJson): string {
     ...plainApiLines(status.nodes).map(colors.yellow),
     ...side,
     nodesTable(status.nodes),
+    ...mixedText(status.nodes),
     agentsTable(status.agents),
   ].join('\n');
 }

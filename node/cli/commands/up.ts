@@ -1,6 +1,6 @@
 import { checkWatchedNetworks } from '../../../docker/agent-programs.ts';
 import type { PullPolicy } from '../../../docker/base-image.ts';
-import { FleetError, type FleetNode, type JoinAddress } from '../../../docker/fleet.ts';
+import { FleetError, type FleetNode, type JoinAddress, type OnProgress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
 import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
@@ -10,7 +10,9 @@ import { afterJoin, afterUp, clusterTable, plainApiLines, roleOf } from '../outp
 import { onInterrupt } from '../output/interrupt.ts';
 import { type Console, guarded, print, standardConsole } from '../output/output.ts';
 import { printableLines } from '../output/printable.ts';
-import { type ProgressView, plainProgress, terminalProgress } from '../output/progress-view.ts';
+import { progressOn } from '../output/progress-view.ts';
+import { RollStopped } from '../rolling/roll.ts';
+import { rollSettings } from '../rolling/settings-change.ts';
 import { httpsOf, httpsText, withHttps } from './access/https.ts';
 
 /** Options that `up`, `down` and `kill` share. */
@@ -52,6 +54,11 @@ export interface UpOptions extends ClusterOptions {
   earlierApi?: boolean | undefined;
   /** Serve the API on all addresses of the machine. */
   expose?: boolean | undefined;
+  /** Give the settings to running nodes as well, one after the other. */
+  rolling?: boolean | undefined;
+  allowPause?: boolean | undefined;
+  /** For `rolling` on a host without the key that signs tokens. */
+  token?: string | undefined;
   /** Time limit for the cluster to form, ms. */
   timeoutMs?: number | undefined;
 }
@@ -80,9 +87,12 @@ export async function up(count: number, options: UpOptions = {}, console = stand
           `${nodeName} if it is down; "conclave join" with another "--name" adds a node.`,
       );
     }
-    const result = await showing(chosen, options, console, '"conclave up" with the same number', (shared) =>
-      bringUp({ ...shared, count }),
-    );
+    const result = await showing(chosen, options, console, '"conclave up" with the same number', async (shared) => {
+      if (!options.rolling) return bringUp({ ...shared, count });
+      const first = await bringUp({ ...shared, count, onProgress: whileRolling(shared) });
+      await rollSettings({ ...options, ...shared });
+      return { ...(await bringUp({ ...shared, count })), created: first.created, revived: first.revived };
+    });
     const https = await httpsOf(chosen);
     result.notices.push(...plainApiLines(result.status.nodes));
     for (const notice of result.notices) console.err.write(`${notice}\n`);
@@ -109,11 +119,18 @@ export async function join(options: JoinOptions, console = standardConsole): Pro
   });
 }
 
+/** Keeps the line of the nodes open, since their replacement follows. */
+const whileRolling =
+  ({ onProgress }: Pick<BringUpOptions, 'onProgress'>): OnProgress =>
+  ({ text }) =>
+    onProgress?.({ phase: 'nodes', text });
+
 async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: Console, startedMs: number) {
   const { invitation, nodeName, json } = options;
-  const { node, notices } = await showing(chosen, options, console, 'The same command', (shared) =>
-    joinCluster({ ...shared, invitation, nodeName }),
-  );
+  const { node, notices } = await showing(chosen, options, console, 'The same command', async (shared) => {
+    if (options.rolling) await rollSettings({ ...options, ...shared });
+    return joinCluster({ ...shared, invitation, nodeName });
+  });
   for (const notice of notices) console.err.write(`${printableLines(notice)}\n`);
   const { name, kind } = chosen.fleet;
   const joinAddress = node.joinAddress && joinAddressText(node.joinAddress);
@@ -135,6 +152,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
     portFirst: options.port,
     base: options.base,
     pull: options.pull,
+    isRolling: options.rolling,
     programs: {
       interpreters: options.interpreters,
       containers: options.containers,
@@ -151,19 +169,18 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
 /** Shows the progress of `work`. `again`: the command that continues after an interruption. */
 async function showing<T>(
   chosen: ChosenFleet,
-  { json, timeoutMs, joinAddress, https }: UpOptions,
+  { json, timeoutMs, joinAddress, https, rolling }: UpOptions,
   console: Console,
   again: string,
   work: (shared: Omit<BringUpOptions, 'count'>) => Promise<T>,
 ): Promise<T> {
   const { fleet, home } = chosen;
-  const live = console.out.isTTY === true && console.out === process.stdout && !json;
-  const view: ProgressView = live ? terminalProgress() : plainProgress(console.err);
+  const view = progressOn(console, json);
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
-    const result = await withHttps(chosen, { https, joinAddress }, () =>
+    const result = await withHttps(chosen, { https, joinAddress, rolling }, () =>
       work({
         fleet,
         home,
@@ -177,7 +194,7 @@ async function showing<T>(
     return result;
   } catch (error) {
     await view.end(error);
-    if (!abort.signal.aborted) throw error;
+    if (!abort.signal.aborted || error instanceof RollStopped) throw error;
     throw interrupted(fleet.name, again, await fleet.list().catch(() => []));
   } finally {
     stopListening();

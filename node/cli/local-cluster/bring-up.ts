@@ -15,6 +15,7 @@ import { refreshNetworkKey } from './home-keys.ts';
 import { openRequest, probe, readText } from './http-request.ts';
 import { describeUnmoved, takeJoinAddress } from './join-settings.ts';
 import { signToken } from './token.ts';
+import { restoreInterrupted } from './upgrade-journal.ts';
 
 /** Polling interval per node: it grows with the cluster, because each answer describes all nodes. */
 const pollMsPerNode = 10;
@@ -64,6 +65,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   let founded = false;
   try {
     founded = (await readNote(fleet, home))?.founded === true;
+    await restoreInterrupted(fleet, home);
     // A lost signing key does not keep existing nodes from starting, but a new cluster could not be used without the
     // key.
     if ((await fleet.list()).length === 0) {
@@ -231,12 +233,18 @@ export async function askAny(nodes: readonly FleetNode[], token: string): Promis
   return undefined;
 }
 
+/** The end of a node's log, indented for a message. The log of a process also has its earlier runs, which are left out. */
+export async function lastOutputOf(fleet: Fleet, node: string): Promise<string> {
+  const all = await fleet.logs(node, logLinesShown).catch(() => '');
+  const log = plainLines(all.replace(/^.*"code":0,[^\n]*"msg":"ending"\}\n(?=.)/s, ''));
+  return log.trim() === '' ? '(none)' : log.trimEnd().replaceAll(/^/gm, '  ');
+}
+
 export async function exitedEarly(fleet: Fleet, node: FleetNode): Promise<FleetError> {
-  const log = plainLines(await fleet.logs(node.name, logLinesShown).catch(() => ''));
   const code = node.exitCode === undefined ? '' : ` with code ${node.exitCode}`;
   return new FleetError(
     `${node.name} ended${code} while the cluster was coming up. The other nodes are left as they are. Its last output:\n` +
-      `${log.trim() === '' ? '(none)' : log.trimEnd().replaceAll(/^/gm, '  ')}\n` +
+      `${await lastOutputOf(fleet, node.name)}\n` +
       `Correct the cause and run "conclave up" again, or remove everything with "conclave down --name ${fleet.name}".`,
     70,
   );

@@ -36,6 +36,8 @@ export interface FleetOptions {
   pull?: PullPolicy | undefined;
   /** Interpreters and images for agents on nodes that are created or started. */
   programs?: AgentPrograms;
+  /** Whether existing nodes get the settings afterwards, one after the other. */
+  isRolling?: boolean | undefined;
 }
 
 export interface ChosenFleet {
@@ -57,7 +59,7 @@ const correctionOf: Record<EngineChoice, string> = {
  * Docker only if the user chose no engine. Throws `FleetError`.
  */
 export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
-  const { name, kind, portFirst, subnet, base, pull, programs } = options;
+  const { name, kind, portFirst, subnet, base, pull, programs, isRolling } = options;
   const home = openHome(options.home ?? homeDirectory(name));
   const distDirectory = options.distDirectory ?? join(packageDirectory(), 'dist');
   const dockerfile = options.dockerfile ?? join(packageDirectory(), 'docker', 'Dockerfile');
@@ -73,7 +75,7 @@ export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
     );
   }
   const processes = (): Fleet => {
-    if (base === undefined) return createProcessFleet({ name, home, distDirectory, portFirst, programs });
+    if (base === undefined) return createProcessFleet({ name, home, distDirectory, portFirst, programs, isRolling });
     throw new FleetError(
       '"--base" is for nodes in Docker. Nothing was changed. Leave it out, or start a Docker engine.',
     );
@@ -81,7 +83,7 @@ export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
   if ((used ?? kind) === 'processes') return { fleet: processes(), home, notice: undefined };
   try {
     const engine = await connectEngine(engineVariables(note));
-    const made = { dockerfile, subnet, base, pull, programs, engine };
+    const made = { dockerfile, subnet, base, pull, programs, engine, isRolling };
     const fleet = await createDockerFleet({ name, home, distDirectory, portFirst, ...made });
     await checkEngine(fleet, note);
     return { fleet, home, notice: undefined };

@@ -32,7 +32,7 @@ async function claim(home: Home): Promise<() => Promise<void>> {
     const owner = await readClaim(path);
     if (owner !== undefined && (await lookAtProcess(owner.pid))?.started === owner.started) {
       throw new FleetError(
-        `Another command (process ${owner.pid}) is bringing this cluster up or down. Nothing was changed. ` +
+        `Another command (process ${owner.pid}) is bringing this cluster up or down, or replacing its nodes. Nothing was changed. ` +
           'Wait until it is done and try again.',
       );
     }

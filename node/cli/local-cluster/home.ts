@@ -12,6 +12,7 @@ import {
   type NodeKeys,
   type NodeSecrets,
 } from '../../../docker/fleet.ts';
+import { KeptPrograms, keptProgramsDirectory } from '../../../docker/upgrade/kept-programs.ts';
 import { accessHome } from './home-access.ts';
 import { forgetCertificate, readCertificate } from './home-certificate.ts';
 
@@ -93,6 +94,8 @@ export function homeDirectory(name: string, { env = process.env, cwd = process.c
 }
 
 export const invitationFileOf = ({ directory }: FleetHome): string => join(directory, 'secrets', 'invitation');
+
+export const journalFileOf = ({ directory }: FleetHome): string => join(directory, 'upgrade.json');
 
 /** Opens the state directory, which is created with its first file. */
 export function openHome(directory: string): Home {
@@ -252,14 +255,17 @@ class DirectoryHome implements Home {
       ...keys.map((file) => this.#secret(file)),
       ...ofNodes.map((name) => join(nodes, name)),
       invitationFileOf(this),
+      journalFileOf(this),
       this.#hostPath,
       this.#notePath,
     ];
     // A command that was killed may have left the temporary file of a write.
     for (const path of own.flatMap((one) => [one, `${one}.new`])) await rm(path, { recursive: true, force: true });
     await forgetCertificate(this.directory);
+    await new KeptPrograms(this.directory).keepOnly([]);
     // CONCLAVE_HOME may name a directory that contains other files as well.
-    for (const directory of [this.#secret(''), nodes]) await removeIfEmpty(directory);
+    for (const directory of [this.#secret(''), nodes, keptProgramsDirectory(this.directory)])
+      await removeIfEmpty(directory);
     await this.tidy();
   }
 

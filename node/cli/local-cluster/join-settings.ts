@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import { type Fleet, FleetError, type JoinAddress, type UpResult } from '../../../docker/fleet.ts';
 import { isPortTaken } from '../../../docker/host-port.ts';
 import { boundHostOf, hasOtherSettings, joinAddressText, joinPortDefault } from '../../../docker/join-address.ts';
+import { rollingAdvice } from '../../../docker/kept-settings.ts';
 import { addressText, endpointOf } from '../../core/primitives/invitation-text.ts';
 import type { Home } from './home.ts';
 
@@ -37,8 +38,7 @@ export async function describeUnmoved({ fleet, home }: Place): Promise<string[]>
   if (names.length === 0) return [];
   return [
     `Not yet at ${joinAddressText(settings.joinAddress)} or a port above: ${names.join(', ')}. A node takes the address, with its ` +
-      `data, when it is started again: "conclave kill ${names[0]} --name ${fleet.name}", then "conclave up" with all its ` +
-      'options, one node after the other.',
+      `data, when it is started again. ${rollingAdvice}.`,
   ];
 }
 

@@ -33,7 +33,7 @@ import {
   peerPortOf,
   withInvitation,
 } from '../../../docker/join-address.ts';
-import { describeKept } from '../../../docker/kept-settings.ts';
+import { describeKept, describeOtherBuilds } from '../../../docker/kept-settings.ts';
 import {
   agentVariablesName,
   given,
@@ -42,12 +42,17 @@ import {
   settingNames,
   webhookSecretName,
 } from '../../../docker/node-settings.ts';
-import { readProgram } from '../../../docker/program.ts';
+import { buildOf, readProgram } from '../../../docker/program.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
+import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
+import { definedIn, keptNodeOf, type NodeSetup, type Replacer } from '../../../docker/upgrade/node-setup.ts';
 import { type Home, invitationFileOf } from './home.ts';
+import { accessHome } from './home-access.ts';
 import { certificateFiles, hasCertificate } from './home-certificate.ts';
 import { lookAtProcess, signalProcess, stateOfProcess } from './process-identity.ts';
+import { findUnnotedProgram, isChangedSince } from './process-program.ts';
 import { type ProcessRecord, ProcessRecords } from './process-record.ts';
+import { forgetUnusedPrograms } from './upgrade-journal.ts';
 
 const portFirstDefault = 8_000;
 /** Longer than the 10 s that a node takes at most, because on a busy machine its last timer may be late. */
@@ -64,13 +69,14 @@ const logTailBytesMax = 4 * 1024 * 1024;
 
 /** Variables that name something on this machine, which a node in a container does not see. */
 const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONCLAVE_CONTAINER_IMAGES'];
+const readAtStartNames = [agentVariablesName, webhookSecretName, ...otlpFileNames];
 
 /**
  * Returns the settings for nodes from the environment of `up`. Paths become absolute, because a node has a working
  * directory of its own.
  */
 function settingsNow(): Record<string, string> {
-  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', agentVariablesName, webhookSecretName, ...otlpFileNames]));
+  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', ...readAtStartNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
   return { ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames]), ...Object.fromEntries(whole) };
 }
@@ -107,15 +113,14 @@ function settingsOf({ settings = {}, programs = {} }: ProcessRecord): Record<str
   return { ...settings, ...programVariables(programs, socket) };
 }
 
-/** Returns only the programs that are set, so that the others keep their values. */
-const definedIn = (programs: AgentPrograms = {}): AgentPrograms =>
-  Object.fromEntries(Object.entries(programs).filter(([, value]) => value !== undefined));
-
 /**
  * Returns the socket of the engine for agents in containers or for discovery: that of the Docker command line, unless
  * the settings name one.
  */
-async function engineSettings({ programs, settings = {} }: ProcessRecord): Promise<Record<string, string>> {
+async function engineSettings({
+  programs,
+  settings = {},
+}: Pick<ProcessRecord, 'programs' | 'settings'>): Promise<Record<string, string>> {
   const option = engineOption(programs);
   const variable = option === '--containers' ? 'CONCLAVE_CONTAINERS' : 'CONCLAVE_DISCOVERY_SOCKET';
   if (option === undefined || variable in { ...settings, ...settingsNow() }) return {};
@@ -133,6 +138,8 @@ export interface ProcessFleetOptions {
   portFirst?: number | undefined;
   /** Interpreters and images for agents on the nodes, in place of those in the environment. */
   programs?: AgentPrograms | undefined;
+  /** As for containers. */
+  isRolling?: boolean | undefined;
 }
 
 /** Creates a fleet of processes on this machine, which keep running after the command that started them. */
@@ -146,6 +153,14 @@ class ProcessFleet implements Fleet {
   readonly name: string;
   readonly #options: ProcessFleetOptions;
   readonly #records: ProcessRecords;
+  readonly #kept: KeptPrograms;
+  readonly replacer: Replacer = {
+    setups: async () => Promise.all((await this.#records.list()).map((record) => this.#setupOf(record))),
+    given: async () => ({ programs: this.#options.programs ?? {}, settings: settingsNow() }),
+    keepProgram: (node) => this.#keepProgramOf(node),
+    prepare: async (setup) => void (await engineSettings(setup)),
+    replace: (setup) => this.#replace(setup),
+  };
   /** Exit codes of processes that this object started. */
   readonly #exitCodes = new Map<string, number>();
 
@@ -153,6 +168,7 @@ class ProcessFleet implements Fleet {
     this.name = options.name;
     this.#options = options;
     this.#records = new ProcessRecords(options.home.directory);
+    this.#kept = new KeptPrograms(options.home.directory);
   }
 
   async up(
@@ -170,13 +186,13 @@ class ProcessFleet implements Fleet {
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((number) => !known.has(number));
     await checkPorts(portFirst, missing, present.length > 0);
     await this.#checkPeerPorts(missing);
-    await readProgram(distDirectory);
-    const keptText = this.#describeKept(present, missing.length, await this.list());
+    const keptText = await this.#describeKept(missing.length, buildOf((await readProgram(distDirectory)).hash));
     const hadSecrets = (await home.secrets()) !== undefined;
     if (!hadSecrets && present.length > 0) throw secretsLost(this.name, home.directory);
     const made: ProcessRecord[] = [];
     try {
       if (!hadSecrets) await home.makeSecrets();
+      if (missing.length > 0) await this.#keep(distDirectory);
       if (missing.length > 0) onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} processes` });
       made.push(
         ...(await this.#plan(missing, present, portFirst, founders === 0 ? Math.min(count, foundersMax) : founders)),
@@ -199,6 +215,10 @@ class ProcessFleet implements Fleet {
         hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${made.length} processes started` }),
       });
+      await forgetUnusedPrograms(
+        home,
+        (await this.#records.list()).map(({ build }) => build),
+      );
       const revived = down.map((node) => node.name);
       const extra = [
         made.length > 0 ? `${made.length} made` : '',
@@ -227,18 +247,46 @@ class ProcessFleet implements Fleet {
   }
 
   /** See `describeKept`. A process gets the current settings when it is restarted. */
-  #describeKept(records: readonly ProcessRecord[], made: number, nodes: readonly FleetNode[]): string {
-    const stays = new Set(nodes.filter(({ state }) => state !== 'exited').map(({ name }) => name));
-    const kept = records.filter((record) => stays.has(nameOf(record)));
-    return describeKept({
-      cluster: this.name,
-      programs: this.#options.programs ?? {},
-      kept: kept.map((record) => ({ name: record.name, variables: settingsOf(record) })),
-      taking: made + records.length - kept.length,
-      remedy:
-        `A node takes it when it is started again: "conclave kill ${kept[0]?.name} --name ${this.name}", then this command again, ` +
-        'one node after the other.',
-    });
+  async #describeKept(made: number, ownBuild: string): Promise<string> {
+    const { programs = {}, isRolling } = this.#options;
+    const stays = new Set((await this.list()).filter(({ state }) => state !== 'exited').map(({ name }) => name));
+    const setups = await this.replacer.setups();
+    const kept = setups.filter(({ name }) => stays.has(name));
+    const told = { cluster: this.name, programs, settings: settingsNow(), taking: made + setups.length - kept.length };
+    const builds = kept.map(({ build }) => build);
+    return (
+      describeOtherBuilds(builds, ownBuild, this.name) +
+      (isRolling ? '' : describeKept({ ...told, kept: kept.map(keptNodeOf) }))
+    );
+  }
+
+  async #setupOf(record: ProcessRecord): Promise<NodeSetup> {
+    const { number, programs = {}, settings = {}, https = false } = record;
+    const startedMs = await this.#records.startedMs(record.name);
+    const build = record.build ?? (await findUnnotedProgram(record, startedMs))?.build;
+    // A node reads these files only when it starts.
+    const lacking: string[] = [];
+    for (const [name, file] of Object.entries(given(readAtStartNames)))
+      if (file !== '' && (await isChangedSince(file, startedMs))) lacking.push(name);
+    return { name: nameOf(record), number, build, programs, settings, https, lacking };
+  }
+
+  async #keepProgramOf(node: string): Promise<void> {
+    const record = await this.#record(node);
+    if (record.build !== undefined) return;
+    const found = await findUnnotedProgram(record, await this.#records.startedMs(record.name));
+    if (found !== undefined) await this.#keep(found.directory);
+  }
+
+  #keep(directory: string): Promise<string> {
+    return accessHome(this.#options.home.directory, () => this.#kept.keep(directory));
+  }
+
+  async #replace({ name, build, programs, settings, https }: NodeSetup): Promise<void> {
+    const own = { ...(await engineSettings({ programs, settings })), ...settings };
+    await this.stop(name);
+    const record = await this.#record(name);
+    await this.#launch({ ...record, build, isPinned: true, programs, settings: own, https, before: undefined });
   }
 
   #portFirst(present: readonly ProcessRecord[]): number {
@@ -290,9 +338,7 @@ class ProcessFleet implements Fleet {
   }
 
   async #spawn(record: ProcessRecord): Promise<void> {
-    const { home, distDirectory } = this.#options;
     const directory = this.#records.directoryOf(record.name);
-    await mkdir(join(directory, 'data'), { recursive: true, mode: 0o700 });
     // A node keeps the settings that it was created with until others are given, whichever command restarts it.
     const { programs, settings, before } = record;
     const kept =
@@ -301,13 +347,29 @@ class ProcessFleet implements Fleet {
     record.programs = { ...kept.programs, ...definedIn(this.#options.programs) };
     record.settings = kept.settings;
     record.settings = { ...(await engineSettings(record)), ...record.settings, ...settingsNow() };
+    if (!record.isPinned) record.build = await this.#keep(this.#options.distDirectory);
+    await this.#launch(record);
+  }
+
+  /**
+   * The directory of the program that a node is started from. Nodes share their compiled code by its path, so the kept
+   * copy is used only where it has to be.
+   */
+  #programOf({ isPinned, build }: ProcessRecord): string {
+    return isPinned && build !== undefined ? this.#kept.directoryOf(build) : this.#options.distDirectory;
+  }
+
+  async #launch(record: ProcessRecord): Promise<void> {
+    const { home } = this.#options;
+    const directory = this.#records.directoryOf(record.name);
+    await mkdir(join(directory, 'data'), { recursive: true, mode: 0o700 });
     record.hostSettings = await home.hostSettings();
     const { listen, announce } = await addressesOf(record);
     const addresses = { CONCLAVE_LISTEN: listen, CONCLAVE_ANNOUNCE: announce.join(',') };
     const variables = { ...this.#environment(record, directory), ...addresses, ...(await this.#meeting(record)) };
     const log = await open(join(directory, 'node.log'), 'a', 0o600);
     try {
-      const child = spawn(process.execPath, [...nodeFlags, join(distDirectory, 'node.mjs')], {
+      const child = spawn(process.execPath, [...nodeFlags, join(this.#programOf(record), 'node.mjs')], {
         cwd: directory,
         detached: true,
         stdio: ['ignore', log.fd, log.fd],
@@ -346,7 +408,7 @@ class ProcessFleet implements Fleet {
   }
 
   #environment(record: ProcessRecord, directory: string): NodeJS.ProcessEnv {
-    const { home, distDirectory } = this.#options;
+    const { home } = this.#options;
     const { cert, key } = certificateFiles(home.directory);
     return {
       ...given(['PATH', 'HOME', 'LANG', 'TZ', 'TMPDIR']),
@@ -362,7 +424,7 @@ class ProcessFleet implements Fleet {
       ...(record.https && { CONCLAVE_TLS_CERT_FILE: cert, CONCLAVE_TLS_KEY_FILE: key }),
       CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
       CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
-      CONCLAVE_TYPES: join(distDirectory, 'agents'),
+      CONCLAVE_TYPES: join(this.#programOf(record), 'agents'),
     };
   }
 

@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { AgentPrograms } from '../../../docker/agent-programs.ts';
 import { FleetError, type HostSettings } from '../../../docker/fleet.ts';
@@ -21,6 +21,10 @@ export interface ProcessRecord {
   settings?: Record<string, string> | undefined;
   /** Programs and settings before the last start. They are used again when the node rejected the new ones. */
   before?: Pick<ProcessRecord, 'programs' | 'settings'> | undefined;
+  /** The build of the node's last start. The records of early releases lack it. */
+  build?: string | undefined;
+  /** Whether the node was replaced: it then runs the kept copy of its build, whichever command starts it. */
+  isPinned?: boolean;
   /** The fleet's host settings at the node's last start. */
   hostSettings?: HostSettings;
   /** Process of the node's last start. */
@@ -81,6 +85,11 @@ export class ProcessRecords {
       await writeFile(`${path}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600 });
       await rename(`${path}.new`, path);
     });
+  }
+
+  /** When the node was last started, which is when its record is written; ms since 1970. */
+  async startedMs(name: string): Promise<number> {
+    return (await stat(join(this.directoryOf(name), 'process.json'))).mtimeMs;
   }
 
   async remove(name: string): Promise<void> {

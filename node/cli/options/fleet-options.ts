@@ -31,6 +31,10 @@ export function joinAddressOf(text: string): JoinAddress {
   );
 }
 
+/** The option of rolling changes for clusters in which some agent has only one place to run. */
+export const allowPauseOption = (): Option =>
+  new Option('--allow-pause', 'also restart a node that cannot be drained; tasks wait or fail meanwhile');
+
 export const pullOption = (): Option =>
   new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices(['missing', 'never']);
 

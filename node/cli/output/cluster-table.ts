@@ -1,8 +1,7 @@
 import type { FleetNode } from '../../../docker/fleet.ts';
 import type { Status, StatusNode } from '../local-cluster/bring-up.ts';
 import { colors, tableOf } from './output.ts';
-
-const namesToldMax = 5;
+import { namesText } from './program-text.ts';
 
 /** Returns the end of a peer id, because all ids begin alike. */
 export function shortId(id: string): string {
@@ -39,10 +38,9 @@ function inOrder(nodes: readonly StatusNode[]): StatusNode[] {
 export function plainApiLines(nodes: readonly Pick<StatusNode, 'name' | 'membership' | 'plain_api'>[]): string[] {
   const names = nodes.filter((node) => node.plain_api && node.membership === 'alive').map(({ name }) => name);
   if (names.length === 0) return [];
-  const more = names.length > namesToldMax ? ` and ${names.length - namesToldMax} more` : '';
   return [
-    `Warning: the API of ${names.slice(0, namesToldMax).join(', ')}${more} is open to the network without HTTPS, so tokens ` +
-      'travel in clear text. Use "conclave up --https" for a new cluster, or CONCLAVE_HTTPS=on for a node.',
+    `Warning: the API of ${namesText(names)} is open to the network without HTTPS, so tokens ` +
+      'travel in clear text. Use "conclave up --https --rolling", or CONCLAVE_HTTPS=on for a node.',
   ];
 }
 

@@ -1,6 +1,7 @@
 import type { Writable } from 'node:stream';
 import { Listr, type ListrTaskWrapper } from 'listr2';
 import type { Progress } from '../../../docker/fleet.ts';
+import type { Console } from './output.ts';
 
 type Phase = Progress['phase'];
 
@@ -9,6 +10,12 @@ export interface ProgressView {
   report(progress: Progress): void;
   /** Ends the view after success or an error. Nothing is shown after it resolves. */
   end(error?: unknown): Promise<void>;
+}
+
+/** Chooses live lines for a terminal, and plain lines on the error stream for anything else. */
+export function progressOn(console: Console, json: boolean | undefined): ProgressView {
+  const live = console.out.isTTY === true && console.out === process.stdout && !json;
+  return live ? terminalProgress() : plainProgress(console.err);
 }
 
 /** Prints one line for each change, for logs and pipes. */

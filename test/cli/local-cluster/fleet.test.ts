@@ -195,7 +195,7 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     const more = { ...options(), interpreters: ['node=/usr/bin/node'] };
     expect(await up(2, more, console())).toBe(1);
     expect(printed.err).toMatch(
-      /node-1, node-2 keep the settings.*"--interpreters" would change nothing\. Nothing was changed.*kill node-1/,
+      /node-1, node-2 keep the settings.*"--interpreters" would change nothing\. Nothing was changed.*"--rolling"/,
     );
     await openProcesses().kill('node-1');
     expect(await up(2, more, console())).toBe(0);

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { findAdminAddress } from '../../../../docker/admin-address.ts';
 import { FleetError, type JoinAddress } from '../../../../docker/fleet.ts';
+import { rollingAdvice } from '../../../../docker/kept-settings.ts';
 import type * as SelfSigned from '../../../api/self-signed.ts';
 import type { ChosenFleet } from '../../local-cluster/fleet.ts';
 import {
@@ -13,20 +14,27 @@ import {
 import { fingerprintOf } from '../../local-cluster/trust.ts';
 import { loadBundle } from '../load-bundle.ts';
 
+interface HttpsOptions {
+  https?: boolean | undefined;
+  joinAddress?: JoinAddress | undefined;
+  /** Existing nodes get HTTPS as well. */
+  rolling?: boolean | undefined;
+}
+
 /**
  * Runs `start`, which starts nodes. With `https`, a new cluster gets a certificate first, which is removed again if no
- * node comes of it. Throws `FleetError` for an existing cluster without HTTPS.
+ * node gets it. Throws `FleetError` for an existing cluster without HTTPS.
  */
 export async function withHttps<T>(
   { fleet, home }: ChosenFleet,
-  { https, joinAddress }: { https?: boolean | undefined; joinAddress?: JoinAddress | undefined },
+  { https, joinAddress, rolling }: HttpsOptions,
   start: () => Promise<T>,
 ): Promise<T> {
   if (!https) return start();
-  if ((await fleet.list()).some(({ admin }) => admin.startsWith('http:'))) {
+  if (!rolling && (await fleet.list()).some(({ admin }) => admin.startsWith('http:'))) {
     throw new FleetError(
       `Cluster "${fleet.name}" has nodes without HTTPS, which keep the settings that they were created with. Nothing was ` +
-        `changed. Leave "--https" out, or "conclave down --name ${fleet.name}" first, which removes its data.`,
+        `changed. ${rollingAdvice}; clients then have to use HTTPS.`,
     );
   }
   if (hasCertificate(home.directory)) return start();
@@ -40,7 +48,8 @@ export async function withHttps<T>(
   try {
     return await start();
   } catch (error) {
-    if ((await fleet.list().catch(() => undefined))?.length !== 0) throw error;
+    const nodes = await fleet.list().catch(() => undefined);
+    if (nodes?.some(({ admin }) => admin.startsWith('https:')) !== false) throw error;
     await forgetCertificate(home.directory);
     await home.tidy();
     throw error;

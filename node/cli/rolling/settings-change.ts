@@ -1,0 +1,47 @@
+import { FleetError } from '../../../docker/fleet.ts';
+import { hasOtherSettings } from '../../../docker/join-address.ts';
+import { readProgram } from '../../../docker/program.ts';
+import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
+import { lackedBy, type NodeSetup, withGiven } from '../../../docker/upgrade/node-setup.ts';
+import { claimHome } from '../local-cluster/home-claim.ts';
+import { type Change, type Goal, Roll, type RollOptions } from './roll.ts';
+
+/** Gives all nodes the settings that the fleet was opened with, one after the other. Their programs stay. */
+export async function rollSettings(options: RollOptions & { https?: boolean | undefined }): Promise<void> {
+  const { fleet, home, https = false } = options;
+  const release = await claimHome(home);
+  try {
+    const roll = await Roll.open(options);
+    const given = await fleet.replacer.given();
+    const hostSettings = await home.hostSettings();
+    // Any start gives a node the join address of its fleet.
+    const unmoved = (await fleet.list()).filter((node) => hasOtherSettings(node, hostSettings)).map(({ name }) => name);
+    const lacksAddress = (setup: NodeSetup): boolean => unmoved.includes(setup.name) && roll.setups.includes(setup);
+    const lacks = (setup: NodeSetup): boolean =>
+      lackedBy(setup, given).length > 0 || (https && !setup.https) || lacksAddress(setup);
+    const goal: Goal = {
+      name: 'the new settings',
+      wanted: (setup) => (lacks(setup) ? { ...withGiven(setup, given), https: https || setup.https } : undefined),
+      advice: 'The same command goes on; with the former values it goes back.',
+    };
+    const changes = roll.changesFor(goal);
+    if (changes.length === 0) return;
+    for (const change of changes) await checkKnowsSettings(change, options);
+    await roll.run(await roll.check(changes, goal), goal);
+  } finally {
+    await release();
+  }
+}
+
+/** Throws `FleetError` for a node of an early build, which would ignore the settings that came after it. */
+async function checkKnowsSettings({ before, after }: Change, { fleet, home }: RollOptions): Promise<void> {
+  if (after === before) return;
+  const { name, build } = before;
+  const kept = new KeptPrograms(home.directory);
+  if (build !== undefined && !kept.has(build)) await fleet.replacer.keepProgram(name);
+  if (build !== undefined && (await readProgram(kept.directoryOf(build))).formats !== undefined) return;
+  throw new FleetError(
+    `${name} runs an early build, which may not know these settings. No node was restarted. Run ` +
+      `"conclave upgrade-nodes --name ${fleet.name}" first.`,
+  );
+}

@@ -1,0 +1,59 @@
+import type { statusJson } from '../../api/json/views.ts';
+import { namesText } from '../output/program-text.ts';
+
+export type Status = ReturnType<typeof statusJson>;
+export type Member = Status['nodes'][number];
+type Agent = Status['agents'][number];
+
+/** Finds a member by its name or an end of its id. A node that got a new id shares its name with the former one. */
+export function memberOf({ nodes }: Status, wanted: string): Member | undefined {
+  const meant = nodes.filter(({ name, id }) => name === wanted || (wanted.length >= 6 && id.endsWith(wanted)));
+  return meant.find(({ membership }) => membership === 'alive') ?? meant.at(-1);
+}
+
+const isThere = ({ membership, reachable }: Member): boolean => membership === 'alive' && reachable;
+
+/** Why a node is not a member that the leader reaches; undefined when it is. `build`: the beginning of its hash. */
+export function whyNotThere(status: Status, node: string, build?: string): string | undefined {
+  const member = memberOf(status, node);
+  if (member === undefined) return `${node} is no member`;
+  const { name, membership, program, drain } = member;
+  if (membership === 'left') return `${name} has left, and not joined again`;
+  if (!isThere(member)) return `${name} does not answer`;
+  if (drain?.stopping) return `${name} is stopping`;
+  if (build === undefined) return undefined;
+  if (!program?.build) return `${name} has not told its build`;
+  return program.build.startsWith(build.slice(0, program.build.length)) ? undefined : `${name} runs ${program.build}`;
+}
+
+/** Whether an agent does not run for a reason that waiting does not remove. */
+export const isOut = ({ status, stuck }: Agent): boolean =>
+  status === 'pending' || status === 'crash_looping' || stuck !== null;
+
+function troubleOf(agent: Agent): string | undefined {
+  const { status, stuck, migration, failures } = agent;
+  if (stuck !== null) return 'most holders are missing for';
+  if (status === 'crash_looping') return 'the code keeps failing in';
+  if (status === 'pending') return 'no node takes';
+  // A planned move has its own safeguards, and a cluster that rebalances may never be without one.
+  if (migration !== null) return undefined;
+  if (status === 'recovering') return 'the recovery is not over for';
+  if (failures === null) return 'the leader has no report of the holders of';
+  return failures.caught_up < failures.holders ? 'a holder is away or behind for' : undefined;
+}
+
+/**
+ * Says why the cluster cannot bear the loss of a node now, by the leader's status; empty when it can. `isExcused`: agents
+ * that may be out, because they were before.
+ */
+export function whyUnwell(status: Status, isExcused: (agent: Agent) => boolean): string[] {
+  if (status.mode !== 'quorum' || status.leader === null) return ['there is no leader with a majority'];
+  // A dead member without a vote matters only through the states that it held.
+  const away = status.nodes.filter((node) => !isThere(node) && (node.voter || node.membership === 'alive'));
+  const agents = status.agents.filter((agent) => !(isOut(agent) && isExcused(agent)));
+  const troubles = [...Map.groupBy(agents, troubleOf)].filter(([trouble]) => trouble !== undefined);
+  return [
+    ...(away.length > 0 ? [`no answer comes from ${namesText(away.map(({ name }) => name))}`] : []),
+    ...troubles.map(([trouble, own]) => `${trouble} ${namesText(own.map(({ id }) => id))}`),
+  ];
+}
