@@ -26,6 +26,7 @@ import { discover } from './figures/registrants/discover_ms.ts';
 import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
 import { up5 } from './figures/up5_ms.ts';
+import { upgrade5, upgradeRefused } from './figures/upgrade/upgrade_5_s.ts';
 
 /** All figures, in the order in which they run when none is named. */
 export const figures: readonly Figure[] = [
@@ -41,6 +42,8 @@ export const figures: readonly Figure[] = [
   tracingCost,
   agentsPerGb,
   up5,
+  upgrade5,
+  upgradeRefused,
   joinProcess,
   joinContainer,
   discover,

@@ -28,7 +28,7 @@ export interface Measured {
 /** A figure that `npm run bench` prints. */
 export interface Figure {
   name: string;
-  unit: 'ms' | 's' | 'KB' | 'MB' | '%' | 'x' | '1/s' | '1/h' | '1/GB' | 'nodes';
+  unit: 'ms' | 's' | 'KB' | 'MB' | '%' | 'x' | '1/s' | '1/h' | '1/GB' | 'nodes' | 'tasks';
   /** Set for figures where more is better. For times and sizes less is better, and the field is absent. */
   better?: 'higher';
   measure(bench: Bench): Promise<Measured>;
