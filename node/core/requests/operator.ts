@@ -100,7 +100,7 @@ export class Operator {
     const refused = this.#whyNotDeploy(operation);
     if (refused !== undefined) return this.#conclude(refused, by, onResult);
     const { type: _, builtin, name, ...deployment } = operation;
-    const isKnown = builtin === true && this.#state.types.has(operation.agentType);
+    const isKnown = builtin === true && this.#hasOwnType(operation.agentType);
     const draft = {
       ...deployment,
       kind: 'agentsCreate' as const,
@@ -112,6 +112,11 @@ export class Operator {
       replacesType: true,
     };
     this.#decisions.propose(draft, onResult);
+  }
+
+  /** At a site, the owner who asks for a built-in type must not get code that home has deployed under that name. */
+  #hasOwnType(type: string): boolean {
+    return this.#state.types.has(type) && !this.#state.home.types.has(type);
   }
 
   #whyNotDeploy(operation: OperationOf<'deploy'>): ConclaveError | undefined {
@@ -259,7 +264,7 @@ export class Operator {
     }
     const early = this.#whyNotYetRemote(operation);
     if (early !== undefined) return this.#conclude(early, by, onResult);
-    const isKnown = builtin === true && this.#state.types.has(agentType);
+    const isKnown = builtin === true && this.#hasOwnType(agentType);
     const code = { source: isKnown ? undefined : source, versioned: true, replacesType: true } as const;
     this.#decisions.propose({ kind: 'groupSet', ...spec, ...code, by }, onResult);
   }
