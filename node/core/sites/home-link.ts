@@ -134,7 +134,7 @@ export class HomeLink {
   #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
     if (line.isSilent) return this.#close(`home was silent for ${siteLimits.silentMs / 1_000} s`);
     // An intent on its way to the log would make the cursor in the account wrong.
-    const maySend = session.isAnswered && this.#decisions.countProposed('homeIntent') === 0;
+    const maySend = session.isAnswered && !line.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
     if (maySend && this.#hasNews(home, session)) this.#sendAccount(home, session, line);
     line.pingIfQuiet();
   }
@@ -180,7 +180,7 @@ export class HomeLink {
     if (session?.link !== link || session.line === undefined || home?.siteId !== session.siteId) return;
     const frame = decodeFrame<HomeFrame>(bytes, homeFrames);
     if (typeof frame === 'string') return this.#close(frame);
-    if (frame?.type === 'receipt') this.#onReceipt(session, frame.receipt);
+    if (frame?.type === 'receipt') this.#onReceipt(session, frame.receipt, bytes.byteLength);
     else if (frame?.type === 'poke') session.isPoked = true;
     else if (frame?.type === 'call') this.#onCall(home, session, frame);
     else if (frame?.type === 'removed')
@@ -189,10 +189,11 @@ export class HomeLink {
     if (session.receipt !== undefined) this.#heardMs = this.#context.nowMs;
   }
 
-  #onReceipt(session: Session, receipt: Receipt): void {
+  #onReceipt(session: Session, receipt: Receipt, bytes: number): void {
     if (session.isAnswered) return this.#close('home sent a receipt for no account');
     const { siteId } = session;
     const { settled, eventsSettled: through, intents } = receipt;
+    session.line?.charge(intents.length, bytes);
     session.isAnswered = true;
     session.receipt = { ...receipt, intents: [] };
     this.#failures = 0;

@@ -23,8 +23,6 @@ interface Accepted {
   id: string;
   /** The account that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
   account?: { body: Account; isPassedOn: boolean } | undefined;
-  /** No account is passed on before this time, ms. */
-  notBeforeMs: number;
   /** Id of the latest intent that the site was poked for. */
   pokedFor?: string | undefined;
   /** The calls without an answer by their number on the link, and these numbers by request. */
@@ -33,8 +31,6 @@ interface Accepted {
   callBytes: number;
 }
 
-/** A leaky bucket bounds what one site writes into home's log: 500 entries or 1 MB a second, after a burst. */
-const pace = { entryMs: 2, bytesPerMs: 1_000, burstMs: 2_000 };
 /** Makes the entry node of a call send it again, to the node that holds the link by then. */
 const tryAgain = refusal(errors.notLeader({ leader: '' }));
 
@@ -60,7 +56,7 @@ export class SiteLinks {
     for (const older of this.#links.values()) if (older.siteId === siteId) this.#close(older);
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
-    this.#links.set(link, { line, siteId, id, notBeforeMs: 0, calls: new Map(), numbers: new Map(), callBytes: 0 });
+    this.#links.set(link, { line, siteId, id, calls: new Map(), numbers: new Map(), callBytes: 0 });
   }
 
   #close({ line: { link } }: Accepted): void {
@@ -99,8 +95,7 @@ export class SiteLinks {
 
   #onAccount(accepted: Accepted, body: Account, bytes: number): void {
     if (accepted.account !== undefined) return this.#refuse(accepted, 'an account came before the last receipt');
-    const costMs = pace.entryMs * (1 + body.events.length) + bytes / pace.bytesPerMs;
-    accepted.notBeforeMs = Math.max(accepted.notBeforeMs, this.#context.nowMs - pace.burstMs) + costMs;
+    accepted.line.charge(body.events.length, bytes);
     accepted.account = { body, isPassedOn: false };
   }
 
@@ -110,7 +105,7 @@ export class SiteLinks {
       const { line, account, siteId } = accepted;
       if (line.isSilent) this.#close(accepted);
       else if (account === undefined) this.#pokeIfNew(accepted);
-      else if (!account.isPassedOn && this.#context.nowMs >= accepted.notBeforeMs) {
+      else if (!account.isPassedOn && !line.isThrottled) {
         account.isPassedOn = true;
         const from = { siteId, link: accepted.id, node: this.#context.self };
         this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: siteLimits.silentMs }, (outcome) =>

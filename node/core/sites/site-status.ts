@@ -4,6 +4,7 @@ import type { SiteAgent, SiteLoad, SiteStatus } from '../model/sites/account.ts'
 import type { Home } from '../model/sites/home.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { textForHome } from '../state-machine/sites/home-notes.ts';
 
 /** What a site tells its home of its nodes, and of home's agents. */
 export function statusOfSite(
@@ -25,10 +26,8 @@ export function statusOfSite(
 
 function siteAgent(state: ClusterState, view: AgentView): SiteAgent {
   const { id, type, status, hostName: node, epoch, version = 1 } = view;
-  const { group, gaveWay } = state.agents.get(id) ?? {};
-  // The reason of a preemption names an agent of the owner.
-  const why = gaveWay === undefined ? (view.crashLoop?.reason ?? view.reason) : 'it was preempted';
-  const reason = status === 'active' ? undefined : why.slice(0, siteLimits.textLengthMax);
+  const { group } = state.agents.get(id) ?? {};
+  const reason = status === 'active' ? undefined : textForHome(view.crashLoop?.reason ?? view.reason);
   return { id, type, status, node, epoch, version, group: group?.name, reason };
 }
 

@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
+import { Line } from '../../../node/core/sites/line.ts';
 import { encodeState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { decision } from '../group-log.ts';
+import { nodeContext } from '../node-context.ts';
 import { deploy, Pair, type Side } from './pair.ts';
 
 const scale = (replicas: number) => ({ kind: 'scale' as const, group: 'web', replicas });
@@ -21,7 +24,6 @@ function withAgent(): Pair {
 
 function addEvents({ site }: Pair, from: number, count: number): string[] {
   const reasons = Array.from({ length: count }, (_, at) => `event ${from + at}`);
-  const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
   for (const reason of reasons) site.apply({ kind: 'agentPending', agent: 'web-1', reason, decision });
   return reasons;
 }
@@ -181,6 +183,26 @@ describe("the events of a site's log", () => {
     expect(pair.home.eventsOf('siteEventsLost')).toMatchObject([{ details: { from: 2, through: 11 } }]);
     expect(reasonsAtHome(pair)).toEqual(reasons.slice(10));
     expect(pair.site.state.home.eventsAfter(0).events).toEqual([]);
+  });
+});
+
+describe('what one side learns and writes of the other', () => {
+  it("home does not learn the name of the owner's agent that has preempted one of its own", () => {
+    const pair = withAgent();
+    pair.site.apply({ kind: 'agentPending', agent: 'web-1', reason: 'was preempted by ledger-1, and waits', decision });
+    expect(reasonsAtHome(pair.run())).toEqual(['was preempted, and waits']);
+    expect(pair.record.status?.agents).toMatchObject([{ reason: 'was preempted, and waits' }]);
+  });
+
+  it('a line is throttled after a burst, until the log has had its time', () => {
+    const context = nodeContext({ nowMs: 60_000 });
+    const line = new Line(context, 'link');
+    line.charge(0, 1_000_000);
+    expect(line.isThrottled).toBe(false);
+    line.charge(1_000, 0);
+    expect(line.isThrottled).toBe(true);
+    context.nowMs += 1_010;
+    expect(line.isThrottled).toBe(false);
   });
 });
 

@@ -7,6 +7,10 @@ import { isOnlyOfHome } from './allowance-check.ts';
 
 type News = Extract<Applied, { ok: true }>;
 
+/** Shortens a text about an agent of home, and leaves out the name of the owner's agent that has preempted it. */
+export const textForHome = (text: string): string =>
+  text.replaceAll(/(?<=preempted) by [\w.:-]+/g, '').slice(0, siteLimits.textLengthMax);
+
 /** Follows an applied command at a site: notes what belongs to home, and keeps the events about that for home. */
 export function noteForHome(state: ClusterState, command: Command, news: News): void {
   const { home } = state;
@@ -15,9 +19,9 @@ export function noteForHome(state: ClusterState, command: Command, news: News): 
     for (const agent of news.agents) home.agents.add(agent);
   const agents = agentsOfHome(state, command, news);
   if (agents !== undefined) {
-    const { eventAgentsMax, textLengthMax } = siteLimits;
+    const { eventAgentsMax } = siteLimits;
     const atMs = Math.max(0, Math.floor(command.atMs));
-    const text = news.text.slice(0, textLengthMax);
+    const text = textForHome(news.text);
     home.addEvent({ kind: news.kind, text, agents: agents.slice(0, eventAgentsMax), atMs });
   }
   release(state, command, news);
