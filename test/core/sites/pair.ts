@@ -54,7 +54,7 @@ export class Side {
     const decisions = {
       state,
       mayLead: () => true,
-      ...proposals((draft, done) => void this.#proposed.push([draft, done])),
+      ...proposals((draft, done: (result: Result) => void) => void this.#proposed.push([draft, done])),
       get decidedIndex() {
         return state.index;
       },
