@@ -151,6 +151,13 @@ module.exports = {
       to: { path: ours, pathNot: '^(node/recover|node/runtime|node/core|consensus|strategies)/' },
     },
     {
+      name: 'restore-knows-core-and-backup',
+      comment: 'A bundle of the command line that decodes what a backup has of the core.',
+      severity: 'error',
+      from: { path: '^node/restore/' },
+      to: { path: ours, pathNot: '^node/(restore|backup|core)/' },
+    },
+    {
       name: 'only-main-wires',
       comment: 'The other files beside node/main.ts may know the core, nothing else.',
       severity: 'error',
@@ -180,7 +187,7 @@ module.exports = {
       name: 'cli-stays-outside',
       severity: 'error',
       from: { path: '^node/cli/' },
-      to: { path: ours, pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/recover|sim)/' },
+      to: { path: ours, pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/recover|node/restore|sim)/' },
     },
     {
       name: 'outside-takes-types-only',
@@ -188,7 +195,7 @@ module.exports = {
       comment: 'How numbers, files, names and invitations are read, and states compared, is the same on all sides.',
       from: { path: '^(docker|node/backup|node/cli|web)/' },
       to: {
-        path: '^(node/(core|api|recover)|sim)/',
+        path: '^(node/(core|api|recover|restore)|sim)/',
         pathNot: '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },

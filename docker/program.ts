@@ -31,6 +31,7 @@ const notForNodes: ReadonlySet<string> = new Set([
   'cli.mjs',
   'sim.mjs',
   'recover.mjs',
+  'restore.mjs',
   'report-viewer.js',
   'build.json',
 ]);

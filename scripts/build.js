@@ -133,6 +133,7 @@ function bundles() {
     { ...program, entryPoints: ['node/runtime/discovery/survey.ts'], outfile: 'dist/survey.mjs' },
     { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs' },
     { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
+    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs' },
     {
       ...program,
       entryPoints: ['node/recover/main.ts'],
@@ -191,6 +192,7 @@ const notForNodes = new Set([
   'sim.mjs',
   'survey.mjs',
   'recover.mjs',
+  'restore.mjs',
   'report-viewer.js',
 ]);
 

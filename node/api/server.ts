@@ -110,13 +110,14 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
     send(reply, problem);
   });
   if (init.extension !== undefined) await extend(server, init.extension, api, init.log);
-  for (const route of allRoutes) if (!proxyRoutes.includes(route)) register(server, route, api, bearer);
+  const rawRoutes = allRoutes.filter((route) => route.takesBytes || proxyRoutes.includes(route));
+  for (const route of allRoutes) if (!rawRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
-    // Values and proxied bodies are raw bytes, whatever their content type is.
+    // Values, checkpoints and proxied bodies are raw bytes, whatever their content type is.
     raw.removeAllContentTypeParsers();
     raw.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
-    for (const route of [...kvRoutes, ...proxyRoutes]) register(raw, route, api, bearer);
+    for (const route of [...kvRoutes, ...rawRoutes]) register(raw, route, api, bearer);
   });
   return server;
 }

@@ -13,6 +13,7 @@ import { registerRemoveNode } from './commands/access/remove-node.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
+import { registerRestore } from './commands/backup/restore.ts';
 import { down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
@@ -99,7 +100,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
   'Keys and values': ['kv'],
-  Failures: ['rejoin', 'recover-agent', 'recover', 'sim'],
+  Failures: ['rejoin', 'recover-agent', 'recover', 'restore', 'sim'],
 };
 
 /** Runs one command line, without the program's name, and resolves with the exit code. */
@@ -143,6 +144,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerJoin(program, session);
   registerImage(program, session);
   registerSites(program, session);
+  registerRestore(program, session);
   registerViewCommands(program, session);
   registerAudit(program, session);
   registerTop(program, session);

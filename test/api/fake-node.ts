@@ -271,6 +271,7 @@ const defaults: Required<Answers> = {
   restoreBegin: restoreStatus,
   restoreRecords: restoreStatus,
   restoreEnd: restoreStatus,
+  restoreTies: restoreStatus,
   restoreStatus,
   ...siteAnswers,
   backupSchedule: () => ({ cluster: 'c1' }),

@@ -5,6 +5,7 @@ import { invitationRoutes } from './access/invitation-routes.ts';
 import { keyRoutes } from './access/key-routes.ts';
 import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
+import { restoreRoutes } from './backup/restore-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
@@ -65,6 +66,7 @@ export const allRoutes: readonly Route[] = [
   ...auditRoutes,
   ...tokenRoutes,
   ...keyRoutes,
+  ...restoreRoutes,
   {
     method: 'GET',
     url: '/openapi.json',

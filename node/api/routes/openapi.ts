@@ -26,6 +26,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],
+  ['Backups', /\/cluster\/(backups|restore)/],
   ['Keys and values', /\/kv/],
 ];
 

@@ -6,10 +6,12 @@ import {
   type ClusterRestore,
   type RestoredKeys,
   type RestoredRecord,
+  type RestoredTie,
   type RestoreSource,
   restoreLimits,
 } from '../model/backup/restore.ts';
-import { limits } from '../model/settings.ts';
+import { isTimeoutProfile, limits } from '../model/settings.ts';
+import { siteLimits } from '../model/sites/limits.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import {
   type Check,
@@ -22,6 +24,7 @@ import {
   isIndex,
   isText,
 } from './operation-check.ts';
+import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
   /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
@@ -33,6 +36,8 @@ export type RestoreOperation =
   | { type: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
   /** Lets the restored agents run, and the old tokens count. */
   | { type: 'restoreEnd'; id: string; keys: RestoredKeys }
+  /** Lets a restored cluster take over sites, or the link to a home. */
+  | { type: 'restoreTies'; id: string; ties: RestoredTie[] }
   /** With `name`, also says what has that name. */
   | { type: 'restoreStatus'; name?: string | undefined; consistency: 'linearizable' };
 
@@ -53,6 +58,7 @@ export interface RestoreResults {
   restoreBegin: RestoreStatus;
   restoreRecords: RestoreStatus;
   restoreEnd: RestoreStatus;
+  restoreTies: RestoreStatus;
   restoreStatus: RestoreStatus;
 }
 
@@ -100,10 +106,36 @@ const recordChecks: Record<RestoredRecord['kind'], Check> = {
     return isId(kind) && isText(text, auditLimits.textLengthMax) && isText(requester, 1_024) ? undefined : 'change';
   },
   rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
+  timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
 };
 
-const checkRecord: Check = (f) =>
-  Object.hasOwn(recordChecks, String(f.kind)) ? recordChecks[f.kind as RestoredRecord['kind']](f) : 'kind of record';
+const checkSiteKeys = (site: Fields): string | undefined =>
+  siteChecks.siteInvite({ invitation: { invitedBy: '', ...site, site: site.name }, validMs: 1 });
+
+const tieChecks: Record<RestoredTie['kind'], Check> = {
+  site({ site }) {
+    if (!isObject(site) || !isIndex(site.settled) || !isIndex(site.eventsSettled)) return 'site';
+    const { history, status } = site;
+    const hasLists = isListOf(history, siteLimits.historyMax, isObject) && (status === undefined || isStatus(status));
+    return hasLists ? checkSiteKeys(site) : 'site';
+  },
+  intent: ({ siteId, intent }) =>
+    isId(siteId) && isObject(intent) && isIndex(intent.number) && isIndex(intent.length)
+      ? checkOrder(intent.order)
+      : 'intent',
+  removedSite: ({ site }) => (isObject(site) ? checkSiteKeys(site) : 'site'),
+  home({ record, agents, groups, types, eventsFrom }) {
+    const areNames = [agents, groups, types].every((names) => isListOf(names, Number.POSITIVE_INFINITY, isId));
+    if (!isObject(record) || !areNames || !isIndex(eventsFrom) || !isIndex(record.cursor)) return 'home';
+    if (!isObject(record.allow) || !isListOf(record.outcomes, siteLimits.outcomesMax, isObject)) return 'home';
+    return siteChecks.homeJoin({ home: record, allow: record.allow });
+  },
+};
+
+const byKind =
+  (checks: Record<string, Check>): Check =>
+  (f) =>
+    Object.hasOwn(checks, String(f.kind)) ? checks[String(f.kind)]?.(f) : 'kind of record';
 
 const arePublicKeys = (keys: unknown): boolean =>
   isListOf(keys, retiredKeysMax, (key) => typeof key === 'string' && publicKeyPattern.test(key));
@@ -124,8 +156,10 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
   },
   restoreBegin: ({ source: s }) =>
     isObject(s) && isId(s.id) && isId(s.cluster) && isIndex(s.index) && isIndex(s.takenMs) ? undefined : 'source',
-  restoreRecords: (f) => (isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', checkRecord) : 'id'),
+  restoreRecords: (f) =>
+    isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', byKind(recordChecks)) : 'id',
   restoreEnd: ({ id, keys }) =>
     isId(id) && isObject(keys) && arePublicKeys(keys.verifying) && arePublicKeys(keys.retired) ? undefined : 'keys',
+  restoreTies: (f) => (isId(f.id) ? firstProblem(f.ties, 'ties', byKind(tieChecks)) : 'id'),
   restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
 };

@@ -103,7 +103,7 @@ export function checkOrder(order: unknown): string | undefined {
   return orderChecks[order.kind as Order['kind']](order);
 }
 
-const isStatus = shape({
+export const isStatus = shape({
   nodes: listOf(siteLimits.nodesMax, shape({ name: text(128), isAlive: isFlag })),
   agents: listOf(
     siteLimits.agentsMax,

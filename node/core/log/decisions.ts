@@ -344,7 +344,8 @@ export class Decisions {
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, index);
-    if (command.kind === 'timeoutsSet') this.timeouts.adopt(this.state.timeouts, this.raft);
+    if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
+      this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));
     if (news !== undefined) {
       if (command.kind === 'eventReported') this.#reportSeen(index, command, news);

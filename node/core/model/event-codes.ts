@@ -178,6 +178,7 @@ export const eventCodes = {
   recordsRestored: cluster('info', 'types, groups, keys, tokens or accounts of a backup were restored'),
   agentsRestoring: cluster('info', 'agents were created that wait for their checkpoints, perhaps in place of others'),
   agentRestored: cluster('info', "a majority of an agent's holders has its restored checkpoint"),
+  sitesRestored: cluster('info', 'a restored cluster took over the sites of the old one, or its link to home'),
   clusterRestored: cluster('info', 'the restore of a backup is complete, and its agents start'),
   // Groups and versions.
   groupSet: cluster('info', 'a group was declared or changed'),

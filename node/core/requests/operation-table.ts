@@ -356,6 +356,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   restoreEnd: command(restoreChecks.restoreEnd, ({ restores, keys }, operation, by, done) =>
     restores.end(operation, keys.inUse.verifying, by, done),
   ),
+  restoreTies: command(restoreChecks.restoreTies, ({ restores }, ...info) => restores.addTies(...info)),
   restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({
     ok: true,
     result: restores.status(name),

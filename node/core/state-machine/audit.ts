@@ -20,6 +20,7 @@ const rare: ReadonlySet<string> = new Set([
   'indexRaised',
   'restoreBegun',
   'clusterRestored',
+  'sitesRestored',
   'logVersionRaised',
   'timeoutsChanged',
   'keyRotated',

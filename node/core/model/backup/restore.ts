@@ -6,7 +6,10 @@ import type { AgentSpec } from '../agent-spec.ts';
 import type { StepName } from '../branch.ts';
 import type { GroupMark, GroupRecord } from '../group.ts';
 import type { RemoteSpec } from '../registrants/remote-spec.ts';
-import { replicatedBytesMax } from '../settings.ts';
+import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
+import type { Home } from '../sites/home.ts';
+import type { PendingIntent } from '../sites/intent.ts';
+import type { RemovedSite, Site } from '../sites/site.ts';
 import type { RunnableCode } from '../version-change.ts';
 
 export const restoreLimits = {
@@ -32,12 +35,17 @@ export const restoreJumpMin = 1_000_000_000;
  * The index above which a cluster continues after a restore from another cluster. The clock keeps it above that cluster,
  * which may still be alive, and above every cluster that was restored earlier, even from the same file (ADR 66).
  */
-export const indexAfterBackup = (backupIndex: number, wallMs: number): number =>
-  Math.max(backupIndex + restoreJumpMin, Math.floor(wallMs) * indexesPerMs);
+export function indexAfterBackup({ index, takenMs }: Pick<RestoreSource, 'index' | 'takenMs'>, wallMs: number): number {
+  const ageMs = Math.max(0, Math.floor(wallMs - takenMs));
+  return Math.max(index + restoreJumpMin + ageMs * indexesPerMs, Math.floor(wallMs) * indexesPerMs);
+}
 
-/** The highest index to which a log skips. The limit grows with the clock, so no request can use up the safe integers. */
+/**
+ * The highest index to which a log skips. The limit grows with the clock, so no request can use up the 15 digits that
+ * the API takes for an index.
+ */
 export const skippedIndexMax = (wallMs: number): number =>
-  Math.min(2 ** 52, 1e15 + Math.max(0, Math.floor(wallMs)) * indexesPerMs);
+  Math.min(9e14, 4e14 + Math.max(0, Math.floor(wallMs)) * indexesPerMs);
 
 /** One version of a type's code, with the number that it had in the cluster that it comes from. */
 export interface RestoredCode extends RunnableCode {
@@ -106,7 +114,15 @@ export type RestoredRecord =
   | { kind: 'account'; account: Account }
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
   | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
-  | { kind: 'rebalance'; suspended: boolean };
+  | { kind: 'rebalance'; suspended: boolean }
+  | { kind: 'timeouts'; profile: TimeoutProfile };
+
+/** A piece of what a backup has about its cluster's sites, or about its home. */
+export type RestoredTie =
+  | { kind: 'site'; site: Omit<Site, 'link' | 'pending'> }
+  | { kind: 'intent'; siteId: string; intent: PendingIntent }
+  | { kind: 'removedSite'; site: RemovedSite }
+  | { kind: 'home'; record: Home; agents: string[]; groups: string[]; types: string[]; eventsFrom: number };
 
 /** The public keys that verified the tokens of a backup's cluster, and those that it had retired. */
 export interface RestoredKeys {
@@ -138,4 +154,5 @@ export type RestoreCommand =
   /** `batch` counts from 0. */
   | { kind: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
   /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
-  | { kind: 'restoreEnd'; id: string; keys: RestoredKeys; inUse: string[] };
+  | { kind: 'restoreEnd'; id: string; keys: RestoredKeys; inUse: string[] }
+  | { kind: 'restoreTies'; id: string; ties: RestoredTie[] };

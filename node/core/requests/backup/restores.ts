@@ -50,7 +50,7 @@ export class Restores {
     const isNew = !isHeld(state, source.id);
     const refused = isNew ? whyNotBegin(state) : undefined;
     if (refused !== undefined) return this.#refuse(refused, by, this.#withStatus(done));
-    const above = isNew ? indexAfterBackup(source.index, this.#context.wallMs) : undefined;
+    const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
     if (this.#prepare(above, done)) this.#propose({ kind: 'restoreBegin', source, by }, done);
   }
 
@@ -62,6 +62,10 @@ export class Restores {
     // All agents start at once (ADR 47).
     this.#decisions.raft.expectLoad(this.#context.nowMs);
     if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
+  }
+
+  addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
+    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreTies', id, ties, by }, done);
   }
 
   status(name?: string): RestoreStatus {

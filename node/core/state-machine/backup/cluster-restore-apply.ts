@@ -5,12 +5,14 @@ import type { RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
-import { type Applied, accepted } from '../applied.ts';
+import { type Applied, accepted, unreported } from '../applied.ts';
 import { kvAppliers } from '../appliers/kv-apply.ts';
+import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { arrived, awaitsState, isHeld } from './restore-apply.ts';
 import { typeWithCode } from './restored-code.ts';
+import { applyRestoreTies } from './restored-ties.ts';
 
 const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
 const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
@@ -61,6 +63,7 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
   rebalance(state, { suspended }) {
     state.rebalance ??= { suspended, askedAt: 0 };
   },
+  timeouts: (state, { profile }) => void applyTimeoutsSet(state, { kind: 'timeoutsSet', profile, atMs: 0 }),
 };
 
 /** The old keys become older generations of the signing key. The network key is never restored. */
@@ -78,6 +81,8 @@ function restoreKeys(state: ClusterState, { verifying, retired }: RestoredKeys, 
 
 /** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
 export const clusterRestoreAppliers = {
+  restoreTies: applyRestoreTies,
+
   restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
     const { id, cluster, takenMs } = source;
     const { restore } = state;
@@ -105,6 +110,7 @@ export const clusterRestoreAppliers = {
 
   restoreEnd(state: ClusterState, { id, keys, inUse, atMs }: CommandOf<'restoreEnd'>): Applied {
     const { restore } = state;
+    if (restore?.id === id && restore.isDone) return unreported;
     if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
     const agents = [...state.agents.values()].filter(({ origin, arrival }) => origin?.id === id && arrival);
     const waiting = agents.find((agent) => awaitsState(state, agent));

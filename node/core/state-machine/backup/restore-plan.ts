@@ -2,17 +2,22 @@ import type { RestoreOperation } from '../../interface/restore-operations.ts';
 import {
   type RestoredAgent,
   type RestoredRecord,
+  type RestoredTie,
   type RestoreSource,
   restoreLimits,
 } from '../../model/backup/restore.ts';
 import type { StepName } from '../../model/branch.ts';
+import { decodeMailbox, encodeMailbox } from '../../model/mailbox.ts';
+import { joined } from '../../primitives/bytes.ts';
 import { toJson } from '../../primitives/text.ts';
+import type { Checkpoint } from '../../wire/message.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { versionOf } from '../type-version.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
+import { tiesOf } from './restored-ties.ts';
 
-/** Characters of JSON after which a batch is full. With one more record, it still fits into an entry of the log. */
-const batchLengthMax = 256 * 1024;
+/** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
+const batchLengthMax = 128 * 1024;
 
 /** A backup without the checkpoints themselves. */
 export interface BackupIndex {
@@ -57,7 +62,10 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
       yield { kind: 'change', change: { index, atMs, kind, text, requester } };
   }
   if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
+  if (state.timeouts !== undefined) yield { kind: 'timeouts', profile: state.timeouts.profile };
 }
+
+export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches(tiesOf(state));
 
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
@@ -80,6 +88,16 @@ export function declarationOf(backup: BackupIndex, record: AgentRecord, name: st
   return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
 }
 
+/**
+ * The checkpoint for a copy under another name. Pending messages stay with the original: a copy would tell their
+ * receivers that they are settled while the original still waits for the answers.
+ */
+export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
+  const { length, mailbox, version } = decodeMailbox(checkpoint.state);
+  const end = encodeMailbox({ letters: [], timers: mailbox.timers }, version);
+  return { ...checkpoint, state: joined([checkpoint.state.subarray(0, length), end]) };
+}
+
 function declaration(
   { source, state }: BackupIndex,
   like: AgentRecord,
@@ -96,12 +114,13 @@ function inBatches<T>(items: Iterable<T>): T[][] {
   let length = 0;
   for (const item of items) {
     let batch = batches.at(-1);
-    if (batch === undefined || batch.length >= restoreLimits.recordsMax || length >= batchLengthMax) {
+    const own = toJson(item).length;
+    if (batch === undefined || batch.length >= restoreLimits.recordsMax || length + own > batchLengthMax) {
       batches.push((batch = []));
       length = 0;
     }
     batch.push(item);
-    length += toJson(item).length;
+    length += own;
   }
   return batches;
 }

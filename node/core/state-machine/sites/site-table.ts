@@ -39,8 +39,12 @@ export class SiteTable {
     this.#sites.set(site.name, Object.fromEntries(fields) as unknown as Site);
   }
 
-  remove({ name, id, secretHash, homeKey, relay, publicKey }: Site): void {
-    this.#sites.delete(name);
+  remove(site: Site): void {
+    this.#sites.delete(site.name);
+    this.noteRemoved(site);
+  }
+
+  noteRemoved({ name, id, secretHash, homeKey, relay, publicKey }: RemovedSite): void {
     this.#removed = [...this.#removed, { name, id, secretHash, homeKey, relay, publicKey }].slice(-siteLimits.sitesMax);
   }
 

@@ -1,0 +1,166 @@
+import { FleetError } from '../../../../docker/fleet.ts';
+import type { RestoreJson } from '../../../api/routes/backup/restore-routes.ts';
+import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
+import type { OpenedBackup } from '../../../restore/opened-backup.ts';
+import { CallRefused, ClusterUnreachable, CommandRefused } from '../../output/command-error.ts';
+import type { StatusLine } from '../../output/status-line.ts';
+import type { Restoring, Waiting } from './restoring.ts';
+
+const waitingToldMax = 10;
+/** The end of a restore is refused if nodes that had checkpoints were lost. These are sent again, in so many rounds. */
+const roundsMax = 3;
+
+/** What a restore would do to a cluster as it is. */
+interface Forecast {
+  action: 'restore' | 'resume' | 'replace' | 'nothing' | 'refuse';
+  text: string;
+}
+
+interface Done {
+  id: string;
+  action: Forecast['action'];
+  agents: number;
+  /** Restored agents that do not answer yet, and agents whose states the backup lacks. */
+  waiting: Waiting[];
+  lacking: string[];
+  text: string;
+}
+
+/** The restore of a whole cluster, or that of one agent. */
+export interface Job {
+  forecast(cluster: Restoring): Promise<Forecast>;
+  run(cluster: Restoring): Promise<Done>;
+}
+
+const counted = (count: number): string => `${count} agent${count === 1 ? '' : 's'}`;
+
+function waitingLines(waiting: readonly Waiting[]): string[] {
+  if (waiting.length === 0) return [];
+  const told = waiting.slice(0, waitingToldMax).map(({ id, reason }) => `  ${id}: ${reason}`);
+  return [`Not running yet, with the state kept: ${counted(waiting.length)}. See "conclave explain <agent>".`, ...told];
+}
+
+/** Errors say that nothing was changed, which is true only of their own request. */
+async function midway<T>(work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    const cause = (error as Error).message?.replace(' Nothing was changed.', '');
+    const message = `${cause}\nThe restore is not finished. Run the same command again.`;
+    if (error instanceof CallRefused) throw new CallRefused({ ...error.body, message }, error.status);
+    if (error instanceof ClusterUnreachable) throw new ClusterUnreachable(message);
+    throw error instanceof TypeError ? error : new CommandRefused(message);
+  }
+}
+
+function clusterForecast(id: string, agents: number, { cluster, contents, restore }: RestoreJson): Forecast {
+  const isOwn = restore?.id === id;
+  if (isOwn && !restore.done)
+    return { action: 'resume', text: `The restore into cluster ${cluster} would be finished.` };
+  if (contents === null)
+    return {
+      action: 'restore',
+      text: `Cluster ${cluster} is empty. It would get all of this, with ${counted(agents)}.`,
+    };
+  if (isOwn) return { action: 'nothing', text: `Cluster ${cluster} was restored from this backup already.` };
+  return { action: 'refuse', text: `A restore would be refused: cluster ${cluster} has ${contents}.` };
+}
+
+function tieLines(what: readonly string[], takesOver: boolean): string[] {
+  if (what.length === 0) return [];
+  if (takesOver) return [`From the old cluster, this one takes over ${what.join(' and ')}.`];
+  return [`Left to the old cluster: ${what.join(' and ')}. Once it is gone for good, repeat with "--take-over".`];
+}
+
+export function clusterRestore(
+  backup: OpenedBackup,
+  checkpoints: () => AsyncIterable<AgentCheckpoint>,
+  line: StatusLine,
+  takesOver = false,
+): Job {
+  const { id, lacking } = backup;
+  const { agents, begin, contents, end } = backup.wholeCluster();
+  const ties = backup.ties();
+  const notes = [
+    ...(lacking.length > 0 ? [`Left out, as the backup has no state to go on from: ${counted(lacking.length)}.`] : []),
+    ...tieLines(ties.what, takesOver),
+  ];
+  const look = async (cluster: Restoring) => clusterForecast(id, agents.length, await cluster.status());
+  const fill = async (cluster: Restoring, rounds = roundsMax): Promise<void> => {
+    const awaited = new Set<string>();
+    for (const step of contents) for (const agent of await cluster.step(step)) awaited.add(agent);
+    const onStored = () => line.show(() => `stored ${agents.length - awaited.size} of ${counted(agents.length)}`);
+    if (awaited.size > 0) await cluster.sendAll(id, checkpoints(), awaited, onStored);
+    await cluster.step(end).catch((error) => {
+      const isRefused = error instanceof CallRefused && error.body.code === 'restoreRefused';
+      return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);
+    });
+  };
+  return {
+    async forecast(cluster) {
+      const { action, text } = await look(cluster);
+      return { action, text: [text, ...(action === 'refuse' ? [] : notes)].join('\n') };
+    },
+    async run(cluster) {
+      const { action, text: foreseen } = await look(cluster);
+      if (action !== 'nothing') {
+        // The cluster refuses by itself if it is not empty.
+        await cluster.step(begin);
+        await midway(() => fill(cluster));
+      }
+      if (takesOver) for (const step of ties.steps) await midway(() => cluster.step(step));
+      if (action === 'nothing')
+        return { id, action, agents: 0, waiting: [], lacking, text: [foreseen, ...notes].join('\n') };
+      const onLook = (active: number) => line.show(() => `started ${active} of ${counted(agents.length)}`);
+      const waiting = await cluster.awaitActive(agents, onLook);
+      const lines = [`Restored ${id} with ${counted(agents.length)}.`, ...waitingLines(waiting), ...notes];
+      return { id, action, agents: agents.length, waiting, lacking, text: lines.join('\n') };
+    },
+  };
+}
+
+export interface AgentWish {
+  agent: string;
+  as: string | undefined;
+  replace: boolean | undefined;
+}
+
+export function agentRestore(backup: OpenedBackup, { agent, as: name = agent, replace }: AgentWish): Job {
+  const { id, type, checkpoint, step } = backup.oneAgent(agent, name);
+  const forecastFor = ({ agent: there }: RestoreJson): Forecast => {
+    const what = `the agent ${agent} of type ${type} from the backup`;
+    if (there === null) return { action: 'restore', text: `${name} would be created as ${what}.` };
+    if (there.origin === id && there.arriving)
+      return { action: 'resume', text: `The restore of ${name} would be finished.` };
+    if (replace)
+      return { action: 'replace', text: `${name} would be deleted with its state, and replaced by ${what}.` };
+    const next = 'Add "--replace" to delete it with its state, or restore beside it with "--as <name>".';
+    const again = there.origin === id ? ', which was restored from this backup' : '';
+    return { action: 'refuse', text: `There is already an agent "${name}"${again}. Nothing was changed. ${next}` };
+  };
+  return {
+    forecast: async (cluster) => forecastFor(await cluster.status(name)),
+    async run(cluster) {
+      const status = await cluster.status(name);
+      const { action, text } = forecastFor(status);
+      if (action === 'refuse')
+        throw new CallRefused({ code: 'agentExists', message: text, details: { agent: name } }, 409);
+      await cluster.step(step(status.cluster, action === 'replace' ? status.agent?.created : undefined));
+      await midway(() => cluster.send(id, name, checkpoint));
+      const waiting = await cluster.awaitActive([name], () => {});
+      const restored = `Restored ${agent}${name === agent ? '' : ` as ${name}`} from ${backup.id}.`;
+      return { id, action, agents: 1, waiting, lacking: [], text: [restored, ...waitingLines(waiting)].join('\n') };
+    },
+  };
+}
+
+/** A dry run needs no cluster. */
+export async function dryRun(job: Job, connect: () => Promise<Restoring>) {
+  try {
+    return await job.forecast(await connect());
+  } catch (error) {
+    if (![ClusterUnreachable, FleetError, CallRefused].some((kind) => error instanceof kind)) throw error;
+    const [why] = (error as Error).message.split('. ');
+    return { action: null, text: `The backup is whole. No cluster said what a restore would do: ${why}.` };
+  }
+}

@@ -1,0 +1,110 @@
+import type { Command } from 'commander';
+import { BackupError } from '../../../backup/backup-error.ts';
+import { readBackup } from '../../../backup/reader.ts';
+import type { BackupRecord } from '../../../backup/records.ts';
+import { Summing } from '../../../backup/summary.ts';
+import type * as Bundle from '../../../restore/main.ts';
+import { Client } from '../../client/client.ts';
+import type { Globals, Session } from '../../client/session.ts';
+import { backupText, backupWarnings } from '../../output/backup-text.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { print } from '../../output/output.ts';
+import { StatusLine } from '../../output/status-line.ts';
+import { loadBundle } from '../load-bundle.ts';
+import { openFile, openStream } from './backup-input.ts';
+import { type AgentWish, agentRestore, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
+import { Restoring } from './restoring.ts';
+
+const help = `
+Without --agent, the cluster has to be empty. The whole file is verified before
+the first change. An interrupted restore is finished by running it again.
+Tokens of the old cluster stay valid; its nodes and network key stay behind.
+
+Examples:
+  conclave restore shop.backup --dry-run
+  conclave up 3 && conclave restore shop.backup --take-over
+  ssh vault cat shop.backup | conclave restore -
+  conclave restore shop.backup --agent cart-7 --as cart-7-monday
+  conclave restore shop.backup --agent cart-7 --replace`;
+
+interface Given extends Partial<AgentWish> {
+  dryRun?: boolean;
+  takeOver?: boolean;
+  passphraseFile?: string;
+}
+
+/** Registers `conclave restore`. */
+export function registerRestore(program: Command, session: Session): void {
+  program
+    .command('restore')
+    .argument('<backup>', 'a file, or - for standard input')
+    .description('restore a backup into a new cluster, or one agent into any')
+    .option('--agent <name>', 'restore only this agent, with its type if that is missing')
+    .option('--as <name>', 'give that agent another name')
+    .option('--replace', 'delete an agent that has the name, with its state')
+    .option('--take-over', 'the old cluster is gone: restore its sites, its link to home and its backup schedule too')
+    .option('--dry-run', 'say what is in the backup and what would happen')
+    .option('--passphrase-file <file>', 'for an encrypted backup (default: CONCLAVE_BACKUP_PASSPHRASE)')
+    .addHelpText('after', help)
+    .action((location: string, given: Given) =>
+      session.run(async (globals) => {
+        if (given.agent === undefined && (given.as !== undefined || given.replace))
+          throw new UsageError(
+            '"--as" and "--replace" are about one agent. Nothing was changed. Add "--agent <name>".',
+          );
+        if (given.agent !== undefined && given.takeOver)
+          throw new UsageError('"--take-over" is about a whole cluster. Nothing was changed. Leave out "--agent".');
+        const bundle = await loadBundle<typeof Bundle>('restore.mjs');
+        await restore(session, globals, bundle, location, given).catch((error) => {
+          const isOfFile = error instanceof BackupError || error instanceof bundle.BackupUnusable;
+          throw isOfFile ? new CommandRefused(error.message) : error;
+        });
+      }),
+    );
+}
+
+async function restore(session: Session, globals: Globals, bundle: typeof Bundle, location: string, given: Given) {
+  const { agent, as, replace } = given;
+  const passphrase = process.env['CONCLAVE_BACKUP_PASSPHRASE'];
+  const connect = async (options = globals) => new Restoring(await Client.open(options));
+  // A missing cluster is reported before a long file is read.
+  const cluster = given.dryRun ? undefined : await connect();
+  const isReadTwice = agent === undefined && cluster !== undefined;
+  const input = await (location === '-' ? openStream(process.stdin, isReadTwice) : openFile(location, isReadTwice));
+  const line = new StatusLine(session.console, globals.json !== true);
+  try {
+    const summing = new Summing();
+    const onOpened = (file: object) => Object.assign(summing.sums, file);
+    async function* verified(): AsyncGenerator<BackupRecord> {
+      for await (const record of readBackup(input.read(), { passphrase, onOpened })) {
+        summing.add(record);
+        line.show(() => `verified ${summing.sums.agents.length} agents`);
+        yield record;
+      }
+    }
+    const backup = await bundle.OpenedBackup.read(verified(), agent);
+    const summary = summing.summary();
+    const job: Job =
+      agent === undefined
+        ? clusterRestore(
+            backup,
+            () => bundle.checkpointsIn(readBackup(input.read(), { passphrase })),
+            line,
+            given.takeOver,
+          )
+        : agentRestore(backup, { agent, as, replace });
+    if (cluster === undefined) {
+      const { text, ...would } = await dryRun(job, () => connect({ timeout: 3, ...globals }));
+      line.clear();
+      const json = { id: backup.id, backup: summary, ...would, text };
+      return print(session.console, globals.json, json, () => `${backupText(summary)}\n\n${text}`);
+    }
+    const { text, ...done } = await job.run(cluster);
+    line.clear();
+    const warnings = agent === undefined ? backupWarnings(summary) : [];
+    print(session.console, globals.json, { ok: true, ...done }, () => [text, ...warnings].join('\n'));
+  } finally {
+    line.clear();
+    await input.close();
+  }
+}

@@ -1,0 +1,113 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { PartJson, RestoreJson, StepJson } from '../../../api/routes/backup/restore-routes.ts';
+import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
+import type { Step } from '../../../restore/opened-backup.ts';
+import type { Client } from '../../client/client.ts';
+import { CallRefused, CommandRefused } from '../../output/command-error.ts';
+
+const partBytes = 512 * 1024;
+/** Checkpoints on their way at a time, so that they share the syncs of the disks. A larger one goes alone. */
+const inFlight = { countMax: 32, bytesMax: 32 * 1024 * 1024 };
+/** A request whose outcome is unknown is repeated so often. Each try has the client's own time limit. */
+const triesMax = 4;
+/** A checkpoint that no majority of holders takes within this time is given up, ms. */
+const storedWithinMs = 300_000;
+/** The wait for the agents ends when none has started for this long, ms. */
+const startsWithinMs = 10_000;
+const lookEveryMs = 200;
+
+/** An agent that does not answer, with the reason. */
+export interface Waiting {
+  id: string;
+  reason: string | null;
+}
+
+/** The requests of a restore. Each may be repeated, so any node can take over from another. */
+export class Restoring {
+  readonly #client: Client;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  status(agent?: string): Promise<RestoreJson> {
+    return this.#client.get(agent === undefined ? '/restore' : `/restore?agent=${encodeURIComponent(agent)}`);
+  }
+
+  /** Resolves with the agents whose checkpoints are due. */
+  async step(step: Step): Promise<readonly string[]> {
+    return (await repeated(() => this.#client.post<StepJson>('/restore/steps', step))).awaited;
+  }
+
+  async send(id: string, agent: string, checkpoint: Uint8Array): Promise<void> {
+    const path = `/restore/checkpoints/${encodeURIComponent(agent)}?id=${id}&total=${checkpoint.byteLength}`;
+    const deadlineMs = performance.now() + storedWithinMs;
+    for (let offset = 0; performance.now() < deadlineMs; ) {
+      const part = checkpoint.subarray(offset, offset + partBytes);
+      const { next, stored } = await repeated(() => this.#client.put<PartJson>(`${path}&offset=${offset}`, part));
+      if (stored) return;
+      offset = next;
+    }
+    throw new CommandRefused(`The nodes have not stored the state of ${agent}. See "conclave nodes".`);
+  }
+
+  /** Sends the awaited checkpoints, several at a time, and removes each from the set once it is stored. */
+  async sendAll(id: string, all: AsyncIterable<AgentCheckpoint>, awaited: Set<string>, onStored: () => void) {
+    const running = new Map<Promise<void>, number>();
+    const failures: unknown[] = [];
+    const hasRoom = (bytes: number): boolean =>
+      running.size < inFlight.countMax && running.values().reduce((sum, one) => sum + one, bytes) <= inFlight.bytesMax;
+    try {
+      for await (const { name, encoded } of all) {
+        if (!awaited.has(name)) continue;
+        const checkpoint = encoded();
+        while (running.size > 0 && !hasRoom(checkpoint.byteLength)) await Promise.race(running.keys());
+        if (failures.length > 0) break;
+        const sending: Promise<void> = this.send(id, name, checkpoint)
+          .then(() => void (awaited.delete(name) && onStored()))
+          .catch((error) => void failures.push(error))
+          .finally(() => running.delete(sending));
+        running.set(sending, checkpoint.byteLength);
+      }
+    } finally {
+      await Promise.all(running.keys());
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+
+  /** Waits while the agents start. Resolves with those that do not answer, such as agents that no node can take. */
+  async awaitActive(agents: readonly string[], onLook: (active: number) => void): Promise<Waiting[]> {
+    const wanted = new Set(agents);
+    const query = agents.length === 1 ? `ids=${encodeURIComponent(agents[0] ?? '')}` : 'limit=1000';
+    let best = { waiting: agents.length, atMs: performance.now() };
+    for (;;) {
+      const waiting = (await this.#inactive(query)).filter(({ id }) => wanted.has(id));
+      if (waiting.length < best.waiting) best = { waiting: waiting.length, atMs: performance.now() };
+      if (waiting.length === 0 || performance.now() - best.atMs >= startsWithinMs) return waiting;
+      onLook(agents.length - waiting.length);
+      await delay(lookEveryMs);
+    }
+  }
+
+  async #inactive(query: string): Promise<Waiting[]> {
+    const inactive: Waiting[] = [];
+    for (let after = ''; ; ) {
+      const page = await this.#client.get<{ agents: (Waiting & { status: string })[]; next: string | null }>(
+        `/agent-summaries?${query}&consistency=leader${after}`,
+      );
+      for (const { id, status, reason } of page.agents) if (status !== 'active') inactive.push({ id, reason });
+      if (page.next === null) return inactive;
+      after = `&after=${encodeURIComponent(page.next)}`;
+    }
+  }
+}
+
+async function repeated<T>(request: () => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof CallRefused && error.status === 504) || tries === triesMax) throw error;
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import type { RestoredTie } from '../../model/backup/restore.ts';
+import { errors } from '../../model/errors.ts';
+import { siteLimits } from '../../model/sites/limits.ts';
+import { type Applied, accepted } from '../applied.ts';
+import type { ClusterState } from '../cluster-state.ts';
+import type { CommandOf } from '../command.ts';
+
+/** What connects a cluster with others. Only one cluster may have it, so a restore brings it back only on request. */
+export function* tiesOf({ sites, home }: ClusterState): Generator<RestoredTie> {
+  const stored = sites.encode();
+  for (const site of stored?.removed ?? []) yield { kind: 'removedSite', site };
+  for (const { link: _, pending, ...site } of stored?.sites ?? []) {
+    yield { kind: 'site', site };
+    for (const intent of pending) yield { kind: 'intent', siteId: site.id, intent };
+  }
+  const { record, agents = [], groups = [], types = [] } = home.encode() ?? {};
+  // Home reports the events that it had not acknowledged as lost, by the gap in their numbers.
+  if (record !== undefined) yield { kind: 'home', record, agents, groups, types, eventsFrom: home.lastEvent + 1 };
+}
+
+/** Each may be repeated. Returns why it is not possible. */
+function restoreTie({ sites, home, agents }: ClusterState, tie: RestoredTie, atMs: number): string | undefined {
+  if (tie.kind === 'home') {
+    if (home.record?.siteId === tie.record.siteId) return undefined;
+    if (home.record !== undefined) return `this cluster is the site ${home.record.site} already`;
+    const record = { ...tie.record, isConnected: false, sinceMs: Math.floor(atMs) };
+    // Home must not reach an agent that the owner has deployed under the same name since.
+    const restored = tie.agents.filter((agent) => agents.get(agent)?.origin !== undefined);
+    return void home.load({ ...tie, record, agents: restored, events: [] });
+  }
+  if (tie.kind === 'intent') {
+    const site = sites.withId(tie.siteId);
+    const isNext = site !== undefined && tie.intent.number === site.settled + site.pending.length + 1;
+    return isNext ? void sites.set({ ...site, pending: [...site.pending, tie.intent] }) : undefined;
+  }
+  const { id, name } = tie.site;
+  if (sites.withId(id) ?? sites.removedWithId(id)) return undefined;
+  if (tie.kind === 'removedSite') return void sites.noteRemoved(tie.site);
+  if (sites.get(name) !== undefined) return `this cluster has another site ${name}`;
+  if (sites.size >= siteLimits.sitesMax) return 'there is no room for more sites';
+  return void sites.set({ ...tie.site, link: undefined, pending: [] });
+}
+
+/** Applies the command by which a restored cluster takes the place of the old one. Deterministic, like `apply`. */
+export function applyRestoreTies(state: ClusterState, { id, ties, atMs }: CommandOf<'restoreTies'>): Applied {
+  const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
+  if (state.restore?.id !== id || !state.restore.isDone) return refuse(`the cluster is not restored from ${id}`);
+  for (const tie of ties) {
+    const reason = restoreTie(state, tie, atMs);
+    if (reason !== undefined) return refuse(reason);
+  }
+  const sites = ties.flatMap((tie) => (tie.kind === 'site' ? [tie.site.name] : []));
+  const home = ties.some(({ kind }) => kind === 'home');
+  const what = [...sites.map((site) => `the site ${site}`), ...(home ? ['the link to home'] : [])].join(', ');
+  return accepted('sitesRestored', `taken over from ${id}: ${what || 'records about sites'}`, { id, sites, home });
+}

@@ -1,0 +1,163 @@
+import type { BackupHeader, BackupRecord } from '../backup/records.ts';
+import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
+import { indexAfterBackup } from '../core/model/backup/restore.ts';
+import type { StepName } from '../core/model/branch.ts';
+import { decodeMailbox } from '../core/model/mailbox.ts';
+import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
+import { joined } from '../core/primitives/bytes.ts';
+import type { Fields } from '../core/primitives/plain-json.ts';
+import { toJson } from '../core/primitives/text.ts';
+import {
+  type BackupIndex,
+  declarationOf,
+  declarationsOf,
+  lacksCheckpoint,
+  recordBatches,
+  tieBatches,
+  withoutMessages,
+} from '../core/state-machine/backup/restore-plan.ts';
+import { ClusterState } from '../core/state-machine/cluster-state.ts';
+import { loadState } from '../core/state-machine/state-snapshot.ts';
+import { Checkpoint } from '../core/wire/messages.ts';
+import { checkpointsIn } from './checkpoints.ts';
+
+/** A file has the right checksums, but this program cannot restore what is in it. */
+export class BackupUnusable extends Error {
+  override readonly name = 'BackupUnusable';
+
+  constructor(why: string, next = 'Use the release that wrote it or a later one, or another backup.') {
+    super(`The backup cannot be restored: ${why}. Nothing was changed. ${next}`);
+  }
+}
+
+/** The body of `POST /restore/steps`. */
+export type Step = { type: RestoreOperation['type'] };
+
+/** Checks a step as the cluster will, so that no step is refused for its form after others have taken effect. */
+function stepOf(operation: RestoreOperation): Step {
+  const wrong = restoreChecks[operation.type](operation as unknown as Fields);
+  if (wrong !== undefined) throw new BackupUnusable(`it has a wrong ${wrong}`);
+  return JSON.parse(toJson(operation));
+}
+
+/** The same file always has the same id. */
+const idOf = ({ cluster, takenMs }: BackupHeader): string =>
+  `backup-${new Date(takenMs).toISOString().replaceAll(/[-:]/g, '')}-${cluster.split('.')[0]}`;
+
+const publicKeysIn = (pem: string): string[] =>
+  [...pem.matchAll(/-----BEGIN PUBLIC KEY-----([^-]*)/g)].map(([, key = '']) => key.replaceAll(/\s/g, ''));
+
+function decoded<T>(what: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    throw new BackupUnusable(`${what} cannot be read (${(error as Error).message})`);
+  }
+}
+
+/** Collects all of a backup but its checkpoints. */
+class Collector {
+  header: BackupHeader | undefined;
+  tokenKeys: string[] = [];
+  missing = new Set<string>();
+  readonly stateParts: Uint8Array[] = [];
+
+  add(record: BackupRecord): void {
+    if (record.kind === 'header') this.header = record.header;
+    if (record.kind === 'header' && record.header.logVersion > logVersion)
+      throw new BackupUnusable(`it needs a program of log version ${record.header.logVersion}`);
+    if (record.kind === 'keys') this.tokenKeys = publicKeysIn(record.keys.tokenPublicKeysPem);
+    if (record.kind === 'cluster') this.stateParts.push(record.bytes);
+    if (record.kind === 'agent' && record.agent.stateBytes > replicatedBytesMax)
+      throw new BackupUnusable(`the state of ${record.agent.name} is too large`);
+    if (record.kind === 'trailer') this.missing = new Set(record.missing.map(({ name }) => name));
+  }
+}
+
+/** A backup that was read to its end. Of the checkpoints, only that of one chosen agent stays in memory. */
+export class OpenedBackup {
+  readonly #index: BackupIndex;
+  readonly #tokenKeys: string[];
+  readonly #checkpoint: Checkpoint | undefined;
+
+  private constructor(index: BackupIndex, tokenKeys: string[], checkpoint: Checkpoint | undefined) {
+    this.#index = index;
+    this.#tokenKeys = tokenKeys;
+    this.#checkpoint = checkpoint;
+  }
+
+  /** Throws `BackupUnusable`, and the errors of the reader. */
+  static async read(records: AsyncIterable<BackupRecord>, chosen?: string): Promise<OpenedBackup> {
+    const collector = new Collector();
+    const steps = new Map<string, StepName>();
+    let kept: Checkpoint | undefined;
+    for await (const { name, checkpoint } of checkpointsIn(records, (record) => collector.add(record))) {
+      decoded(`the state of ${name}`, () => decodeMailbox(checkpoint.state));
+      steps.set(name, { epoch: checkpoint.epoch, sequence: checkpoint.sequence });
+      if (name === chosen) kept = checkpoint;
+    }
+    const { header, tokenKeys, missing, stateParts } = collector;
+    if (header === undefined) throw new BackupUnusable('it has no header');
+    const state = new ClusterState();
+    decoded("the cluster's state", () => loadState(state, joined(stateParts)));
+    const { cluster, index, takenMs } = header;
+    const source = { id: decoded('its time', () => idOf(header)), cluster, index, takenMs };
+    return new OpenedBackup({ source, state, steps, missing }, tokenKeys, kept);
+  }
+
+  get id(): string {
+    return this.#index.source.id;
+  }
+
+  /** The agents that had a state which the backup lacks. */
+  get lacking(): string[] {
+    const agents = [...this.#index.state.agents.values()];
+    return agents.filter((agent) => lacksCheckpoint(this.#index, agent)).map(({ id }) => id);
+  }
+
+  /** The steps of a whole restore. The checkpoints of the agents are due before `end`. */
+  wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step } {
+    const { source, state } = this.#index;
+    const { id } = source;
+    const declarations = declarationsOf(this.#index);
+    const records = recordBatches(this.#index).map((some, batch) =>
+      stepOf({ type: 'restoreRecords', id, batch, records: some }),
+    );
+    const keys = { verifying: this.#tokenKeys, retired: [...state.keys.retired] };
+    return {
+      agents: declarations.flatMap(({ agents }) => agents.map(({ name }) => name)),
+      begin: stepOf({ type: 'restoreBegin', source }),
+      contents: [...records, ...declarations.map(stepOf)],
+      end: stepOf({ type: 'restoreEnd', id, keys }),
+    };
+  }
+
+  /** What only one cluster may have, in words, and the steps by which the restored one takes it over. */
+  ties(): { what: string[]; steps: Step[] } {
+    const { sites, home } = this.#index.state;
+    const names = [...sites.values()].map(({ name }) => name).join(', ');
+    const what = [
+      ...(sites.size > 0 ? [`its sites (${names})`] : []),
+      ...(home.record === undefined ? [] : [`its place as the site ${home.record.site} of another cluster`]),
+    ];
+    return { what, steps: tieBatches(this.#index).map((ties) => stepOf({ type: 'restoreTies', id: this.id, ties })) };
+  }
+
+  /** The chosen agent, to be created under the name `as`. */
+  oneAgent(name: string, as: string) {
+    const { source, state } = this.#index;
+    const record = state.agents.get(name);
+    const checkpoint = this.#checkpoint;
+    if (record === undefined)
+      throw new BackupUnusable(`it has no agent "${name}"`, 'See its agents with "--dry-run --json".');
+    if (checkpoint === undefined) throw new BackupUnusable(`it has no state of "${name}"`, 'Use another backup.');
+    const declaration = declarationOf(this.#index, record, as);
+    /** The log of the backup's own cluster is above all its epochs anyway. */
+    const step = (cluster: string, replaces: number | undefined): Step => {
+      const above = cluster === source.cluster ? source.index : indexAfterBackup(source, Date.now());
+      return stepOf({ ...declaration, above, replaces });
+    };
+    const bytes = Checkpoint.encode(as === name ? checkpoint : withoutMessages(checkpoint));
+    return { id: declaration.id, type: record.type, checkpoint: bytes, step };
+  }
+}
