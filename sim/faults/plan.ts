@@ -3,6 +3,7 @@ import type { Settings } from '../../node/core/model/settings.ts';
 import { offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
+import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
@@ -88,6 +89,8 @@ export interface Plan {
   registrants?: RegistrantSettings;
   /** An operator who changes the keys; none when omitted. */
   keyChanges?: KeyChangeSettings;
+  /** An operator who takes backups and restores them; none when omitted. */
+  backups?: BackupSettings;
   strikes: Strike[];
 }
 
@@ -237,6 +240,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...(keyChanges && { keyChanges }),
+    ...(wishes.faults === undefined && wishes.guests === undefined && drawBackups(random.fork('backups'))),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,

@@ -100,6 +100,7 @@ const simpler: readonly Candidate[] = [
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   ({ admissions, ...plan }) => admissions && plan,
+  ({ backups, ...plan }) => backups && plan,
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),
   (plan) => fewer(plan, 'agents', 1),

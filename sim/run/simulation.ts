@@ -7,6 +7,8 @@ import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';
 import { offeredBy, whatIsMissing } from '../agents/picky.ts';
 import { plainTally, tally } from '../agents/tally.ts';
+import { Restored } from '../checkers/anytime/backup/restored.ts';
+import { SoundBackup } from '../checkers/anytime/backup/sound-backup.ts';
 import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
@@ -18,6 +20,7 @@ import { expectSteady } from '../checkers/eventually-steady.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
+import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
 import { Notes } from '../clients/notes.ts';
@@ -39,6 +42,7 @@ import { Losses } from '../oracle/losses.ts';
 import { chooseMajority } from '../oracle/majority.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { World } from '../world/world.ts';
+import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
 export const settleWithinMs = 60_000;
@@ -76,6 +80,9 @@ export class Simulation {
   readonly operators: Operators;
   readonly admissions: Admissions | undefined;
   readonly notes: Notes;
+  readonly restored = new Restored();
+  /** Undefined unless the plan has backups. */
+  #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
   readonly director: Director;
   /** Called regularly with the virtual time, in ms. */
   onProgress: ((virtualMs: number) => void) | undefined;
@@ -135,7 +142,7 @@ export class Simulation {
     // With a few bytes in flight, a step that is sent in chunks takes most of a second.
     const copySlowness = (plan.settings?.stateFetchBytesMax ?? Number.POSITIVE_INFINITY) < 100 ? 2 : 1;
     this.#prompt = new Prompt(() => world.nowMs, copySlowness * (plan.processor?.slowness ?? 1));
-    this.#checkers = [...checkersOf(this), branches, this.#prompt, ...(replayed ? [replayed] : [])];
+    this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
     for (const observer of watching) world.watch(observer);
@@ -183,12 +190,39 @@ export class Simulation {
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
+    if (plan.backups) this.#beginBackups(plan.backups);
     if (plan.registrants?.remoteAgents) {
       const settings = { ...plan.workload, agents: plan.registrants.remoteAgents };
       this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients);
       this.remoteCounters.begin();
       this.remoteCounters.moveUntil(world.nowMs + plan.faultsMs);
     }
+  }
+
+  #beginBackups(settings: NonNullable<Plan['backups']>): void {
+    const { world, oracle, plan } = this;
+    const { agents } = this.workload;
+    const backups = new SoundBackup((agent) => agents.includes(agent) && !oracle.wentBack(agent));
+    const operator = new BackupOperator(world, settings, { backups, restores: this.restored });
+    this.#backups = { operator, consequences: new Consequences(agents) };
+    world.watch(backups);
+    world.watch(this.#backups.consequences);
+    operator.begin(agents, world.nowMs + plan.faultsMs);
+  }
+
+  /** Restores the last backup into a cluster of its own, with the same checkers. */
+  #restoreElsewhere(): void {
+    const { world, oracle, plan, ledger } = this;
+    const { last: backup } = this.#backups?.operator ?? {};
+    const nodes = plan.backups?.newNodes;
+    if (backup === undefined || nodes === undefined) return;
+    world.act('phase', 'world', `the backup of index ${backup.source.index} is restored on ${nodes} new nodes`);
+    const fresh = new Simulation(newClusterPlan(plan, nodes, world));
+    fresh.#isMended = true;
+    const counters = this.workload.agents;
+    const consequences = counters.some((agent) => oracle.wentBack(agent)) ? undefined : this.#backups?.consequences;
+    const index = ledger.raftIndexOf(ledger.index) + backup.state.skipped;
+    restoreInto(fresh, { backup, counters, index, consequences });
   }
 
   get #isDeployed(): boolean {
@@ -265,16 +299,18 @@ export class Simulation {
 
   /** Waits until the cluster has settled. Agents may keep failing if clients repeatedly send them poison tasks. */
   #settle(settled: Settled): void {
+    const copies = this.#backups?.operator.copies ?? [];
     const mayFail = (this.plan.workload.poisonChance ?? 0) > 0;
     const lost = (): string[] => [...this.ledger.agents.keys()].filter((agent) => this.#isLost(agent));
     // The number of agents in the group is checked only at the end.
-    const excused = (): string[] => [...(settled.excused?.() ?? []), ...lost(), ...this.#crew()];
+    const excused = (): string[] => [...(settled.excused?.() ?? []), ...lost(), ...this.#crew(), ...copies];
     awaitSettled(this.world, { ...settled, excused, mayFail }, settleWithinMs);
   }
 
   /** Limits the entry nodes of clients and operators to these nodes; undefined allows all nodes. */
   #speakTo(entryNodes: readonly NodeId[] | undefined): void {
     for (const each of [this.workload, this.operators, ...this.#invited]) each.entryNodes = entryNodes;
+    if (this.#backups !== undefined) this.#backups.operator.entryNodes = entryNodes;
   }
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
@@ -361,6 +397,8 @@ export class Simulation {
     const isRefused = (agent: string): boolean => !this.#isEligible(agent, all);
     const known = (): boolean => operators.unsettledAgents.every(isRefused) && this.#isDeployed;
     world.runUntil(known, settleWithinMs, 'an outcome of every command', 'eventually-progress');
+    const isRestored = (): boolean => this.#backups?.operator.isDone !== false;
+    world.runUntil(isRestored, settleWithinMs, 'the end of every restore', 'eventually-restored');
     // A rollout also ends when some of its agents cannot be recovered: it leaves them out.
     const isRolledOut = (): boolean => this.ledger.rollouts.size === 0;
     world.runUntil(isRolledOut, rolledOutWithinMs, 'the end of every rollout', 'eventually-rolled-out');
@@ -491,6 +529,7 @@ export class Simulation {
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
     this.#settleAll();
+    this.#restoreElsewhere();
     world.act('phase', 'world', 'every promise held');
   }
 }

@@ -1,4 +1,5 @@
 import { autonomy } from './catalog/autonomy.ts';
+import { backup } from './catalog/backup.ts';
 import { consensus } from './catalog/consensus.ts';
 import { harmless } from './catalog/harmless.ts';
 import { membership } from './catalog/membership.ts';
@@ -28,6 +29,7 @@ const all: readonly Mutant[] = [
   ...reconciliation,
   ...autonomy,
   ...store,
+  ...backup,
   ...harmless,
 ];
 

@@ -7,7 +7,8 @@ export type Area =
   | 'messaging'
   | 'reconciliation'
   | 'autonomy'
-  | 'store';
+  | 'store'
+  | 'backup';
 
 /** A change of one place in a file. */
 export interface Edit {

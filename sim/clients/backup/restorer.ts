@@ -7,14 +7,15 @@ import {
   recordBatches,
 } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 import { PatientClient } from '../patient-client.ts';
 import { retried } from '../retried.ts';
 
-/** A backup in memory, with the encoded checkpoint of each agent. */
+/** A backup in memory, with the checkpoint of each agent. */
 export interface Backup extends BackupIndex {
-  checkpoints: ReadonlyMap<string, Uint8Array>;
+  checkpoints: ReadonlyMap<string, Checkpoint>;
 }
 
 /** Gets the refusal that ended a restore, or nothing. */
@@ -33,11 +34,10 @@ function inTurn([first, ...rest]: readonly Step[], ended: Ended): void {
 export class Restorer {
   readonly #client: PatientClient;
   readonly #random: Random;
-  entryNodes: readonly NodeId[] | undefined;
 
-  constructor(world: World, random: Random) {
+  constructor(world: World, random: Random, entryNodes = (): readonly NodeId[] | undefined => undefined) {
     this.#random = random;
-    this.#client = new PatientClient({ world, random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new PatientClient({ world, random, askedAgain, entryNodes });
   }
 
   /** Creates agents and sends the checkpoints that the cluster lacks. */
@@ -53,19 +53,26 @@ export class Restorer {
     });
   }
 
-  cluster(backup: Backup, ended: Ended): void {
+  /** Begins again if holders are lost before the end, as often as `tries` says. */
+  cluster(backup: Backup, ended: Ended, tries = 5): void {
     const { source, checkpoints } = backup;
     const { id } = source;
+    const checkpointOf = (agent: string): Uint8Array | undefined => {
+      const checkpoint = checkpoints.get(agent);
+      return checkpoint && Checkpoint.encode(checkpoint);
+    };
     const agents = declarationsOf(backup).map(
       (declaration): Step =>
         (next) =>
-          this.agents(declaration, (agent) => checkpoints.get(agent), next),
+          this.agents(declaration, checkpointOf, next),
     );
     const records = recordBatches(backup).map((some, batch) =>
       this.#step({ type: 'restoreRecords', id, batch, records: some }),
     );
     const end = this.#step({ type: 'restoreEnd', id, keys: { verifying: [], retired: [] } });
-    inTurn([this.#step({ type: 'restoreBegin', source }), ...records, ...agents, end], ended);
+    inTurn([this.#step({ type: 'restoreBegin', source }), ...records, ...agents, end], (error) =>
+      error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
+    );
   }
 
   #step(operation: Operation): Step {

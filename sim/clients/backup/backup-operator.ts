@@ -1,0 +1,135 @@
+import type { Results } from '../../../node/core/interface/operation.ts';
+import { indexAfterBackup } from '../../../node/core/model/backup/restore.ts';
+import type { ErrorCode } from '../../../node/core/model/errors.ts';
+import { joined } from '../../../node/core/primitives/bytes.ts';
+import { declarationOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
+import { PatientClient } from '../patient-client.ts';
+import { retried } from '../retried.ts';
+import type { BackupLog, RestoreLog } from './logs.ts';
+import { type Backup, Restorer } from './restorer.ts';
+import { type TakenBackup, takeBackup } from './taking.ts';
+
+export interface BackupSettings {
+  /** Longest pause between two backups, ms. */
+  everyMsMax: number;
+  /** Number of nodes of a new cluster into which the last backup is restored after the run; none when omitted. */
+  newNodes?: number;
+}
+
+/** A quarter of the runs take backups. */
+export function drawBackups(random: Random): { backups: BackupSettings } | undefined {
+  if (!random.chance(1 / 4)) return undefined;
+  const everyMsMax = random.pick([500, 3_000]);
+  return { backups: { everyMsMax, ...(random.chance(0.5) && { newNodes: random.pick([1, 3, 3, 5]) }) } };
+}
+
+/** The code that an agent ran may have no room among the versions of its type. */
+const expectedRefusals: ReadonlySet<ErrorCode> = new Set(['versionsTooMany']);
+
+/** What a restore reads from a backup. */
+export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
+  const { cluster, index } = cut;
+  const takenMs = Math.max(0, Math.floor(cut.takenMs));
+  const state = new ClusterState();
+  loadState(state, joined(cut.state));
+  const source = { id: `backup-${index}-${takenMs}`, cluster, index, takenMs };
+  return { source, state, steps: checkpoints, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
+}
+
+/** An operator who takes backups, and restores a counter of each beside the original, or in place of the last copy. */
+export class BackupOperator {
+  /** The last backup that has all agents. */
+  last: Backup | undefined;
+  /** The names that copies may have. */
+  readonly copies: string[] = [];
+  entryNodes: readonly NodeId[] | undefined;
+  readonly #world: World;
+  readonly #settings: BackupSettings;
+  readonly #logs: { backups: BackupLog; restores: RestoreLog };
+  readonly #random: Random;
+  readonly #client: PatientClient;
+  readonly #restorer: Restorer;
+  #isBusy = false;
+
+  constructor(world: World, settings: BackupSettings, logs: { backups: BackupLog; restores: RestoreLog }) {
+    this.#world = world;
+    this.#settings = settings;
+    this.#logs = logs;
+    this.#random = world.random.fork('backups');
+    const entryNodes = () => this.entryNodes;
+    this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
+    this.#restorer = new Restorer(world, this.#random, entryNodes);
+  }
+
+  /** Whether no restore is under way, and all copies are deleted. */
+  get isDone(): boolean {
+    return !this.#isBusy;
+  }
+
+  /** Takes backups of the counters `agents` until `untilMs`. */
+  begin(agents: readonly string[], untilMs: number): void {
+    const again = (): void => this.begin(agents, untilMs);
+    this.#isBusy = true;
+    this.#world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => {
+      const { running, nowMs } = this.#world;
+      if (nowMs >= untilMs) return this.#deleteCopy(() => (this.#isBusy = false));
+      if (running.length === 0) return again();
+      const judge = this.#logs.backups.begin();
+      const onTaken: Parameters<typeof takeBackup>[2] = (taken) => {
+        if (!taken.ok) return again();
+        const backup = backupOf(taken.backup);
+        judge(backup.checkpoints, backup.missing);
+        if (backup.missing.size === 0) this.last = backup;
+        if (this.#world.nowMs >= untilMs || this.#random.chance(0.3)) again();
+        else this.#restore(backup, this.#random.pick(agents), again);
+      };
+      takeBackup(this.#world, this.#random.pick(running), onTaken, this.#random.chance(0.3));
+    });
+  }
+
+  #restore(backup: Backup, agent: string, done: () => void): void {
+    const record = backup.state.agents.get(agent);
+    const checkpoint = backup.checkpoints.get(agent);
+    if (record === undefined || checkpoint === undefined) return done();
+    const create = (name: string, replaces: number | undefined): void => {
+      // Half of the restores treat the backup as that of another cluster.
+      const { source } = backup;
+      const above = this.#random.chance(0.5) ? source.index : indexAfterBackup(source, source.takenMs);
+      const declaration = { ...declarationOf(backup, record, name), above, replaces };
+      const bytes = Checkpoint.encode(withoutMessages(checkpoint));
+      this.#logs.restores.restoring(declaration.id, name, checkpoint.state, above);
+      this.#restorer.agents(
+        declaration,
+        () => bytes,
+        (error) => {
+          if (error === undefined || expectedRefusals.has(error.code)) return done();
+          throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
+        },
+      );
+    };
+    const name = this.copies.at(-1);
+    if (name === undefined) return create(this.#newName(), undefined);
+    this.#client.ask({ type: 'restoreStatus', name, consistency: 'linearizable' }, (outcome) => {
+      const replaces = outcome.ok ? (outcome.result as Results['restoreStatus']).agent?.created : undefined;
+      create(replaces === undefined ? this.#newName() : name, replaces);
+    });
+  }
+
+  #newName(): string {
+    this.copies.push(`copy-${this.copies.length + 1}`);
+    return `copy-${this.copies.length}`;
+  }
+
+  #deleteCopy(done: () => void): void {
+    const agent = this.copies.at(-1);
+    if (agent === undefined) done();
+    else this.#client.ask({ type: 'delete', agent }, done);
+  }
+}

@@ -1,0 +1,11 @@
+import type { Checkpoint } from '../../../node/core/wire/message.ts';
+
+/** Is told of each backup when it begins. The function that it returns is called if the backup succeeds. */
+export interface BackupLog {
+  begin(): (checkpoints: ReadonlyMap<string, Checkpoint>, missing: ReadonlySet<string>) => void;
+}
+
+/** Is told with which state, and above which epoch, an agent is to be restored under an id. */
+export interface RestoreLog {
+  restoring(id: string, agent: string, state: Uint8Array, above: number): void;
+}

@@ -1,0 +1,122 @@
+import type { Outcome, Results } from '../../node/core/interface/operation.ts';
+import type { ErrorBody } from '../../node/core/model/errors.ts';
+import { decodeMailbox } from '../../node/core/model/mailbox.ts';
+import { fromBytes } from '../../node/core/primitives/text.ts';
+import type { CounterState } from '../agents/counter.ts';
+import type { Derived } from '../agents/sent-task.ts';
+import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';
+import { awaitSettled } from '../checkers/eventually-settled.ts';
+import type { RestoreLog } from '../clients/backup/logs.ts';
+import { type Backup, Restorer } from '../clients/backup/restorer.ts';
+import { type Observer, Violation } from '../engine/checker.ts';
+import type { FaultKind } from '../faults/catalog.ts';
+import type { Director } from '../faults/director.ts';
+import { Healing } from '../faults/healing.ts';
+import { calmPlan, type Plan } from '../faults/plan.ts';
+import type { World } from '../world/world.ts';
+
+const name = 'eventually-restored';
+const withinMs = 120_000;
+const faultsMs = 3_000;
+const kinds: readonly FaultKind[] = ['crash', 'powerLoss', 'pause', 'partition', 'reset'];
+
+/** The plan of the cluster into which a run's last backup is restored, with faults of its own. */
+export function newClusterPlan({ seed, settings }: Plan, nodes: number, { random }: World): Plan {
+  const drawn = random.fork('new cluster');
+  const strikes = Array.from({ length: drawn.below(5) }, () => ({
+    // A restore without faults takes a fraction of a second.
+    atMs: Math.round(drawn.between(0, drawn.pick([100, 500, faultsMs]))),
+    kind: drawn.pick(kinds),
+    lastsMs: Math.round(drawn.between(100, 3_000)),
+    draw: drawn.below(2 ** 31),
+  }));
+  return calmPlan(`${seed} restored`, { nodes, faultsMs, strikes, ...(settings && { settings }) });
+}
+
+/** Notes which further tasks each task of a client makes its counter send, by the task's serial. */
+export class Consequences implements Observer {
+  readonly bySerial = new Map<number, Derived>();
+  readonly #agents: readonly string[];
+
+  constructor(agents: readonly string[]) {
+    this.#agents = agents;
+  }
+
+  asked: NonNullable<Observer['asked']> = (_node, _request, operation) => {
+    if (operation.type !== 'task' || !this.#agents.includes(operation.agent) || operation.payload.length === 0) return;
+    const { serial, ...derived } = JSON.parse(fromBytes(operation.payload)) as Derived & { serial: number };
+    this.bySerial.set(serial, derived);
+  };
+}
+
+interface NewCluster {
+  plan: Plan;
+  world: World;
+  director: Director;
+  restored: RestoreLog;
+}
+
+/** What is known of the cluster that the backup is from. */
+interface OldCluster {
+  backup: Backup;
+  counters: readonly string[];
+  /** The last log index of that cluster, which went on after the backup, without the skips of its own later restores. */
+  index: number;
+  /** Undefined if an accepted loss has voided some messages. */
+  consequences: Consequences | undefined;
+}
+
+/** Restores a backup into a new cluster under faults, and waits until every message of the backup took effect once. */
+export function restoreInto({ plan, world, director, restored }: NewCluster, old: OldCluster): void {
+  const { backup, counters } = old;
+  const fail = (what: string): Error => world.failure(what, new Violation(name, `in the new cluster, ${what}`));
+  const healing = new Healing(world);
+  world.watch(healing);
+  awaitSettled(world, [], withinMs);
+  for (const [agent, { state }] of backup.checkpoints) restored.restoring(backup.source.id, agent, state, old.index);
+  const ends: (ErrorBody | undefined)[] = [];
+  new Restorer(world, world.random.fork('restorer')).cluster(backup, (error) => ends.push(error));
+  director.begin(plan.strikes);
+  world.runFor(plan.faultsMs);
+  director.end();
+  healing.heal(world.nodes);
+  world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
+  if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);
+  const wanted = counters.filter((agent) => backup.checkpoints.has(agent));
+  let wrong: string | undefined;
+  for (const endMs = world.nowMs + withinMs; world.nowMs < endMs; world.runFor(500)) {
+    wrong = whatIsWrong(readCounts(world, wanted), wanted, old);
+    if (wrong === undefined) return;
+  }
+  throw fail(wrong ?? 'no time was left');
+}
+
+type Counts = ReadonlyMap<string, CounterState['counts']>;
+
+function readCounts(world: World, agents: readonly string[]): Counts {
+  const [node = ''] = world.running;
+  const reads = agents.map((agent) => world.request(node, { type: 'state', agent, ttlMs: 3_000 }));
+  world.runUntil(() => reads.every(({ state }) => state !== 'waiting'), withinMs, 'the states of the counters', name);
+  const states = reads.flatMap(({ outcome }) =>
+    outcome?.ok ? [(outcome as Outcome<'state'> & { ok: true }).result] : [],
+  );
+  return new Map(states.map(({ agent, state }: Results['state']) => [agent, countsIn(state)]));
+}
+
+function whatIsWrong(counts: Counts, agents: readonly string[], { backup, consequences }: OldCluster) {
+  for (const agent of agents) {
+    const own = counts.get(agent);
+    if (own === undefined) return `${agent} does not answer`;
+    const { state = new Uint8Array(4) } = backup.checkpoints.get(agent) ?? {};
+    for (const serial of Object.keys(countsIn(state.subarray(0, decodeMailbox(state).length)))) {
+      if (own[serial] === undefined) return `${agent} lacks serial ${serial} of the backup`;
+      const { send, timer } = consequences?.bySerial.get(Number(serial)) ?? {};
+      const caused = [[send?.to, send?.serial] as const, [agent, timer?.serial] as const];
+      for (const [to = '', other] of caused) {
+        const times = other === undefined ? 1 : (counts.get(to)?.[other] ?? 0);
+        if (times !== 1) return `${to} counted serial ${other}, which ${agent} sent before the backup, ${times} times`;
+      }
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,30 @@
+import type { Mutant } from '../mutant.ts';
+
+const area = 'backup';
+
+/** Defects in backups and restores: a state that is not the one that was saved, or an epoch that was given out before. */
+export const backup: readonly Mutant[] = [
+  {
+    name: 'restored-agent-forgets-its-holders',
+    area,
+    what: 'The arrival of a checkpoint does not name its holders, so the agent starts as a new one, with an empty state.',
+    file: 'node/core/state-machine/backup/restore-apply.ts',
+    edits: [{ from: 'state.changeAgent(agent, { active, ...(isHeld', to: 'state.changeAgent(agent, { ...(isHeld' }],
+    foundAfter: 7,
+  },
+  {
+    name: 'restore-continues-from-the-index-of-the-backup',
+    area,
+    what: 'A new cluster goes on from the index of the backup, as etcd without --bump-revision, and repeats epochs of the old one.',
+    file: 'node/core/requests/backup/restores.ts',
+    edits: [{ from: 'indexAfterBackup(source, this.#context.wallMs)', to: 'source.index' }],
+    foundAfter: 7,
+  },
+  {
+    name: 'restore-drops-the-remembered-results',
+    area,
+    what: 'A restored agent has its state without the results of its tasks, so a message that is sent again takes effect twice.',
+    file: 'node/core/requests/backup/checkpoint.ts',
+    edits: [{ from: 'all: () => kept,', to: 'all: () => kept.slice(0, 0),' }],
+  },
+];

@@ -1,0 +1,156 @@
+import { describe, expect, test } from 'vitest';
+import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { indexAfterBackup, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
+import type { ErrorBody } from '../../../../node/core/model/errors.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
+import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
+import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/run/simulation.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+function result<T extends Operation['type']>(cluster: Cluster, operation: Operation & { type: T }): Results[T] {
+  const outcome = cluster.ask('n1', operation) as Outcome<T>;
+  if (!outcome.ok) throw new Error(outcome.error.message);
+  return outcome.result;
+}
+
+/** A backup of a cluster with a counter, a group of two, and some of everything else. */
+function oldBackup(): Backup {
+  const old = new Cluster('old', { nodes: 1 }, { agents: 1, clients: 1 }).begin();
+  const { type: _, name: __, count: ___, ...spec } = deployment('any');
+  const token = { id: 'lost', name: 'lost', role: 'read', expiresMs: 2 ** 45, listedBy: 'me' } as const;
+  const invitation = { id: 's1', site: 'eu-1', secretHash: '0'.repeat(64), homeKey: 'key', invitedBy: 'me' };
+  const operations: Operation[] = [
+    { type: 'setGroup', ...spec, group: 'team', replicas: 2 },
+    { type: 'kvPut', key: 'colour', value: toBytes('green') },
+    { type: 'listToken', token },
+    { type: 'revokeToken', token: 'lost', revokedBy: 'me' },
+    { type: 'orderRebalance', wish: 'suspend' },
+    { type: 'setTimeouts', profile: 'wan' },
+    { type: 'siteInvite', invitation, validMs: 60_000 },
+    { type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: 'any' } },
+  ];
+  for (const operation of operations) result(old, operation);
+  old.progress(5, 10_000);
+  const taken: Taken[] = [];
+  takeBackup(old.world, 'n1', (one) => taken.push(one));
+  old.world.runUntil(() => taken.length > 0, 30_000, 'the backup');
+  if (!taken[0]?.ok) throw new Error(JSON.stringify(taken));
+  return backupOf(taken[0].backup);
+}
+
+const backup = oldBackup();
+const { id } = backup.source;
+
+function newCluster(seed: string, nodes = 1): Cluster {
+  const cluster = new Cluster(seed, { nodes });
+  awaitSettled(cluster.world, [], 30_000);
+  return cluster;
+}
+
+function restore({ world }: Cluster, from = backup): ErrorBody | undefined {
+  const ends: (ErrorBody | undefined)[] = [];
+  new Restorer(world, world.random.fork('restorer')).cluster(from, (error) => ends.push(error), 1);
+  world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
+  return ends[0];
+}
+
+describe('the restore of a whole cluster', () => {
+  test('brings back groups, keys, tokens, policies and the audit trail, and the sites only on request', () => {
+    const cluster = newCluster('whole');
+    expect(restore(cluster)).toBeUndefined();
+    awaitSettled(cluster.world, ['counter', 'team-1', 'team-2'], 30_000);
+    const consistency = 'leader';
+    expect(result(cluster, { type: 'groups' })).toMatchObject([{ agents: ['team-1', 'team-2'], outdated: 0 }]);
+    const { value, index } = backup.state.kv.get('colour') ?? {};
+    expect(result(cluster, { type: 'kvGet', key: 'colour', consistency })).toMatchObject({ value, index });
+    expect(result(cluster, { type: 'tokens', consistency })).toMatchObject([{ revokedMs: expect.any(Number) }]);
+    expect(result(cluster, { type: 'rebalance', consistency }).phase).toBe('suspended');
+    expect(result(cluster, { type: 'timeouts', consistency }).profile).toBe('wan');
+    const kinds = result(cluster, { type: 'audit', filter: {}, limit: 100 }).entries.map(({ kind }) => kind);
+    expect(kinds).toEqual(expect.arrayContaining(['tokenRevoked', 'restoreBegun', 'clusterRestored']));
+    expect(result(cluster, { type: 'sites' })).toEqual([]);
+    for (const ties of [...tieBatches(backup), ...tieBatches(backup)])
+      result(cluster, { type: 'restoreTies', id, ties });
+    expect(result(cluster, { type: 'sites' })).toMatchObject([{ name: 'eu-1', pending: 1 }]);
+  });
+
+  test('is refused by a cluster that is not empty, whose log neither skips nor changes its version', () => {
+    const cluster = newCluster('full');
+    result(cluster, { type: 'kvPut', key: 'own', value: toBytes('') });
+    expect(restore(cluster)).toMatchObject({ code: 'clusterNotEmpty', details: { contents: '1 key' } });
+    const kinds = cluster.world.reports.get('n1')?.map(({ kind }) => kind);
+    expect(kinds?.filter((kind) => kind === 'indexRaised' || kind === 'logVersionRaised')).toEqual([]);
+  });
+
+  test('starts no agent while it is interrupted, admits no other backup, and is finished by a repetition', () => {
+    const cluster = newCluster('interrupted', 3);
+    const checkpoints = new Map(backup.checkpoints);
+    checkpoints.set('team-2', Checkpoint.decode(new Uint8Array(0)));
+    expect(
+      declarationsOf(backup)
+        .flatMap(({ agents }) => agents)
+        .at(-1)?.name,
+    ).toBe('team-2');
+    expect(restore(cluster, { ...backup, checkpoints })?.code).toBe('restoreRefused');
+    expect(() => result(cluster, { type: 'restoreEnd', id, keys: { verifying: [], retired: [] } })).toThrow(
+      'of team-2 is missing',
+    );
+    cluster.world.runFor(5_000);
+    expect(cluster.world.instances()).toEqual([]);
+    expect(restore(cluster, { ...backup, source: { ...backup.source, id: 'other' } })?.message).toContain(id);
+    expect(restore(cluster)).toBeUndefined();
+    awaitSettled(cluster.world, ['counter', 'team-1', 'team-2'], 30_000);
+  });
+
+  test('leaves out an agent whose state the backup lacks, and its group does not make an empty one', () => {
+    const cluster = newCluster('partial');
+    const steps = new Map([...backup.steps].filter(([agent]) => agent !== 'team-1'));
+    expect(restore(cluster, { ...backup, steps, missing: new Set(['team-1']) })).toBeUndefined();
+    awaitSettled(cluster.world, ['counter', 'team-2'], 30_000);
+    expect(result(cluster, { type: 'groups' })).toMatchObject([{ agents: ['team-2'] }]);
+  });
+
+  test('is an operation of the swarm, whose checkers accept it under faults', () => {
+    const strikes = [{ atMs: 900, kind: 'crash', lastsMs: 800, draw: 1 }] as const;
+    const backups = { everyMsMax: 300, newNodes: 3 };
+    const workload = { agents: 2, clients: 2, sendChance: 0.5 };
+    const simulation = new Simulation(
+      calmPlan('swarm', { nodes: 3, faultsMs: 2_500, strikes: [...strikes], backups, workload }),
+    );
+    const seen: string[] = [];
+    simulation.world.watch({ acted: ({ text }) => seen.push(text), reported: (_node, { kind }) => seen.push(kind) });
+    simulation.run();
+    expect(seen).toContain('agentRestored');
+    expect(seen).toContainEqual(expect.stringContaining('is restored on 3 new nodes'));
+  });
+});
+
+describe('the index after a restore', () => {
+  const dayMs = 86_400_000;
+  const takenMs = Date.UTC(2027, 0);
+
+  test('is above an old cluster that went on at any speed, and above an earlier restore of the same file', () => {
+    for (const index of [1_000, indexAfterBackup({ index: 0, takenMs }, takenMs) + 10 ** 10]) {
+      const [first, second] = [dayMs, dayMs + 1_000].map((ms) => indexAfterBackup({ index, takenMs }, takenMs + ms));
+      expect(first).toBeGreaterThan(index + 86_400 * 50_000);
+      expect(second).toBeGreaterThan(Number(first) + 50_000);
+      expect(indexAfterBackup({ index, takenMs }, 0)).toBe(index + 10 ** 9);
+    }
+  });
+
+  test('has at most 15 digits after a restore on each day of a century', () => {
+    let source = { index: 1_000, takenMs };
+    for (let day = 1; day <= 36_500; day++) {
+      const nowMs = takenMs + day * dayMs;
+      source = { index: indexAfterBackup(source, nowMs), takenMs: nowMs };
+    }
+    expect(source.index).toBeLessThan(skippedIndexMax(source.takenMs));
+    expect(skippedIndexMax(Number.MAX_SAFE_INTEGER)).toBeLessThan(10 ** 15);
+  });
+});
