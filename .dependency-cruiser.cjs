@@ -43,6 +43,7 @@ const orders = {
     'tracing',
     'worker-process',
     'webhook',
+    'backup',
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'what-if', 'cluster', 'api-document'],

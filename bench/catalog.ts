@@ -4,6 +4,7 @@ import { revoked } from './figures/access/revoked_ms.ts';
 import { agentFailover } from './figures/agent_failover_ms.ts';
 import { agentTasks, clusterTasks, taskLatency } from './figures/agent_tasks.ts';
 import { agentsPerGb } from './figures/agents_per_gb.ts';
+import { backup1000 } from './figures/backup/backup_1000_s.ts';
 import { deploy1000 } from './figures/deploy_1000_s.ts';
 import { falseDeaths } from './figures/false_deaths.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
@@ -72,6 +73,7 @@ export const figures: readonly Figure[] = [
   leaderDeploy,
   leaderLoss,
   deploy1000,
+  backup1000,
   metricsScrape,
   pageFirstView,
   pageSize,

@@ -4,7 +4,7 @@ import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
-import { agentVariablesName, webhookSecretName } from './node-settings.ts';
+import { agentVariablesName, backupSecretsName, webhookSecretName } from './node-settings.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {
@@ -37,6 +37,7 @@ const agentVariablesFile = 'agents.env';
 const certificateFile = 'api-certificate.pem';
 const certificateKeyFile = 'api-key.pem';
 const otlpHeadersFile = 'otlp-headers';
+const backupSecretsFile = 'backup.env';
 const webhookSecretFile = 'webhook.secret';
 const invitationFile = 'invitation';
 /** Id of the user and of the group that a node runs as. */
@@ -65,6 +66,7 @@ export interface NodePlan {
   /** Whether they include headers for the collector of traces. */
   hasOtlpHeaders?: boolean;
   hasWebhookSecret: boolean;
+  hasBackupSecrets?: boolean;
   hasCertificate?: boolean;
   /** Access to the engine, only where nodes may run agents in containers. */
   engine: NodeEngine | undefined;
@@ -134,6 +136,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
     ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
     ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
+    ...(plan.hasBackupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
     ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
     ...programVariables(programs),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
@@ -194,6 +197,7 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
     [certificateKeyFile]: secrets.apiCertificate?.key,
     [agentVariablesFile]: secrets.agentVariables,
     [otlpHeadersFile]: secrets.otlpHeaders,
+    [backupSecretsFile]: secrets.backupSecrets,
     [webhookSecretFile]: secrets.webhookSecret,
   };
   for (const [name, bytes] of Object.entries(files))

@@ -40,7 +40,14 @@ import { ensureImage, type ImageSource, removeImages } from './image.ts';
 import { boundHostOf, checkPeerPorts, hasOtherSettings, isLoopback } from './join-address.ts';
 import { describeKept, describeOtherBuilds } from './kept-settings.ts';
 import { findNodeEngine } from './node-engine.ts';
-import { agentVariablesName, given, givenOtlpHeaders, settingNames, webhookSecretName } from './node-settings.ts';
+import {
+  agentVariablesName,
+  backupSecretsName,
+  given,
+  givenOtlpHeaders,
+  settingNames,
+  webhookSecretName,
+} from './node-settings.ts';
 import { inParallel } from './parallel.ts';
 import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
@@ -393,6 +400,7 @@ class ContainerFleet implements DockerFleet {
       hasAgentVariables,
       hasOtlpHeaders,
       hasWebhookSecret,
+      hasBackupSecrets: secrets.backupSecrets !== undefined,
       hasCertificate: secrets.apiCertificate !== undefined,
     });
     const { container, warnings } = await this.#makeContainer(options);
@@ -610,9 +618,12 @@ function isReached(url: string): Promise<boolean> {
 }
 
 /** The secrets that the environment of `up` names. Throws `FleetError`. */
-async function givenSecrets(): Promise<Pick<NodeSecrets, 'agentVariables' | 'otlpHeaders' | 'webhookSecret'>> {
+async function givenSecrets(): Promise<
+  Pick<NodeSecrets, 'agentVariables' | 'backupSecrets' | 'otlpHeaders' | 'webhookSecret'>
+> {
   return {
     agentVariables: await readFileNamedBy(agentVariablesName, 'lines NAME=value'),
+    backupSecrets: await readFileNamedBy(backupSecretsName, 'lines NAME=value'),
     otlpHeaders: givenOtlpHeaders(),
     webhookSecret: await readFileNamedBy(webhookSecretName, 'the secret of the webhook'),
   };

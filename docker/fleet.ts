@@ -124,6 +124,8 @@ export interface NodeSecrets {
   otlpHeaders?: string | undefined;
   /** Content of the file with the secret of the webhook. */
   webhookSecret?: Uint8Array | undefined;
+  /** Content of the file with the secrets for scheduled backups. */
+  backupSecrets?: Uint8Array | undefined;
 }
 
 export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>> &

@@ -49,6 +49,9 @@ export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';
 /** Variable that names the file with the secret of the webhook. */
 export const webhookSecretName = 'CONCLAVE_WEBHOOK_SECRET_FILE';
 
+/** Variable that names the file with the credentials and the passphrase for scheduled backups. */
+export const backupSecretsName = 'CONCLAVE_BACKUP_SECRETS_FILE';
+
 /** Returns those of these variables that are set. */
 export const given = (names: readonly string[]): Record<string, string> =>
   Object.fromEntries(names.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]])));

@@ -92,3 +92,16 @@ groups:
         annotations:
           summary: Events have waited for the webhook's receiver for {{ $value | humanizeDuration }}
           description: They are given up after a day. The event webhookFailing in "conclave events" has the reason.
+      - alert: ConclaveBackupOld
+        # For a daily schedule. Set it a little above the longest interval of yours.
+        expr: min by (job) (conclave_backup_age_seconds{job="conclave"}) > 26 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: The last whole backup is {{ $value | humanizeDuration }} old
+          description: '"conclave backup schedule" shows the last outcome and the next time.'
+      - alert: ConclaveBackupFailed
+        expr: min by (job) (conclave_backup_failed{job="conclave"}) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The last scheduled backup failed
+          description: '"conclave backup schedule" has the reason.'

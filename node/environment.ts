@@ -81,6 +81,8 @@ export interface Environment extends AdminSettings {
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
   discovery: DiscoverySettings | undefined;
   webhook: WebhookSettings | undefined;
+  /** The file with the credentials and the passphrase for scheduled backups. */
+  backupSecretsFile: string | undefined;
   /** The networks in which this node may call registered containers. */
   registrantNetworks: string[];
   onDamage: OnDamage;
@@ -300,6 +302,7 @@ export function readEnvironment(given: Variables): Environment {
     agentVariablesFile: variables['CONCLAVE_AGENT_ENV_FILE'] || undefined,
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
     registrantNetworks: readRegistrantNetworks(text('CONCLAVE_REGISTRANT_NETWORKS', '')),
+    backupSecretsFile: text('CONCLAVE_BACKUP_SECRETS_FILE', '') || undefined,
     webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),

@@ -27,6 +27,7 @@ import { holdAfterFailure } from './failure-hold.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { ownProgram } from './program.ts';
+import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
@@ -99,6 +100,7 @@ let registrantCalls: RegistrantCalls;
 let discovery: Discovery | undefined;
 let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
+let backups: BackupsOnDemand;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
@@ -370,6 +372,7 @@ function createHost(
     onReport: (report) => {
       reports.append(report);
       webhookSender?.onReport(report);
+      backups.look();
       if (report.kind === 'stopUndone') {
         clearTimeout(lastMoment);
         goneByMs = undefined;
@@ -403,6 +406,18 @@ function createDiscovery({ discovery: settings }: Environment, host: LiveHost): 
   return (
     settings && new Discovery({ settings, client: registrantCalls.client, ask: (operation) => host.ask(operation) })
   );
+}
+
+function createBackups(environment: Environment, { keys }: Parts, host: LiveHost, log: Logger) {
+  return new BackupsOnDemand({
+    load: () => import(new URL('./backup.mjs', import.meta.url).href),
+    scheduleOfLeader: () => host.node?.backupsToTake(),
+    ask: (operation) => host.ask(operation),
+    keyFiles: () => keys.currentKeys(),
+    release: ownProgram().version,
+    secretsFile: environment.backupSecretsFile,
+    warn: (text) => log.warn(text),
+  });
 }
 
 function createWebhookSender(
@@ -479,6 +494,7 @@ function openServer(
         ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
         : host.ask(operation, ...more),
     nodeName: name,
+    backups: backups.service,
     discovery,
     callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
@@ -541,6 +557,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
+  backups = createBackups(environment, parts, host, log);
   webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);

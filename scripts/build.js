@@ -118,6 +118,12 @@ function bundles() {
       outfile: 'dist/tracing.mjs',
       minifyWhitespace: true,
     },
+    {
+      ...program,
+      entryPoints: ['node/runtime/backup/node-backups.ts'],
+      outfile: 'dist/backup.mjs',
+      minifyWhitespace: true,
+    },
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', minifyWhitespace: true },
     {

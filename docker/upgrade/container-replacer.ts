@@ -7,7 +7,14 @@ import { labels } from '../container.ts';
 import { type Engine, engineStatus } from '../engine.ts';
 import { FleetError, type FleetHome, type FleetNode, findNode, type NodeSecrets, type OnProgress } from '../fleet.ts';
 import { ensureImage, type ImageSource } from '../image.ts';
-import { agentVariablesName, given, otlpHeadersNames, settingNames, webhookSecretName } from '../node-settings.ts';
+import {
+  agentVariablesName,
+  backupSecretsName,
+  given,
+  otlpHeadersNames,
+  settingNames,
+  webhookSecretName,
+} from '../node-settings.ts';
 import { inParallel } from '../parallel.ts';
 import { buildOf } from '../program.ts';
 import { KeptPrograms } from './kept-programs.ts';
@@ -21,6 +28,7 @@ const secretVariables: Record<UserSecret, { inNode: string; ofUser: string }> = 
   agentVariables: { inNode: agentVariablesName, ofUser: agentVariablesName },
   otlpHeaders: { inNode: 'CONCLAVE_OTLP_HEADERS_FILE', ofUser: otlpHeadersNames[0] ?? '' },
   webhookSecret: { inNode: webhookSecretName, ofUser: webhookSecretName },
+  backupSecrets: { inNode: backupSecretsName, ofUser: backupSecretsName },
 };
 const userSecrets = Object.keys(secretVariables) as UserSecret[];
 
@@ -174,8 +182,10 @@ export class ContainerReplacer implements Replacer {
     const { engine, options } = this.#host;
     const source = { ...options, distDirectory: this.#kept.directoryOf(build), base: container.base };
     const image = await ensureImage(engine, source, onProgress, signal);
-    const [agentVariables, otlpHeaders, webhookSecret] = userSecrets.map((key) => bytesOf(container.secrets[key]));
-    const secrets = { agentVariables, otlpHeaders: otlpHeaders?.toString('utf8'), webhookSecret };
+    const [agentVariables, otlpHeaders, webhookSecret, backupSecrets] = userSecrets.map((key) =>
+      bytesOf(container.secrets[key]),
+    );
+    const secrets = { agentVariables, otlpHeaders: otlpHeaders?.toString('utf8'), webhookSecret, backupSecrets };
     return this.#host.plan({ ...setup, container, image, secrets });
   }
 }

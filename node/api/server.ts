@@ -33,6 +33,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   /** The leader that this node knows of, which every response names. */
   leader(): LeaderView | undefined;
   keys: Api['keys'];
+  backups: Api['backups'];
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
   /** Writes a message for operators. It must contain neither tokens nor bodies. */
@@ -151,6 +152,7 @@ function servicesOf(init: ServerInit): Api {
     tickets,
     discovery,
     keys: init.keys,
+    backups: init.backups,
     headers,
   };
 }

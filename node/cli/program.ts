@@ -13,6 +13,7 @@ import { registerRemoveNode } from './commands/access/remove-node.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
+import { registerBackup } from './commands/backup/backup.ts';
 import { registerRestore } from './commands/backup/restore.ts';
 import { down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
@@ -100,7 +101,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
   'Keys and values': ['kv'],
-  Failures: ['rejoin', 'recover-agent', 'recover', 'restore', 'sim'],
+  Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
 };
 
 /** Runs one command line, without the program's name, and resolves with the exit code. */
@@ -165,6 +166,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerApiCommand(program, session);
   registerSimCommand(program, session);
   registerRecoverCommand(program, session);
+  registerBackup(program, session);
   registerHelp(program);
   for (const command of program.commands) {
     const [heading] = Object.entries(commandGroups).find(([, names]) => names.includes(command.name())) ?? [];

@@ -308,9 +308,10 @@ export class Node {
     ];
   }
 
-  /** The schedule of backups with its outcomes, as far as this node has applied the log. Each change is a new object. */
-  scheduledBackups(): ScheduledBackups | undefined {
-    return this.#decisions.state.backups;
+  /** The schedule of backups with its outcomes, if this node leads. Each change is a new object. */
+  backupsToTake(): ScheduledBackups | undefined {
+    const { state, leader } = this.#decisions;
+    return state.backups && leader === this.#context.self ? state.backups : undefined;
   }
 
   /** The profiles of the members that are alive. */

@@ -23,8 +23,10 @@ import { encodeMailbox } from '../../node/core/model/mailbox.ts';
 import type { RebalanceView } from '../../node/core/model/rebalance.ts';
 import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
+import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
+import { cutOf } from '../backup/cut.ts';
 import { registrantView } from './registrants/registrant-view.ts';
 import { siteAnswers } from './sites/site-answers.ts';
 
@@ -280,19 +282,8 @@ const defaults: Required<Answers> = {
     backups: schedule && { schedule, setMs: 0, doneThroughMs: 0, wholeMs: 0 },
   }),
   recordBackup: () => ({ cluster: 'c1' }),
-  backupBegin: () => ({
-    backup: 'b1',
-    cluster: 'c1',
-    index: 9,
-    logVersion: 1,
-    takenMs: 0,
-    contents: { types: [], agents: 1, groups: 0, values: 0, tokens: 0, accounts: 0, branched: [] },
-    state: [Uint8Array.of(1)],
-    agents: [{ name: 'counter-1', node: 'n1', created: 3, epoch: 4, sequence: 5, stateBytes: 4, checksum: 0 }],
-    missing: [],
-  }),
+  ...cutOf([new Uint8Array(4)]),
   backupStep: () => ({ start: 's1', index: 9, steps: [] }),
-  backupPiece: () => new Uint8Array(8),
   backupEnd: () => ({}),
   webhookNext: () => ({ cluster: 'c1', events: [] }),
   reportEvent: ({ event }) => ({ event }),
@@ -485,6 +476,14 @@ export class FakeNode {
       },
       callContainer: async () => ({ status: 200, headers: {}, body: new Uint8Array(0) }),
       isRevoked: (id) => id === 'revoked',
+      backups: async () =>
+        createNodeBackups({
+          ask: (operation) => this.#answer(operation),
+          keyFiles: () => ({ networkKey: undefined, tokenPublicKeysPem: tokenPublicKeyPem }),
+          release: '0.1.0',
+          secretsFile: undefined,
+          warn: () => undefined,
+        }),
       reports: this.reports,
       ready: () => this.readiness,
       metrics: () => metrics,

@@ -54,6 +54,22 @@ function siteMetrics({ sites = [], home }: CountsView): Metric[] {
   return [...(sites.length > 0 ? ofSites : []), ...(home === undefined ? [] : [ofHome])];
 }
 
+/** Without a schedule these have no value, so that no alert fires. */
+const backupMetrics = (backup: CountsView['backup']): Metric[] => [
+  {
+    name: 'conclave_backup_age_seconds',
+    help: 'Time since the last whole scheduled backup; before the first, since the schedule was set',
+    type: 'gauge',
+    values: backup === undefined ? [] : [{ value: backup.ageMs / 1_000 }],
+  },
+  {
+    name: 'conclave_backup_failed',
+    help: 'Whether the last scheduled backup failed',
+    type: 'gauge',
+    values: backup === undefined ? [] : [{ value: Number(backup.hasFailed) }],
+  },
+];
+
 /** What this node knows of the cluster. */
 export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
   const { cluster, mode, self, leader, nodes, agents, replicasMissing, index, webhook } = counts;
@@ -87,6 +103,7 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
     gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', replicasMissing),
     gauge('conclave_webhook_backlog', 'Events that wait for the receiver of the webhook', webhook.waiting),
     gauge('conclave_webhook_backlog_age_seconds', 'Age of the first of these events', webhook.ageMs / 1_000),
+    ...backupMetrics(counts.backup),
     ...siteMetrics(counts),
   ];
 }

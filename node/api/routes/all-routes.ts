@@ -5,6 +5,7 @@ import { invitationRoutes } from './access/invitation-routes.ts';
 import { keyRoutes } from './access/key-routes.ts';
 import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
+import { backupRoutes } from './backup/backup-routes.ts';
 import { restoreRoutes } from './backup/restore-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
@@ -67,6 +68,7 @@ export const allRoutes: readonly Route[] = [
   ...tokenRoutes,
   ...keyRoutes,
   ...restoreRoutes,
+  ...backupRoutes,
   {
     method: 'GET',
     url: '/openapi.json',

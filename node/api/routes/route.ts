@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
+import type { BackupService } from '../../backup/service.ts';
 import type { DiscoverySource } from '../../core/interface/discovery.ts';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
@@ -46,6 +47,7 @@ export interface Api {
   taskStreams: TaskStreams;
   tickets: EventTickets;
   hub: Hub;
+  backups(): Promise<BackupService>;
   settling: Settling;
   keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
@@ -110,7 +112,8 @@ export async function perform<T extends OperationType>(api: Api, operation: Extr
   throw thrown(outcome.error);
 }
 
-function thrown({ code, message, details }: ErrorBody): ConclaveError {
+/** A refusal of the node as an error that a route can throw. */
+export function thrown({ code, message, details }: ErrorBody): ConclaveError {
   return new ConclaveError(code, 0, message, details);
 }
 

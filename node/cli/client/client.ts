@@ -58,6 +58,8 @@ const base = `${apiBase}/cluster`;
  */
 const retriedStatus = new Set([408, 429, 502, 503]);
 const adminsMax = 100;
+/** A node that sends nothing of a download for this long is taken for frozen. */
+const silenceMsMax = 60_000;
 
 /** What to do when no node answers. */
 const startNodes = '"conclave up" with the number of nodes starts those that are down.';
@@ -251,6 +253,40 @@ export class Client {
       if (performance.now() - lostMs > this.#times.giveUpAfterMs) throw this.#inTheEnd(failure);
       this.#passOver();
       await delay(this.#times.pauseMs, undefined, { signal }).catch(() => {});
+    }
+  }
+
+  /**
+   * The answer to a POST as a stream, from one node that is ready. Nothing is repeated, since the caller uses the bytes
+   * as they come.
+   */
+  async *download(path: string, body: unknown, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const admin = await this.#choose();
+    const headers = { ...(await this.#headers()), 'content-type': 'application/json' };
+    const silent = new AbortController();
+    // Only the node's silence counts, not the time that the caller takes for a piece.
+    const watch = () => setTimeout(() => silent.abort(), silenceMsMax);
+    let timer = watch();
+    try {
+      const request = {
+        method: 'POST',
+        headers,
+        body: JSON.stringify(body),
+        signal: AbortSignal.any([signal, silent.signal]),
+      };
+      const answer = await openRequest(`${admin}${base}${path}`, request).catch((error: Error) => {
+        throw this.#inTheEnd(error);
+      });
+      if (answer.statusCode !== 200) throw refusalOf(answer.statusCode ?? 0, await readText(answer), admin);
+      for await (const piece of answer) {
+        clearTimeout(timer);
+        yield piece;
+        timer = watch();
+      }
+    } catch (error) {
+      throw codeOf(error as Error) === 'ECONNRESET' ? new Error(`the answer of ${admin} broke off`) : error;
+    } finally {
+      clearTimeout(timer);
     }
   }
 

@@ -36,6 +36,7 @@ import {
 import { describeKept, describeOtherBuilds } from '../../../docker/kept-settings.ts';
 import {
   agentVariablesName,
+  backupSecretsName,
   given,
   otlpFileNames,
   otlpHeadersNames,
@@ -76,7 +77,7 @@ const readAtStartNames = [agentVariablesName, webhookSecretName, ...otlpFileName
  * directory of its own.
  */
 function settingsNow(): Record<string, string> {
-  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', ...readAtStartNames]));
+  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', backupSecretsName, ...readAtStartNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
   return { ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames]), ...Object.fromEntries(whole) };
 }

@@ -611,8 +611,15 @@ const definitions = {
   // Backups.
   backupFailed: define<{ reason: string }>(
     503,
-    'a node or the store that a backup needs is not available',
+    'a node that a backup needs is not available',
     (d) => `The backup failed: ${d.reason}. Nothing was changed. See "conclave status", and take it again.`,
+  ),
+  scheduleUnusable: define<{ node: string; reason: string }>(
+    409,
+    'the node cannot use the times or the store of a schedule of backups',
+    (d) =>
+      `${d.node} cannot use the schedule: ${d.reason}. Nothing was changed. Check the times, the store, and the ` +
+      "secrets in the node's CONCLAVE_BACKUP_SECRETS_FILE.",
   ),
   agentsUnreadable: define<{ agents: { name: string; reason: string }[]; count: number }>(
     409,

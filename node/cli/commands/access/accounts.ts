@@ -1,30 +1,12 @@
-import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import type { AccountsAnswer } from '../../../api/routes/access/account-routes.ts';
-import { fileText, isGarbled } from '../../../core/primitives/file-text.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';
-import { UsageError } from '../../output/command-error.ts';
+import { readPassword } from '../../options/password-file.ts';
 import { print, tableOf } from '../../output/output.ts';
 import { roleOption } from '../token.ts';
-
-/** Reads a password as an editor or a shell saved it. Throws `UsageError`, which has nothing of the file's content. */
-export async function readPassword(file: string): Promise<string> {
-  const wrong = (problem: string): UsageError =>
-    new UsageError(`The password file ${file} ${problem}. Nothing was changed. Give a file with one line in UTF-8.`);
-  const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
-    throw wrong(`cannot be read (${error.code})`);
-  });
-  const [password, second] = fileText(bytes)
-    .split(/[\r\n]/)
-    .filter((line) => line.trim() !== '');
-  if (password === undefined) throw wrong('is empty');
-  if (second !== undefined) throw wrong('has more than one line');
-  if (isGarbled(password)) throw wrong('is in another encoding');
-  return password;
-}
 
 function accountsText({ accounts }: AccountsAnswer): string {
   if (accounts.length === 0) return 'There is no account. "conclave accounts add <name>" makes one.';

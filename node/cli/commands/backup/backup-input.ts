@@ -2,6 +2,7 @@ import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Bytes } from '../../../backup/byte-source.ts';
+import { isS3, readStored } from '../../../backup/stores/location.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 
 const readBytes = 1024 * 1024;
@@ -27,7 +28,7 @@ async function* from(file: FileHandle): AsyncGenerator<Uint8Array> {
 const inputOf = (file: FileHandle): BackupInput => ({ read: () => from(file), close: () => file.close() });
 
 /** A whole restore reads its file twice, to verify all of it before the first change. So a stream is kept in a file. */
-export async function openStream(bytes: Bytes, isReadTwice: boolean): Promise<BackupInput> {
+async function openStream(bytes: Bytes, isReadTwice: boolean): Promise<BackupInput> {
   if (!isReadTwice) return { read: () => bytes, close: async () => {} };
   let file: FileHandle | undefined;
   try {
@@ -38,16 +39,31 @@ export async function openStream(bytes: Bytes, isReadTwice: boolean): Promise<Ba
     return inputOf(file);
   } catch (error) {
     await file?.close();
+    if (error instanceof CommandRefused) throw error;
     throw unreadable(`The backup cannot be copied to ${tmpdir()} (TMPDIR)`, error);
   }
 }
 
 /** Opens a file or a named pipe. */
-export async function openFile(path: string, isReadTwice: boolean): Promise<BackupInput> {
+async function openFile(path: string, isReadTwice: boolean): Promise<BackupInput> {
   const file = await open(path).catch((error) => Promise.reject(unreadable('The backup cannot be read', error)));
   const kind = await file.stat();
   if (kind.isFile()) return inputOf(file);
   if (!kind.isDirectory()) return openStream(file.createReadStream(), isReadTwice);
   await file.close();
   throw new CommandRefused(`${path} is a folder. Nothing was changed. Name a backup in it.`);
+}
+
+async function* fromS3(location: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* readStored(location, process.env);
+  } catch (error) {
+    throw unreadable('The backup cannot be read', error);
+  }
+}
+
+/** Opens a path, `-` for standard input, or a location in an S3 store with the credentials of the environment. */
+export function openBackup(location: string, isReadTwice: boolean): Promise<BackupInput> {
+  if (isS3(location)) return openStream(fromS3(location), isReadTwice);
+  return location === '-' ? openStream(process.stdin, isReadTwice) : openFile(location, isReadTwice);
 }

@@ -6,12 +6,13 @@ import { Summing } from '../../../backup/summary.ts';
 import type * as Bundle from '../../../restore/main.ts';
 import { Client } from '../../client/client.ts';
 import type { Globals, Session } from '../../client/session.ts';
+import { passphraseOption, readPassphrase } from '../../options/passphrase.ts';
 import { backupText, backupWarnings } from '../../output/backup-text.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { StatusLine } from '../../output/status-line.ts';
 import { loadBundle } from '../load-bundle.ts';
-import { openFile, openStream } from './backup-input.ts';
+import { openBackup } from './backup-input.ts';
 import { type AgentWish, agentRestore, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
 import { Restoring } from './restoring.ts';
 
@@ -37,14 +38,14 @@ interface Given extends Partial<AgentWish> {
 export function registerRestore(program: Command, session: Session): void {
   program
     .command('restore')
-    .argument('<backup>', 'a file, or - for standard input')
+    .argument('<backup>', 'a file, an s3:// URL, or - for standard input')
     .description('restore a backup into a new cluster, or one agent into any')
     .option('--agent <name>', 'restore only this agent, with its type if that is missing')
     .option('--as <name>', 'give that agent another name')
     .option('--replace', 'delete an agent that has the name, with its state')
     .option('--take-over', 'the old cluster is gone: restore its sites, its link to home and its backup schedule too')
     .option('--dry-run', 'say what is in the backup and what would happen')
-    .option('--passphrase-file <file>', 'for an encrypted backup (default: CONCLAVE_BACKUP_PASSPHRASE)')
+    .addOption(passphraseOption())
     .addHelpText('after', help)
     .action((location: string, given: Given) =>
       session.run(async (globals) => {
@@ -65,12 +66,12 @@ export function registerRestore(program: Command, session: Session): void {
 
 async function restore(session: Session, globals: Globals, bundle: typeof Bundle, location: string, given: Given) {
   const { agent, as, replace } = given;
-  const passphrase = process.env['CONCLAVE_BACKUP_PASSPHRASE'];
+  const passphrase = await readPassphrase(given);
   const connect = async (options = globals) => new Restoring(await Client.open(options));
   // A missing cluster is reported before a long file is read.
   const cluster = given.dryRun ? undefined : await connect();
   const isReadTwice = agent === undefined && cluster !== undefined;
-  const input = await (location === '-' ? openStream(process.stdin, isReadTwice) : openFile(location, isReadTwice));
+  const input = await openBackup(location, isReadTwice);
   const line = new StatusLine(session.console, globals.json !== true);
   try {
     const summing = new Summing();

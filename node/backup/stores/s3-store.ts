@@ -1,0 +1,156 @@
+import { createHash } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+import { AwsClient } from 'aws4fetch';
+import { ByteSource, type Bytes } from '../byte-source.ts';
+import type { BackupSecrets, Store, StoredFile } from './store.ts';
+
+export interface S3Place {
+  /** URL of the bucket, with a slash at its end. */
+  bucketUrl: string;
+  /** Empty, or with a slash at its end. */
+  prefix: string;
+  region: string;
+}
+
+/** S3 wants at least 5 MiB in each part but the last, and takes 10,000 parts: 156 GiB. */
+const partBytes = 16 * 1024 * 1024;
+const pagesMax = 100;
+const triesMax = 3;
+const pauseMs = 250;
+const requestTimeoutMs = 300_000;
+
+const entities: Record<string, string> = { quot: '"', apos: "'", lt: '<', gt: '>', amp: '&' };
+
+/** The contents of the elements of a name. The answers of S3 have no attributes in them, and do not nest them. */
+const elementsIn = (xml: string, name: string): string[] =>
+  [...xml.matchAll(new RegExp(`<${name}>([^]*?)</${name}>`, 'g'))].map(([, content = '']) => content);
+
+const textIn = (xml: string, name: string): string | undefined =>
+  elementsIn(xml, name)[0]?.replaceAll(/&(\w+);/g, (all, entity) => entities[entity] ?? all);
+
+/** Only the code of a refusal is told: its text may repeat the id of the key. */
+function refusalOf(status: number, xml: string): Error {
+  const code = /<Code>([A-Za-z]{1,64})<\/Code>/.exec(xml)?.[1];
+  return new Error(`the S3 store answered ${status}${code === undefined ? '' : ` ${code}`}`);
+}
+
+interface Call {
+  method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** Without a name the call is about the bucket. */
+  name?: string;
+  query?: Record<string, string>;
+  body?: Uint8Array | string;
+}
+
+/** A prefix in a bucket. Files are written in parts, so that one part is in memory at a time. */
+export class S3Store implements Store {
+  readonly #place: S3Place;
+  readonly #client: AwsClient;
+
+  constructor(place: S3Place, secrets: BackupSecrets) {
+    const {
+      AWS_ACCESS_KEY_ID: accessKeyId,
+      AWS_SECRET_ACCESS_KEY: secretAccessKey,
+      AWS_SESSION_TOKEN: token,
+    } = secrets;
+    if (!accessKeyId || !secretAccessKey)
+      throw new Error('AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not both set');
+    // The error about a header that cannot be sent would quote it.
+    if (/[^!-~]/.test(accessKeyId + (token ?? ''))) throw new Error('the credentials have characters that no key has');
+    this.#place = place;
+    const session = token ? { sessionToken: token } : {};
+    this.#client = new AwsClient({ accessKeyId, secretAccessKey, ...session, service: 's3', region: place.region });
+  }
+
+  async list(): Promise<StoredFile[]> {
+    const { prefix } = this.#place;
+    const files: StoredFile[] = [];
+    let next = {};
+    for (let page = 0; page < pagesMax; page++) {
+      const xml = await this.#text({ method: 'GET', query: { 'list-type': '2', prefix, delimiter: '/', ...next } });
+      if (!xml.includes('<ListBucketResult')) throw new Error('the endpoint does not answer as an S3 store does');
+      for (const file of elementsIn(xml, 'Contents'))
+        files.push({ name: textIn(file, 'Key')?.slice(prefix.length) ?? '', bytes: Number(textIn(file, 'Size')) });
+      if (textIn(xml, 'IsTruncated') !== 'true') return files;
+      next = { 'continuation-token': textIn(xml, 'NextContinuationToken') };
+    }
+    throw new Error(`the S3 store has more than ${files.length} files under the prefix`);
+  }
+
+  async write(name: string, bytes: Bytes): Promise<number> {
+    const source = new ByteSource(bytes);
+    try {
+      const first = await source.read(partBytes);
+      if (first.length < partBytes) await this.#text({ method: 'PUT', name, body: first });
+      else await this.#writeParts(name, first, source);
+      return source.position;
+    } finally {
+      await source.close();
+    }
+  }
+
+  async #writeParts(name: string, first: Buffer, source: ByteSource): Promise<void> {
+    const uploadId = textIn(await this.#text({ method: 'POST', name, query: { uploads: '' } }), 'UploadId') ?? '';
+    try {
+      const parts: string[] = [];
+      for (let body = first; body.length > 0; body = await source.read(partBytes)) {
+        const partNumber = `${parts.length + 1}`;
+        const answer = await this.#call({ method: 'PUT', name, query: { partNumber, uploadId }, body });
+        await answer.body?.cancel();
+        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${answer.headers.get('etag')}</ETag></Part>`);
+      }
+      const body = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`;
+      const xml = await this.#text({ method: 'POST', name, query: { uploadId }, body });
+      // S3 sends the status 200 before it knows the outcome.
+      if (!xml.includes('<CompleteMultipartUploadResult')) throw refusalOf(200, xml);
+    } catch (error) {
+      // The parts would be paid for, and never be listed.
+      await this.#text({ method: 'DELETE', name, query: { uploadId } }).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async *read(name: string): AsyncGenerator<Uint8Array> {
+    yield* (await this.#call({ method: 'GET', name })).body ?? [];
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#text({ method: 'DELETE', name });
+  }
+
+  async #text(call: Call): Promise<string> {
+    return (await this.#call(call)).text();
+  }
+
+  /** Repeats a request that got no answer or one about a passing trouble. Throws unless the answer is a success. */
+  async #call(call: Call, tries = 1): Promise<Response> {
+    const answer = await this.#send(call).catch((error: Error) => error);
+    if (answer instanceof Response && answer.ok) return answer;
+    const isPassing = answer instanceof Error || answer.status >= 500 || answer.status === 429;
+    const failure = answer instanceof Error ? answer : refusalOf(answer.status, await answer.text());
+    if (!isPassing || tries === triesMax) throw failure;
+    await delay(pauseMs * tries);
+    return this.#call(call, tries + 1);
+  }
+
+  async #send({ method, name, query = {}, body }: Call): Promise<Response> {
+    const { bucketUrl, prefix } = this.#place;
+    const path = name === undefined ? '' : (prefix + name).split('/').map(encodeURIComponent).join('/');
+    const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
+    const url = bucketUrl + path + (search.length > 0 ? `?${search.join('&')}` : '');
+    // With the hash in the signature, the store refuses a part that changed on its way.
+    const hash = createHash('sha256').update(body ?? '');
+    const { headers } = await this.#client.sign(url, {
+      method,
+      headers: { 'x-amz-content-sha256': hash.digest('hex') },
+    });
+    // A download takes as long as its reader does; `fetch` itself ends one that stalls.
+    const signal = method === 'GET' && name !== undefined ? null : AbortSignal.timeout(requestTimeoutMs);
+    return fetch(url, { method, headers, body: (body ?? null) as string | null, signal, redirect: 'manual' }).catch(
+      (error: Error) => {
+        const { code = error.name } = (error.cause ?? {}) as { code?: string };
+        throw new Error(`the S3 store does not answer (${code})`);
+      },
+    );
+  }
+}

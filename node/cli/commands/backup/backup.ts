@@ -1,0 +1,169 @@
+import { resolve } from 'node:path';
+import { type Command, Option } from 'commander';
+import type { BackupsAnswer, ScheduleAnswer } from '../../../api/routes/backup/backup-routes.ts';
+import { isS3, listBackups } from '../../../backup/stores/location.ts';
+import type { Client } from '../../client/client.ts';
+import type { Session } from '../../client/session.ts';
+import { defaultCommand } from '../../options/default-command.ts';
+import { duration } from '../../options/duration.ts';
+import { passphraseOption } from '../../options/passphrase.ts';
+import { whole } from '../../options/whole-number.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { bytesText, print, tableOf } from '../../output/output.ts';
+import { printable } from '../../output/printable.ts';
+import { type TakeOptions, takeBackup } from './take-backup.ts';
+
+interface ScheduleOptions {
+  cron?: string;
+  timeZone?: string;
+  every?: number;
+  to?: string;
+  keep?: number;
+  encrypt?: boolean;
+  partial?: boolean;
+  off?: boolean;
+}
+
+const timeText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;
+
+function scheduleText({ schedule }: ScheduleAnswer): string {
+  if (schedule === null) return 'There is no schedule. "conclave backup schedule --help" says how to set one.';
+  const {
+    cron,
+    time_zone: zone,
+    every_ms: everyMs,
+    to,
+    keep,
+    encrypt,
+    partial,
+    due_ms: dueMs,
+    last,
+    failure,
+  } = schedule;
+  const lacks = last?.missing ? `, PARTIAL: without ${last.missing} of the agents` : '';
+  const lines = [
+    `Schedule   ${cron === null ? `every ${(everyMs ?? 0) / 1_000} s` : `${cron} (${zone})`}${partial ? ', partial if need be' : ''}`,
+    `Store      ${to}, the newest ${keep}`,
+    `Encrypted  ${encrypt ? 'yes' : "no: the files have the cluster's secrets in the clear"}`,
+    `Next       ${dueMs === null ? 'never' : timeText(dueMs)}`,
+    `Last       ${last === null ? 'none' : `${timeText(last.taken_ms)}, ${bytesText(last.bytes)}${lacks}`}`,
+    ...(failure === null ? [] : [`FAILED     ${timeText(failure.at_ms)}: ${failure.reason}`]),
+  ];
+  return lines.map(printable).join('\n');
+}
+
+function backupsText({ backups }: BackupsAnswer): string {
+  if (backups.length === 0) return 'The store has no backups.';
+  const rows = backups.map(({ due_ms: dueMs, bytes, location }) => [
+    timeText(dueMs),
+    bytesText(bytes),
+    printable(location),
+  ]);
+  return tableOf(['TIME', 'SIZE', 'LOCATION'], rows);
+}
+
+/** Reads a store with the credentials in this process's environment: its cluster may be gone. */
+async function listHere(store: string): Promise<BackupsAnswer> {
+  const backups = await listBackups(isS3(store) ? store : resolve(store), process.env).catch((error: Error) => {
+    throw new CommandRefused(`The store cannot be read: ${error.message}. Nothing was changed.`);
+  });
+  return { backups };
+}
+
+function changeSchedule(client: Client, { off, ...options }: ScheduleOptions): Promise<ScheduleAnswer> {
+  const path = '/backups/schedule';
+  if (Object.keys(options).length === 0) return off ? client.delete(path) : client.get(path);
+  const { every, timeZone, ...rest } = options;
+  if (off || options.to === undefined || (every ?? options.cron) === undefined)
+    throw new UsageError(
+      'A schedule needs "--to" with "--cron" or "--every"; "--off" stands alone. Nothing was changed.',
+    );
+  return client.put(path, { ...rest, every_ms: every, time_zone: timeZone });
+}
+
+const takeHelp = `
+With a passphrase, from the file or from CONCLAVE_BACKUP_PASSPHRASE, the backup
+is encrypted. Without one it has the secrets of the cluster in the clear.
+
+Examples:
+  conclave backup > cluster.backup
+  conclave backup --out cluster.backup --passphrase-file passphrase.txt`;
+
+const listHelp = `
+Examples:
+  conclave backup list
+  conclave backup list 's3://backups/prod?region=eu-west-1'`;
+
+const scheduleHelp = `
+The leader takes the backups, so every node needs the store, and its secrets in
+the file that CONCLAVE_BACKUP_SECRETS_FILE names. A schedule raises the log to
+version 4: nodes with an older program cannot join after that.
+
+Examples:
+  conclave backup schedule --every 6h --to /mnt/backups --keep 28
+  conclave backup schedule --cron '30 2 * * *' --time-zone Europe/Berlin \\
+    --to 's3://backups/prod?region=eu-west-1' --encrypt`;
+
+const partialOption = ['--partial', 'go on without agents whose state cannot be read'] as const;
+
+export function registerBackup(program: Command, session: Session): void {
+  const { console } = session;
+  const backup = program
+    .command('backup')
+    .description('write the whole cluster into a file, now or by a schedule')
+    .addHelpText('after', takeHelp);
+  defaultCommand(backup, 'take')
+    .description('write a backup to standard output or a file')
+    .option('--out <file>', 'the file, which appears only when it is whole')
+    .addOption(passphraseOption())
+    .option(...partialOption)
+    .addHelpText('after', takeHelp)
+    .action((options: TakeOptions) =>
+      session.withClient((client, { json }) => takeBackup(client, console, { ...options, json })),
+    );
+  backup
+    .command('list')
+    .argument('[store]', 'a folder or an s3:// URL to read from here, without a cluster')
+    .description('show the schedule and the backups in its store')
+    .addHelpText('after', listHelp)
+    .action((store: string | undefined) => {
+      if (store !== undefined)
+        return session.run(async ({ json }) => {
+          const answer = await listHere(store);
+          print(console, json, answer, () => backupsText(answer));
+        });
+      return session.withClient(async (client, { json }) => {
+        const answer = {
+          ...(await client.get<ScheduleAnswer>('/backups/schedule')),
+          ...(await client.get<BackupsAnswer>('/backups')),
+        };
+        print(console, json, answer, () => scheduleText(answer) + (answer.schedule ? `\n${backupsText(answer)}` : ''));
+      });
+    });
+  registerSchedule(backup, session);
+}
+
+function registerSchedule(backup: Command, session: Session): void {
+  backup
+    .command('schedule')
+    .description('show, set or end the schedule of backups')
+    .option('--cron <expression>', 'the times, in five fields')
+    .option('--time-zone <name>', 'IANA time zone of these times (default: UTC)')
+    .addOption(
+      new Option('--every <duration>', 'an interval instead, such as 6h')
+        .argParser(duration(366))
+        .conflicts(['cron', 'timeZone']),
+    )
+    .option('--to <store>', 'an absolute path on the nodes, or an s3:// URL')
+    .option('--keep <count>', 'number of backups to keep (default: 7)', whole(1, 1_000))
+    .option('--encrypt', "encrypt with the passphrase in the nodes' secrets")
+    .option(...partialOption)
+    .option('--off', 'end the schedule; its backups stay')
+    .addHelpText('after', scheduleHelp)
+    .action((options: ScheduleOptions) =>
+      session.withClient(async (client, { json }) => {
+        const answer = await changeSchedule(client, options);
+        print(session.console, json, answer, () => scheduleText(answer));
+      }),
+    );
+}

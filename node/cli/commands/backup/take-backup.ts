@@ -1,0 +1,103 @@
+import { fchmodSync, fstatSync, fsyncSync, writeFileSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { BackupError } from '../../../backup/backup-error.ts';
+import type { Bytes } from '../../../backup/byte-source.ts';
+import { encrypted } from '../../../backup/encryption.ts';
+import { readBackup } from '../../../backup/reader.ts';
+import type { BackupRecord } from '../../../backup/records.ts';
+import { writeWhole } from '../../../backup/stores/folder-store.ts';
+import { Summing } from '../../../backup/summary.ts';
+import { writeBackup } from '../../../backup/writer.ts';
+import type { Client } from '../../client/client.ts';
+import { readPassphrase } from '../../options/passphrase.ts';
+import { backupWarnings } from '../../output/backup-text.ts';
+import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../../output/command-error.ts';
+import { onInterrupt } from '../../output/interrupt.ts';
+import { bytesText, type Console } from '../../output/output.ts';
+import { printable } from '../../output/printable.ts';
+import { StatusLine } from '../../output/status-line.ts';
+
+export interface TakeOptions {
+  out?: string;
+  passphraseFile?: string;
+  partial?: boolean;
+  json?: boolean | undefined;
+}
+
+/** Throws `UsageError` unless the file has a place to go. */
+async function checkTarget(console: Console, { out, json }: TakeOptions): Promise<void> {
+  const wrong = (what: string, next: string) => new UsageError(`${what}. Nothing was changed. ${next}.`);
+  if (out === undefined && console.out.isTTY)
+    throw wrong('A backup is not written to a terminal', 'Use "conclave backup > file" or "--out file"');
+  if (out === undefined && json)
+    throw wrong('Standard output cannot have both the backup and JSON', 'Add "--out file"');
+  // The finished backup takes the place of whatever has that name.
+  if (out !== undefined && (await stat(out).catch(() => undefined))?.isFile() === false)
+    throw wrong(`${out} is no regular file`, 'Name a file, or use "conclave backup > target"');
+}
+
+/** Writes to standard output. A file behind it is closed to other users first, and is durable at the end. */
+async function writeOut(out: Console['out'] & { fd?: number }, bytes: Bytes): Promise<void> {
+  const { fd } = out;
+  if (fd !== undefined && fstatSync(fd).isFile()) {
+    if (fstatSync(fd).uid === process.getuid?.()) fchmodSync(fd, 0o600);
+    // The stream would not notice a short write to a full disk.
+    for await (const piece of bytes) writeFileSync(fd, piece);
+    return fsyncSync(fd);
+  }
+  // Other commands end well when their pipe is closed. Here the write reports it as a failure.
+  out.removeAllListeners('error').on('error', () => undefined);
+  for await (const piece of bytes)
+    await new Promise((resolve, reject) => out.write(piece, (error) => (error ? reject(error) : resolve(undefined))));
+}
+
+function failureOf(error: unknown, out: string | undefined): Error {
+  if (error instanceof CallRefused || error instanceof ClusterUnreachable) return error;
+  const reason = error instanceof BackupError ? error.detail : (error as Error).message;
+  const left = out === undefined ? 'What was written is no backup, and a restore refuses it' : `${out} is unchanged`;
+  return new CommandRefused(`The backup failed: ${printable(reason)}. ${left}. Take it again.`);
+}
+
+/** Takes a backup. Its records are verified on their way, so the file gets a trailer only if it is whole. */
+export async function takeBackup(client: Client, console: Console, options: TakeOptions): Promise<void> {
+  const { out, partial = false, json } = options;
+  await checkTarget(console, options);
+  const passphrase = await readPassphrase(options);
+  const summing = new Summing();
+  const { sums } = summing;
+  const status = new StatusLine(console, true);
+  const interrupted = new AbortController();
+  async function* records(): AsyncGenerator<BackupRecord> {
+    let agents = 0;
+    for await (const record of readBackup(client.download('/backups', { partial }, interrupted.signal))) {
+      if (record.kind === 'header') agents = record.header.contents.agents;
+      summing.add(record);
+      status.show(() => `${sums.agents.length} of ${agents} agents, ${bytesText(sums.agentBytes)}`);
+      yield record;
+    }
+  }
+  const file = passphrase === undefined ? writeBackup(records()) : encrypted(writeBackup(records()), passphrase);
+  const stopListening = onInterrupt(() => interrupted.abort());
+  try {
+    await (out === undefined ? writeOut(console.out, file) : writeWhole(out, file));
+  } catch (error) {
+    throw failureOf(interrupted.signal.aborted ? new Error('it was interrupted') : error, out);
+  } finally {
+    stopListening();
+    status.clear();
+  }
+  const summary = summing.summary();
+  const { cluster, index, takenMs, agents, clusterBytes, agentBytes, missing } = summary;
+  const bytes = clusterBytes + agentBytes;
+  const isEncrypted = passphrase !== undefined;
+  const result = { cluster, index, taken_ms: takenMs, agents: agents.length, bytes, encrypted: isEncrypted, missing };
+  if (json) console.out.write(`${JSON.stringify(result)}\n`);
+  const lines = [
+    `Backed up cluster ${printable(cluster)} at log index ${index}: ${agents.length} agents, ${bytesText(bytes)}${isEncrypted ? ', encrypted' : ''}.`,
+    ...(isEncrypted
+      ? []
+      : ['The file is not encrypted and has the secrets of the cluster; "--passphrase-file" encrypts it.']),
+    ...backupWarnings(summary),
+  ];
+  console.err.write(`${lines.join('\n')}\n`);
+}
