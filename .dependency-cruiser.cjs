@@ -58,6 +58,7 @@ const orders = {
     'checkers',
     'marks',
     'consensus',
+    'sites',
     'run',
     'report',
   ],

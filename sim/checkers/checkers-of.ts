@@ -14,7 +14,7 @@ import type { World } from '../world/world.ts';
 import { AsInvited } from './anytime/access/as-invited.ts';
 import { ShutOut } from './anytime/access/shut-out.ts';
 import { SoundKeys } from './anytime/access/sound-keys.ts';
-import { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
+import type { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
 import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
 import { Drained } from './anytime/drained.ts';
@@ -52,6 +52,7 @@ interface Judged {
   plan: Plan;
   /** Checkers that other parts of the simulator query as well. */
   leaders: OneLeaderPerTerm;
+  acknowledgements: AcknowledgedByMajority;
   linearizable: Checker;
 }
 
@@ -63,6 +64,7 @@ export function checkersOf({
   acceptedLosses,
   plan,
   leaders,
+  acknowledgements,
   linearizable,
 }: Judged): Checker[] {
   const clockMs = (node: NodeId): number => world.clockMs(node);
@@ -100,7 +102,7 @@ export function checkersOf({
     new SameState(),
     new WholeState(),
     new Startable(world, settings),
-    new AcknowledgedByMajority(ledger),
+    acknowledgements,
     new SoundPlacement(ledger, {
       offered: (node) => offeredBy(world.host(node).profile),
       needs: (agent) => operators.needs(agent),

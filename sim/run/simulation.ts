@@ -7,6 +7,7 @@ import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';
 import { offeredBy, whatIsMissing } from '../agents/picky.ts';
 import { plainTally, tally } from '../agents/tally.ts';
+import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { Restored } from '../checkers/anytime/backup/restored.ts';
 import { SoundBackup } from '../checkers/anytime/backup/sound-backup.ts';
 import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
@@ -41,7 +42,7 @@ import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
 import { chooseMajority } from '../oracle/majority.ts';
 import { StolenNode } from '../world/stolen-node.ts';
-import { World } from '../world/world.ts';
+import { type SharedTime, World } from '../world/world.ts';
 import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
@@ -65,6 +66,7 @@ export class Simulation {
   readonly ledger = new Ledger();
   readonly losses: Losses;
   readonly leaders = new OneLeaderPerTerm();
+  readonly acknowledgements = new AcknowledgedByMajority(this.ledger);
   readonly oracle = new AcknowledgedTasks();
   readonly linearizable: Linearizable;
   /** Losses that operators accepted. */
@@ -91,16 +93,24 @@ export class Simulation {
    * reason.
    */
   readonly notCompared: ReadonlyMap<string, string>;
+  /** Agents that may run here without this run's clients: in a run with sites, those that another cluster sent. */
+  foreignAgents: () => readonly string[] = () => [];
   readonly #checkers: readonly Checker[];
   readonly #prompt: Prompt;
   /** Whether the broken versions of the counter agent work again. */
   #isMended = false;
   readonly #healing: Healing;
 
-  constructor(plan: Plan, observers: readonly Observer[] = [], programs: Readonly<Record<string, Program>> = {}) {
+  constructor(
+    plan: Plan,
+    observers: readonly Observer[] = [],
+    programs: Readonly<Record<string, Program>> = {},
+    shared?: SharedTime,
+  ) {
     this.plan = plan;
     this.world = new World({
       ...worldOf(plan),
+      shared,
       programs: {
         counter: counterUntil(() => this.#isMended),
         [remoteCounter]: counterUntil(() => true),
@@ -303,7 +313,13 @@ export class Simulation {
     const mayFail = (this.plan.workload.poisonChance ?? 0) > 0;
     const lost = (): string[] => [...this.ledger.agents.keys()].filter((agent) => this.#isLost(agent));
     // The number of agents in the group is checked only at the end.
-    const excused = (): string[] => [...(settled.excused?.() ?? []), ...lost(), ...this.#crew(), ...copies];
+    const excused = (): string[] => [
+      ...(settled.excused?.() ?? []),
+      ...lost(),
+      ...this.#crew(),
+      ...copies,
+      ...this.foreignAgents(),
+    ];
     awaitSettled(this.world, { ...settled, excused, mayFail }, settleWithinMs);
   }
 

@@ -17,6 +17,7 @@ import type { Timeline } from '../engine/timeline.ts';
 import { hashBytes, type Trace } from '../engine/trace.ts';
 import { type Process, type RunnerSettings, runnerEffects, SimRunner } from './agents.ts';
 import type { WorldKeys } from './keys.ts';
+import type { LinkTransport } from './links.ts';
 
 /** The node as a host sees it: the production `Node`, or another state machine with the same interface. */
 export interface SimNode {
@@ -55,6 +56,7 @@ export interface HostParts {
   trace: Trace;
   disk: Disk;
   keys: WorldKeys;
+  links(): LinkTransport | undefined;
   /** The cores of the machine, which other nodes may share; undefined if work takes no processor time. */
   processor: Processor | undefined;
   random: Random;
@@ -225,6 +227,7 @@ export class Host {
     this.#isWriting = false;
     this.clock.go(this.#parts.timeline.nowMs);
     this.#parts.network.detach(this.id, notice);
+    this.#parts.links()?.ended(this.id, notice);
     const { written, unsynced } = this.#parts.disk.crash();
     if (written.length > 0) this.#parts.events.durable(this.id, written);
     return unsynced;
@@ -249,6 +252,11 @@ export class Host {
   request(request: string, operation: Operation, trace?: TraceContext, requester?: string): void {
     const beside = { ...(trace && { trace }), ...(requester !== undefined && { requester }) };
     this.#later(0, () => this.#gather({ type: 'request', request, operation, ...beside }));
+  }
+
+  /** Passes on an event of a link between a site and its home. */
+  receive(event: Event): void {
+    this.#later(0, () => this.#gather(event));
   }
 
   /** Lets this process and the later ones call registrants. */
@@ -398,7 +406,7 @@ export class Host {
   }
 
   #effects(): Execute {
-    const { id, network } = this.#parts;
+    const { id, network, links } = this.#parts;
     const nothing = (): void => {};
     return {
       persist: nothing,
@@ -418,9 +426,9 @@ export class Host {
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
       serveCall: (effect) => this.#echo(effect),
       keepKeys: (effect) => this.#keepKeys(effect),
-      dialHome: nothing,
-      sendFrame: nothing,
-      closeLink: nothing,
+      dialHome: (effect) => links()?.dial(id, effect),
+      sendFrame: (effect) => links()?.send(id, effect),
+      closeLink: (effect) => links()?.close(id, effect),
       progress: nothing,
       startSpan: nothing,
       endSpan: nothing,

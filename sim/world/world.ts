@@ -19,8 +19,17 @@ import { Trace } from '../engine/trace.ts';
 import { defaultRunner, type RunnerSettings } from './agents.ts';
 import { Host, type HostEvents, type NodeFactory } from './host.ts';
 import { WorldKeys } from './keys.ts';
+import type { LinkTransport } from './links.ts';
 
 type Report = EffectOf<'report'>['report'];
+
+/** What a cluster shares with the other clusters of a run with sites. Each has a network of its own. */
+export interface SharedTime {
+  timeline: Timeline;
+  trace: Trace;
+  /** The ids of this cluster's nodes are this letter and a number. */
+  letter: string;
+}
 
 export interface WorldOptions {
   /** Seed of all random numbers. */
@@ -58,6 +67,8 @@ export interface WorldOptions {
   clocksAlwaysRun?: boolean;
   /** Creates another state machine instead of the production node: a scripted one in tests, or consensus alone. */
   createNode?: NodeFactory;
+  /** The world has its time to itself when omitted. */
+  shared?: SharedTime | undefined;
 }
 
 /** State of a request. `lost`: the node that was asked died first, so it is unknown whether the request took effect. */
@@ -95,10 +106,12 @@ const shown = { lines: 30, nodes: 6 };
  */
 export class World {
   readonly random: Random;
-  readonly timeline = new Timeline();
-  readonly trace = new Trace();
+  readonly timeline: Timeline;
+  readonly trace: Trace;
   readonly network: Network;
   readonly keys: WorldKeys;
+  /** The links to this cluster's home or sites; without them a dial gets no answer. */
+  links: LinkTransport | undefined;
   #isFounded = false;
   /** Reports of each node, oldest first, across its restarts; bounded by `reportsMax`. */
   readonly reports = new Map<NodeId, Report[]>();
@@ -120,6 +133,8 @@ export class World {
   constructor(options: WorldOptions) {
     this.#options = options;
     this.random = new Random(options.seed);
+    this.timeline = options.shared?.timeline ?? new Timeline();
+    this.trace = options.shared?.trace ?? new Trace();
     this.network = new Network(this.timeline, this.random.fork('network'), { ...defaultNetwork, ...options.network });
     this.#programs = new Map(Object.entries(options.programs ?? {}));
     this.keys = new WorldKeys(this.network, this.timeline);
@@ -245,7 +260,7 @@ export class World {
    */
   addNode(delayMs = 0, address = this.#hosts.size, founders = this.#founders): NodeId {
     const { nodes, profile, createNode, disk, runner, joins = joinsDefault } = this.#options;
-    const id = `n${this.#hosts.size + 1}`;
+    const id = `${this.#options.shared?.letter ?? 'n'}${this.#hosts.size + 1}`;
     const random = this.random.fork(`node ${id}`);
     const clock = random.fork('clock');
     const host = new Host({
@@ -258,6 +273,7 @@ export class World {
       trace: this.trace,
       disk: new Disk(random.fork('disk'), { ...defaultDisk, ...disk }),
       keys: this.keys,
+      links: () => this.links,
       processor: this.#processorAt(address),
       random,
       programs: this.#programs,

@@ -27,6 +27,8 @@ const fateIn = (result: TaskResult): string => `${result.task} ${fateOf(result)}
  */
 export class AcknowledgedByMajority implements Checker {
   readonly name = 'anytime-acknowledged-by-majority';
+  /** The checkers of the other clusters in a run with sites: a task may be passed on to one of them. */
+  others: readonly AcknowledgedByMajority[] = [];
   readonly #ledger: Ledger;
   readonly #hostedEpochs = new HostedEpochs();
   /** For each agent, and each of its tasks with its fate, the epochs in which each node has the result on disk. */
@@ -77,11 +79,12 @@ export class AcknowledgedByMajority implements Checker {
 
   /** Judges the answer that a client gets, from the host itself or from the node that passed the task on. */
   answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (operation.type === 'taskCancel' && outcome.ok) this.#judge(node, operation.agent, operation.task, 'cancelled');
+    if (operation.type === 'taskCancel' && outcome.ok)
+      this.#judge(node, operation.agent, operation.task, 'cancelled', this.others);
     if (operation.type !== 'task') return;
     if (outcome.ok && (outcome.result as Results['task']).provisional) return;
     const fate = outcome.ok || outcome.error.code === 'taskFailed' ? 'over' : fates[outcome.error.code];
-    if (fate !== undefined) this.#judge(node, operation.agent, operation.task, fate);
+    if (fate !== undefined) this.#judge(node, operation.agent, operation.task, fate, this.others);
   }
 
   /**
@@ -98,17 +101,26 @@ export class AcknowledgedByMajority implements Checker {
     return kept;
   }
 
-  #judge(node: NodeId, agent: string, task: string, fate: Fate): void {
+  #judge(node: NodeId, agent: string, task: string, fate: Fate, others: readonly AcknowledgedByMajority[] = []): void {
+    const where = this.#whereInsteadOfMajority(agent, task, fate);
+    // Home also knows an agent as `<site>:<agent>`.
+    const there = agent.slice(agent.indexOf(':') + 1);
+    if (where === undefined || others.some((other) => other.#whereInsteadOfMajority(there, task, fate) === undefined))
+      return;
+    throw new Violation(this.name, `${node} acknowledged ${task} of ${agent}, whose result is ${where}`);
+  }
+
+  /** Where a result is; undefined if a majority of the holders of an epoch has it. */
+  #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);
     const epochs = new Set([...kept.values()].flatMap((each) => [...each]));
     const found: string[] = [];
     for (const epoch of epochs) {
       const holders = this.#ledger.placement(agent, epoch)?.holders ?? [];
       const having = holders.filter((holder) => kept.get(holder)?.has(epoch));
-      if (having.length > holders.length / 2) return;
+      if (having.length > holders.length / 2) return undefined;
       found.push(`in epoch ${epoch} on ${having.length} of ${holders.length} holders`);
     }
-    const where = found.join(', ') || 'on no disk';
-    throw new Violation(this.name, `${node} acknowledged ${task} of ${agent}, whose result is ${where}`);
+    return found.join(', ') || 'on no disk';
   }
 }

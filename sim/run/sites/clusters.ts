@@ -1,0 +1,47 @@
+import { counter } from '../../agents/counter.ts';
+import type { Program } from '../../engine/program.ts';
+import { Timeline } from '../../engine/timeline.ts';
+import { Trace } from '../../engine/trace.ts';
+import type { Plan } from '../../faults/plan.ts';
+import { SitesWorld } from '../../sites/sites-world.ts';
+import type { SharedTime } from '../../world/world.ts';
+import { Simulation } from '../simulation.ts';
+
+/** The names of the clusters, with the letter that the ids of their nodes begin with. */
+const letters = { home: 'h', 'eu-1': 'a', 'us-1': 'b' };
+
+/** A cluster among others: an ordinary simulation, with all its checkers. */
+export class NamedSimulation extends Simulation {
+  readonly name: string;
+
+  constructor(name: string, plan: Plan, programs: Readonly<Record<string, Program>>, shared: SharedTime) {
+    super({ ...plan, seed: `${plan.seed}/${name}` }, [], programs, shared);
+    this.name = name;
+  }
+}
+
+/**
+ * Creates home and one or two sites from one plan. `sizes`: the number of nodes of each, home first. Beside `counter`,
+ * which every cluster deploys for itself, they know the same program as the types `envoy` and `roamer`.
+ */
+export function createClusters(
+  plan: Plan,
+  sizes: readonly number[],
+  programs: Readonly<Record<string, Program>> = {},
+): SitesWorld<NamedSimulation> {
+  const timeline = new Timeline();
+  const trace = new Trace();
+  const known = { envoy: counter, roamer: counter, ...programs };
+  const clusters = Object.entries(letters)
+    .slice(0, sizes.length)
+    .map(([name, letter], at) => {
+      return new NamedSimulation(name, { ...plan, nodes: sizes[at] as number }, known, { timeline, trace, letter });
+    });
+  for (const cluster of clusters) {
+    const own = new Set(cluster.workload.agents);
+    cluster.foreignAgents = () => [...cluster.ledger.agents.keys()].filter((agent) => !own.has(agent));
+    cluster.acknowledgements.others = clusters.flatMap((other) => (other === cluster ? [] : other.acknowledgements));
+  }
+  const [home, ...sites] = clusters;
+  return new SitesWorld(home as NamedSimulation, sites);
+}

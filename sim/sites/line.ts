@@ -1,0 +1,171 @@
+import type { EffectOf } from '../../node/core/interface/effect.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Random } from '../engine/random.ts';
+import type { LinkTransport } from '../world/links.ts';
+import type { World } from '../world/world.ts';
+import { type Direction, type End, Link } from './link.ts';
+
+/** Time after which a dial without any answer fails, ms. */
+const dialTimeoutMs = 5_000;
+/** Time that a frame takes on a healthy line, ms. */
+const latencyMs = { min: 4, max: 30 };
+/** Trips over the line until home has authenticated a link. */
+const handshakeTrips = 3;
+
+/** Ends one fault, and leaves the others as they are. */
+export type Mend = () => void;
+
+interface Trouble {
+  cuts?: readonly Direction[];
+  refuses?: true;
+  delayMs?: number;
+}
+
+/**
+ * The way from one site to its home, with all links that it carries. Only the site can open a link. Every fault returns
+ * the function that ends it.
+ */
+export class Line implements LinkTransport {
+  readonly name: string;
+  readonly #home: World;
+  readonly #site: World;
+  readonly #random: Random;
+  #links: Link[] = [];
+  /** The ends whose dial has no result yet. */
+  readonly #dials = new Set<End>();
+  readonly #troubles = new Set<Trouble>();
+  #acceptedCount = 0;
+
+  constructor(name: string, home: World, site: World) {
+    this.name = name;
+    this.#home = home;
+    this.#site = site;
+    this.#random = site.random.fork('line');
+  }
+
+  // ---- faults ----
+
+  /** Nothing passes in a direction, and no end is told. A dial times out. */
+  cut(direction: Direction | 'both' = 'both'): Mend {
+    const what = { both: 'is cut', up: 'carries nothing to home', down: 'carries nothing from home' }[direction];
+    return this.#begin({ cuts: direction === 'both' ? ['up', 'down'] : [direction] }, what);
+  }
+
+  /** Open links are reset, and every dial fails at once, as behind a proxy that is down. */
+  refuse(): Mend {
+    const mend = this.#begin({ refuses: true }, 'refuses connections');
+    for (const link of this.#links) link.reset([link.site, link.home]);
+    return mend;
+  }
+
+  delay(delayMs: number): Mend {
+    return this.#begin({ delayMs }, `delays frames by ${Math.round(delayMs)} ms`);
+  }
+
+  /** Closes the open links, with the frames on them. An end that is not `told` sees only silence. */
+  reset(told: 'both' | 'site' | 'home' = 'both'): void {
+    this.#act('fault', `is reset, and ${told === 'both' ? 'both ends notice' : `only the end at ${told} notices`}`);
+    for (const link of this.#links) link.reset(told === 'both' ? [link.site, link.home] : [link[told]]);
+  }
+
+  /** The open links never carry a frame again, and no end is told. New links work. */
+  silence(): void {
+    this.#act('fault', 'falls silent for its open links');
+    for (const link of this.#links) link.silence();
+  }
+
+  heal(): void {
+    this.#troubles.clear();
+    this.#act('mend', 'heals');
+    this.#deliverAll();
+  }
+
+  #begin(trouble: Trouble, what: string): Mend {
+    this.#troubles.add(trouble);
+    this.#act('fault', what);
+    return () => {
+      if (!this.#troubles.delete(trouble)) return;
+      this.#act('mend', `has one fault less: that it ${what}`);
+      this.#deliverAll();
+    };
+  }
+
+  #deliverAll(): void {
+    for (const link of this.#links) for (const direction of ['up', 'down'] as const) link.deliver(direction);
+  }
+
+  #act(kind: 'fault' | 'mend', what: string): void {
+    this.#home.act(kind, 'world', `the line of ${this.name} ${what}`);
+  }
+
+  isCut(direction: Direction): boolean {
+    return this.#troubles.values().some(({ cuts }) => cuts?.includes(direction));
+  }
+
+  latencyMs(): number {
+    const delayMs = this.#troubles.values().reduce((most, trouble) => Math.max(most, trouble.delayMs ?? 0), 0);
+    return this.#random.between(latencyMs.min, latencyMs.max) + delayMs;
+  }
+
+  // ---- the transport ----
+
+  /** The node of home at which the newest open link ends. */
+  get homeNode(): NodeId | undefined {
+    return this.#links.findLast(({ home }) => home.isOpen)?.home.node;
+  }
+
+  dial(node: NodeId, { link, attempt, siteId, addresses }: EffectOf<'dialHome'>): void {
+    const end: End = { world: this.#site, node, link, isOpen: true };
+    this.#dials.add(end);
+    const address = addresses[attempt % addresses.length] ?? '';
+    this.#site.timeline.after(handshakeTrips * this.latencyMs(), () => this.#arrive(end, siteId, address));
+  }
+
+  #arrive(end: End, siteId: string, address: string): void {
+    if (!this.#dials.has(end)) return;
+    const world = this.#home;
+    const node = world.nodes.find((each) => world.host(each).profile.addresses.includes(address));
+    const state = node && world.host(node).state;
+    if (this.isCut('up') || this.isCut('down') || state === 'paused')
+      return world.timeline.after(dialTimeoutMs, () => this.#fail(end, 'the connection timed out'));
+    if (node === undefined || state === 'off' || this.#troubles.values().some(({ refuses }) => refuses))
+      return this.#fail(end, 'the connection was refused');
+    this.#dials.delete(end);
+    const home: End = { world, node, link: `${this.name}/${++this.#acceptedCount}`, isOpen: true };
+    this.#links = [...this.#links.filter(({ isOver }) => !isOver), new Link(end, home, this)];
+    world.host(node).receive({ type: 'linkAccepted', link: home.link, siteId });
+    this.#site.host(end.node).receive({ type: 'linkOpened', link: end.link });
+  }
+
+  #fail(end: End, reason: string): void {
+    if (this.#dials.delete(end)) this.#site.host(end.node).receive({ type: 'linkClosed', link: end.link, reason });
+  }
+
+  /** The open ends in a node's process, each with its link. */
+  #endsAt(node: NodeId, name?: string): [Link, End][] {
+    const isMeant = (end: End): boolean => end.isOpen && end.node === node && (name ?? end.link) === end.link;
+    return this.#links.flatMap((link) => [link.site, link.home].filter(isMeant).map((end): [Link, End] => [link, end]));
+  }
+
+  /** Whether this line carries the link that a node knows by this name. */
+  carries(node: NodeId, link: string): boolean {
+    return this.#endsAt(node, link).length > 0;
+  }
+
+  send(node: NodeId, { link: name, bytes }: EffectOf<'sendFrame'>): void {
+    for (const [link, end] of this.#endsAt(node, name)) link.send(end, bytes);
+  }
+
+  close(node: NodeId, { link: name }: EffectOf<'closeLink'>): void {
+    for (const end of this.#dials) if (end.node === node && end.link === name) this.#dials.delete(end);
+    for (const [link, end] of this.#endsAt(node, name)) link.close(end);
+  }
+
+  ended(node: NodeId, notice: boolean): void {
+    for (const end of this.#dials) if (end.node === node) this.#dials.delete(end);
+    for (const [link, end] of this.#endsAt(node)) {
+      if (notice) link.close(end);
+      else end.isOpen = false;
+    }
+  }
+}

@@ -1,0 +1,100 @@
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { Allowance } from '../../node/core/model/sites/allowance.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
+import { PatientClient } from '../clients/patient-client.ts';
+import { retried } from '../clients/retried.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Director } from '../faults/director.ts';
+import type { Ledger } from '../oracle/ledger.ts';
+import type { LinkTransport } from '../world/links.ts';
+import type { World } from '../world/world.ts';
+import { Line } from './line.ts';
+
+/** Time within which a healthy cluster answers, and a site that has joined is connected, ms. */
+const joinWithinMs = 30_000;
+const invitationValidMs = 3_600_000;
+
+/** One cluster of the world: home or a site. */
+export interface Cluster {
+  readonly name: string;
+  readonly world: World;
+  readonly ledger: Ledger;
+  readonly director: Director;
+}
+
+export interface RemoteSite<C extends Cluster = Cluster> {
+  readonly cluster: C;
+  readonly line: Line;
+}
+
+/** Home and its sites: clusters with a network each and one virtual time, and the lines between them. */
+export class SitesWorld<C extends Cluster = Cluster> {
+  readonly home: C;
+  readonly sites: readonly RemoteSite<C>[];
+
+  constructor(home: C, sites: readonly C[]) {
+    this.home = home;
+    this.sites = sites.map((cluster) => ({ cluster, line: new Line(cluster.name, home.world, cluster.world) }));
+    for (const { cluster, line } of this.sites) cluster.world.links = line;
+    home.world.links = allOf(this.sites.map(({ line }) => line));
+  }
+
+  /** Home first. */
+  get clusters(): C[] {
+    return [this.home, ...this.sites.map(({ cluster }) => cluster)];
+  }
+
+  get nodes(): NodeId[] {
+    return this.clusters.flatMap(({ world }) => world.nodes);
+  }
+
+  site(name: string): RemoteSite<C> {
+    const site = this.sites.find(({ cluster }) => cluster.name === name);
+    if (site === undefined) throw new RangeError(`there is no site ${name}`);
+    return site;
+  }
+
+  /** The line that carries the link which a node knows by this name. */
+  lineOf(node: NodeId, link: string): Line | undefined {
+    return this.sites.find(({ line }) => line.carries(node, link))?.line;
+  }
+
+  /** Does what `conclave site invite` and `conclave site join` do. The site dials once its log has its home. */
+  join(name: string, allow?: Partial<Allowance>): void {
+    const { home } = this;
+    const id = `id-of-${name}`;
+    const secretHash = '0'.repeat(64);
+    const invitation = { id, site: name, secretHash, homeKey: `home-key-of-${name}`, invitedBy: 'simulator' };
+    this.#carryOut(home, { type: 'siteInvite', invitation, validMs: invitationValidMs });
+    const redeemed = this.#carryOut(home, { type: 'siteRedeem', id, secretHash, publicKey: `public-key-of-${name}` });
+    const { cluster } = redeemed as { cluster: string };
+    const addresses = home.world.nodes.flatMap((node) => home.world.host(node).profile.addresses);
+    const record = { cluster, site: name, siteId: id, credentials: `credentials-of-${name}`, addresses };
+    this.#carryOut(this.site(name).cluster, { type: 'homeJoin', home: record, ...(allow && { allow }) });
+  }
+
+  /** Repeats an operation until its outcome is known, and returns the result. A refusal ends the run. */
+  #carryOut({ name, world }: Cluster, operation: Operation): unknown {
+    const random = world.random.fork(`${operation.type} ${world.nowMs}`);
+    let outcome: Outcome | undefined;
+    new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined }).ask(operation, (known) => {
+      outcome = known;
+    });
+    world.runUntil(() => outcome !== undefined, joinWithinMs, `an answer to ${operation.type}`, 'eventually-progress');
+    if (outcome?.ok === true) return outcome.result;
+    const what = `${name} refused ${operation.type}: ${outcome?.error.message}`;
+    throw world.failure(what, new Violation('workload', what));
+  }
+}
+
+/** The transport of home's machines. Each line ignores the links that it does not carry. */
+function allOf(lines: readonly Line[]): LinkTransport {
+  return {
+    dial(node) {
+      throw new Violation('anytime-sites-apart', `${node} of home dials, and only a site may open a link`);
+    },
+    send: (node, effect) => lines.forEach((line) => line.send(node, effect)),
+    close: (node, effect) => lines.forEach((line) => line.close(node, effect)),
+    ended: (node, notice) => lines.forEach((line) => line.ended(node, notice)),
+  };
+}
