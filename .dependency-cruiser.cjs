@@ -150,7 +150,7 @@ module.exports = {
       comment: 'A program of its own that works on the disks of stopped nodes.',
       severity: 'error',
       from: { path: '^node/recover/' },
-      to: { path: ours, pathNot: '^(node/recover|node/runtime|node/core|consensus|strategies)/' },
+      to: { path: ours, pathNot: '^(node/recover|node/backup|node/runtime|node/core|consensus|strategies)/' },
     },
     {
       name: 'restore-knows-core-and-backup',

@@ -144,7 +144,7 @@ function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string>
 }
 
 /** Applies the whole log, as the recovered cluster will: the state machine may refuse a removal that an entry has. */
-function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
+export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
   const state = new ClusterState();
   if (snapshot !== undefined) loadState(state, snapshot.data);
   for (const { index, kind, data } of entries.filter((entry) => entry.index > state.raftIndex)) {

@@ -7,8 +7,7 @@ export const names = {
   refused: 'refused',
   /** Written by `conclave rejoin`. */
   rejoinRequest: 'rejoin',
-} as const;
-export type Names = typeof names;
+};
 
 /**
  * A change in the data directory, which must be durable before the next one begins. A `move` of a missing file does

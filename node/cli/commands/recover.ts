@@ -7,6 +7,7 @@ import { shortId } from '../output/cluster-table.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { exitCodes, print, tableOf } from '../output/output.ts';
 import { quoted } from '../output/shell-word.ts';
+import { salvageJson, salvageText, writeSalvage } from './operations/snapshots.ts';
 
 const ownUrl = new URL('./recover.mjs', import.meta.url);
 const builtUrl = new URL('../../../dist/recover.mjs', import.meta.url);
@@ -19,7 +20,12 @@ CONCLAVE_DATA names; with "conclave up --processes" they are
 .conclave/<cluster>/nodes/<node>/data. Begin with --inspect, which also prints
 the next command.
 
+For a cluster whose machines were restored from snapshots, --snapshots collects
+the newest log and the newest state of each agent, says what is gone, and writes
+a backup for "conclave restore".
+
 Examples:
+  conclave recover --snapshots node-1/data node-2/data node-3/data --out cluster.backup
   conclave recover --inspect node-1/data node-4/data
   conclave recover --force-new-cluster node-1/data --and node-4/data --confirm 1a2b3c4d.AbCdEfGhIjKl
 
@@ -29,6 +35,8 @@ step.`;
 interface Given {
   inspect?: boolean;
   forceNewCluster?: boolean;
+  snapshots?: boolean;
+  out?: string;
   and?: string[];
   confirm?: string;
   forceThisOne?: boolean;
@@ -42,13 +50,15 @@ export function registerRecoverCommand(program: Command, session: Session): void
   program
     .command('recover')
     .argument('<directory...>', 'data directories of stopped nodes')
-    .description('create a new cluster from the surviving nodes after the majority was lost for good')
+    .description('create a new cluster after a lost majority, or from snapshots of the machines')
     .option('--inspect', 'show the best survivor, without changing anything on disk')
     .option('--force-new-cluster', 'create the new cluster from the log in this one directory')
     .option('--and <directory...>', 'other survivors, which join the new cluster and keep their replicas of agents')
     .option('--confirm <cluster-id>', 'id of the lost cluster, as a confirmation')
     .option('--accept-older-state', 'continue agents that lost most of their holders from the replicas that remain')
     .option('--force-this-one', 'use this directory although another one has a longer log')
+    .option('--snapshots', 'show what is left in directories that are snapshots of different times')
+    .option('--out <file>', 'with --snapshots: write that as a backup')
     .addHelpText('after', help)
     .action((directories: string[], given: Given) =>
       session.run(async ({ json }) => {
@@ -61,33 +71,46 @@ export function registerRecoverCommand(program: Command, session: Session): void
           if (inspection.best === undefined) session.exitCode = exitCodes.failed;
           return;
         }
-        const recovery = await recover(recoverer, directories[0] ?? '', given);
+        if (given.snapshots) {
+          const salvage = await refusing(recoverer, recoverer.salvage(directories));
+          if (given.out !== undefined) await writeSalvage(salvage, given.out);
+          return print(session.console, json, salvageJson(salvage, given.out), () => salvageText(salvage, given.out));
+        }
+        const recovery = await refusing(recoverer, recover(recoverer, directories[0] ?? '', given));
         print(session.console, json, { ok: true, ...recovery }, () => recoveryText(recovery));
       }),
     );
 }
 
-function checkUsage(directories: readonly string[], { inspect, forceNewCluster, and, confirm }: Given): void {
+function checkUsage(directories: readonly string[], given: Given): void {
+  const { inspect, forceNewCluster, snapshots, out, and, confirm } = given;
   const wrong = (what: string): UsageError =>
     new UsageError(`${what} Nothing was changed. See "conclave help recover".`);
-  if (inspect === forceNewCluster) throw wrong('Give one of "--inspect" and "--force-new-cluster".');
-  if (inspect && (and !== undefined || confirm !== undefined)) {
-    throw wrong('"--and" and "--confirm" belong to "--force-new-cluster": "--inspect" takes directories alone.');
+  if ([inspect, forceNewCluster, snapshots].filter(Boolean).length !== 1)
+    throw wrong('Give one of "--inspect" and "--force-new-cluster", or "--snapshots".');
+  if (out !== undefined && !snapshots) throw wrong('"--out" belongs to "--snapshots".');
+  if (!forceNewCluster && (and !== undefined || confirm !== undefined)) {
+    throw wrong('"--and" and "--confirm" belong to "--force-new-cluster": the others take directories alone.');
   }
   if (forceNewCluster && directories.length !== 1) {
     throw wrong('"--force-new-cluster" starts from one directory: name the other survivors with "--and".');
   }
 }
 
-async function recover(
+function recover(
   recoverer: typeof Recoverer,
   directory: string,
   { and = [], confirm, forceThisOne = false, acceptOlderState = false }: Given,
 ): Promise<Recoverer.Recovery> {
   const nonce = randomBytes(4).toString('hex');
+  const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState };
+  return recoverer.recover({ ...chosen, atMs: Date.now(), nonce });
+}
+
+/** Turns the errors that the recovery expects into refusals of the command. */
+async function refusing<T>(recoverer: typeof Recoverer, work: Promise<T>): Promise<T> {
   try {
-    const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState };
-    return await recoverer.recover({ ...chosen, atMs: Date.now(), nonce });
+    return await work;
   } catch (error) {
     const { RecoverRefused, RecoverIncomplete, IdentityDamaged } = recoverer;
     const { StoreBusy, StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } = recoverer;

@@ -2,7 +2,6 @@ import { access, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { exitCodeUnusableDisk, FleetError } from '../../../../docker/fleet.ts';
-import type { Names } from '../../../store/quarantine.ts';
 import type { Session } from '../../client/session.ts';
 import { askAny, waitForMembers } from '../../local-cluster/bring-up.ts';
 import { openFleet } from '../../local-cluster/fleet.ts';
@@ -12,7 +11,8 @@ import { print } from '../../output/output.ts';
 import { resolveNode } from '../kill.ts';
 import { type ClusterOptions, fleetOptions } from '../up.ts';
 
-const files: Pick<Names, 'refused' | 'rejoinRequest'> = { refused: 'refused', rejoinRequest: 'rejoin' };
+/** Files in a data directory; see node/store/quarantine.ts. */
+const files = { refused: 'refused', rejoinRequest: 'rejoin' };
 
 const help = `
 For a node that exited with code 65 because its disk is an older copy, as after

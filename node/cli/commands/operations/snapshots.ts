@@ -1,0 +1,72 @@
+import { open, rm } from 'node:fs/promises';
+import { writeBackup } from '../../../backup/writer.ts';
+import type { Salvage, SalvagedAgent } from '../../../recover/main.ts';
+import { CommandRefused } from '../../output/command-error.ts';
+import { tableOf } from '../../output/output.ts';
+import { printable } from '../../output/printable.ts';
+import { quoted } from '../../output/shell-word.ts';
+import { readVersion } from '../version.ts';
+
+const rowsMax = 50;
+
+/** Writes what `conclave recover --snapshots` has found as a backup. An existing file is never replaced. */
+export async function writeSalvage(salvage: Salvage, path: string): Promise<void> {
+  const refused = (error: unknown): CommandRefused =>
+    new CommandRefused(`${path} cannot be written: ${(error as Error).message}. Nothing was changed.`);
+  const file = await open(path, 'wx', 0o600).catch((error: unknown) => Promise.reject(refused(error)));
+  try {
+    await file.writeFile(writeBackup(salvage.records(readVersion())));
+    await file.sync();
+  } catch (error) {
+    await rm(path, { force: true });
+    throw refused(error);
+  } finally {
+    await file.close();
+  }
+}
+
+export const salvageJson = ({ cluster, log, absent, agents }: Salvage, path: string | undefined) => ({
+  ok: true,
+  cluster,
+  file: path ?? null,
+  log: { node: log.node, index: log.index, last_ms: log.lastMs ?? null },
+  absent_nodes: absent,
+  agents: agents.map(({ name, step }) => ({
+    name,
+    epoch: step?.epoch ?? null,
+    step: step?.sequence ?? null,
+    node: step?.node ?? null,
+    last_task: step?.lastTask ?? null,
+    behind_log: step?.isBehindLog ?? true,
+  })),
+});
+
+function rowOf({ name, step }: SalvagedAgent): string[] {
+  if (step === undefined) return [name, '-', '-', '-', 'LOST: no snapshot has its state'];
+  const note = step.isBehindLog ? 'older than the log' : '';
+  return [name, `${step.epoch}:${step.sequence}`, step.node, step.lastTask ?? '-', note];
+}
+
+const worstFirst = ({ step }: SalvagedAgent): number => (step === undefined ? 0 : step.isBehindLog ? 1 : 2);
+
+export function salvageText({ cluster, log, absent, agents }: Salvage, path: string | undefined): string {
+  const rows = agents.toSorted((a, b) => worstFirst(a) - worstFirst(b)).slice(0, rowsMax);
+  const table = tableOf(
+    ['agent', 'step', 'from', 'last task', 'note'],
+    rows.map((agent) => rowOf(agent).map(printable)),
+  );
+  const at = log.lastMs === undefined ? '' : `, of ${new Date(log.lastMs).toISOString()}`;
+  return [
+    printable(`The newest log of cluster ${cluster} is that of ${log.node}. It ends with entry ${log.index}${at}.`),
+    ...(agents.length > 0 ? [table] : []),
+    ...(agents.length > rowsMax ? [`… and ${agents.length - rowsMax} more agents; --json lists all.`] : []),
+    'Gone: the deployments, keys and other decisions after that entry, and the tasks of each agent after its last task.',
+    'A message between two agents is gone, too, if the step of its sender is newer than that of its receiver.',
+    ...(absent.length > 0
+      ? [printable(`No directory of ${absent.join(', ')} was given: it may have later steps.`)]
+      : []),
+    path === undefined
+      ? 'Nothing was written. Add "--out <file>" to save this as a backup.'
+      : `Next: start a new cluster with empty data directories, and run "conclave restore ${quoted(path)}".`,
+  ].join('\n');
+}
