@@ -103,6 +103,7 @@ export class Hosting {
       return;
     }
     if (instance?.assignment.epoch !== epoch) this.#begin(agent, instance);
+    this.#instances.get(id)?.onSealedFor(agent.sealedFor);
     this.#instances.get(id)?.runner.onCrashLoop(agent.crashLoop !== undefined);
     if (agent.active?.epoch !== epoch) return;
     this.#activate(this.#instances.get(id));
@@ -155,6 +156,7 @@ export class Hosting {
     const tasks = before === undefined ? [] : this.#stop(before);
     const instance = new Instance(this.#context, this.#holder, assignment, this.#events);
     this.#instances.set(agent.id, instance);
+    instance.onSealedFor(agent.sealedFor);
     for (const task of tasks) instance.submit(task);
     this.#submitEarly(instance);
     instance.begin();

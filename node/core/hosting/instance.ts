@@ -33,6 +33,7 @@ import { BranchMerges, type MergeHost } from './branch-merges.ts';
 import { Handover } from './handover.ts';
 import type { InstanceEvents } from './instance-events.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
+import { MoveSeal, type SealHost } from './move-seal.ts';
 import { StateHistory } from './state-history.ts';
 import { type StateRead, StateReads } from './state-reads.ts';
 import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
@@ -77,7 +78,7 @@ export interface Ran {
  * majority of the holders has the resulting step. If only the holders change, the same happens in a new epoch while the
  * code keeps running.
  */
-export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
+export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHost {
   /** The name for disks, runners and messages about replicas: see `instanceName`. */
   readonly name: string;
   readonly #rules: HistoryRules;
@@ -93,6 +94,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   readonly merges: BranchMerges;
   /** The latest states, for people. */
   readonly states: StateHistory;
+  /** Stops the agent while it moves to or from another cluster. */
+  readonly seal: MoveSeal;
   #epoch: Epoch;
   /** The last epoch of which the leader was told that a majority of its holders has the state. */
   #copiedEpoch: Epoch | undefined;
@@ -126,6 +129,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     this.#mail = new Mail(context, { agent, sender: this.#rules.sender }, this, events);
     this.merges = new BranchMerges(context, this, this.#history, this.#tasks, this.#mail);
     this.#sizeWarning = new StateSizeWarning(context, agent);
+    this.seal = new MoveSeal(context, this, this.#tasks);
     this.#epoch = this.#epochOf(assignment);
   }
 
@@ -355,13 +359,20 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     if (this.#phase === 'active') this.handover.follow(migration);
   }
 
+  /** The log says whether the agent is sealed for a move between clusters. */
+  onSealedFor(move: number | undefined): void {
+    this.seal.follow(move, this.#phase !== 'sealing' || this.#stepEpoch !== undefined);
+    if (this.#phase === 'active') this.seal.look();
+  }
+
   // ---- the agent's code ----
 
   #startCode(): void {
     const { state } = this.#history;
     const isNew = this.#phase === 'sealing' || this.#phase === 'starting';
     const hasState = !isNew || this.assignment.previousHolders !== undefined;
-    if (this.#phase === 'sealing') this.#phase = 'starting';
+    // A sealed agent starts no code, so its epoch waits for none.
+    if (this.#phase === 'sealing') this.#phase = this.seal.sealedFor === undefined ? 'starting' : 'copying';
     state.dropChunks();
     if (!this.runner.isSuspended) {
       this.#conversion = hasState ? changeFor(this.assignment, state.version) : undefined;
@@ -461,6 +472,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   submit(task: QueuedTask): void {
     if (this.#phase === 'ended' || this.runner.isSuspended) return this.#tasks.refuse(task);
+    if (this.seal.refuses(task.task) && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
     if (answeredLateBy(task.task) !== undefined) return this.#submitLateAnswer(task);
     this.#tasks.submit(task);
     this.acknowledge();
@@ -489,7 +501,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
 
   mayBegin(): boolean {
     if (this.#phase !== 'active' || !this.runner.isReady) return false;
-    if (this.handover.holds && this.#tasks.activity !== 'starting') return false;
+    if ((this.handover.holds || this.seal.holds) && this.#tasks.activity !== 'starting') return false;
     return this.sequence - this.durableSequence() <= unacknowledgedMax;
   }
 
@@ -599,6 +611,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     if (this.#phase === 'active') this.handover.look();
     this.#tasks.pump();
     this.#pumpMail();
+    if (this.#phase === 'active') this.seal.look();
   }
 
   #reportCopied(): void {
@@ -668,7 +681,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
   }
 
   /**
-   * Stops the agent's code because a branch begins here. Its tasks are refused, so that their senders try the branch.
+   * Stops the agent's code because a branch begins here, or because the agent is sealed. Its tasks are refused, so that
+   * their senders try elsewhere.
    */
   suspend(): void {
     if (this.#phase === 'ended' || this.runner.isSuspended) return;
@@ -677,7 +691,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     for (const task of this.#tasks.end()) this.#tasks.refuse(task);
   }
 
-  /** Restarts the agent from its own state: no branch runs here any more. */
+  /** Restarts the agent from its own state: no branch runs here any more, and the agent is not sealed. */
   resume(): void {
     if (!this.runner.isSuspended) return;
     this.runner.resume();
@@ -722,6 +736,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost {
     if (this.runner.takeDue()) this.restartCode();
     if (this.#phase === 'active') {
       this.handover.tick();
+      this.seal.look();
       this.#sizeWarning.look(this.stateSize);
     }
     this.#tasks.look();

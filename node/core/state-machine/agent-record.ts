@@ -84,4 +84,9 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
   readonly origin?: Origin | undefined;
   /** No placement is accepted while this is present. */
   readonly arrival?: Arrival | undefined;
+  /**
+   * The id of a move between home and a site. Until that move ends, this copy of the agent is placed and replicated,
+   * but runs no code and takes no step.
+   */
+  readonly sealedFor?: number | undefined;
 }

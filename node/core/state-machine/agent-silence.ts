@@ -9,7 +9,7 @@ const isActive = (state: ClusterState, { placement, active }: AgentRecord): bool
 
 /** Whether the agent should answer tasks now, according to the log. */
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
-  agent.crashLoop === undefined && isActive(state, agent);
+  agent.crashLoop === undefined && agent.sealedFor === undefined && isActive(state, agent);
 
 /**
  * Why an agent answers no tasks now, according to the log; undefined when it should answer. The text has no full stop
@@ -28,6 +28,7 @@ function reasonOf(state: ClusterState, id: string): string | undefined {
     const names = missing.map((node) => nameOf(state, node)).join(', ');
     return `it is stuck, because most of its holders are missing (${names}), and continues when one is back; see "conclave agent ${id}"`;
   }
+  if (agent.sealedFor !== undefined) return 'it is moving between home and a site';
   if (crashLoop !== undefined) return `it has failed ${crashLoop.failures} times in a row: ${crashLoop.reason}`;
   if (isActive(state, agent)) return undefined;
   return placement === undefined || gaveWay !== undefined

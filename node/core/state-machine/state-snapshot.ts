@@ -106,6 +106,7 @@ function jsonOf(agent: AgentRecord): string {
     remote: agent.remote,
     origin: agent.origin,
     arrival: agent.arrival,
+    sealedFor: agent.sealedFor,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
   return JSON.stringify(fields);
 }

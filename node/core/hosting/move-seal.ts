@@ -1,0 +1,82 @@
+import type { Context } from '../interface/context.ts';
+import type { Mailbox } from '../model/mailbox.ts';
+import { isReplyTask } from '../model/message-id.ts';
+import type { AgentTasks } from '../tasks/agent-tasks.ts';
+
+/** The instance that is sealed. */
+export interface SealHost {
+  readonly mailbox: Mailbox;
+  /** Stops the code and refuses all tasks. */
+  suspend(): void;
+  resume(): void;
+}
+
+/** Time in which an agent may finish its waiting tasks and deliver its messages before it is sealed, ms. */
+const drainMs = 2_000;
+
+/**
+ * Seals an agent that moves to or from another cluster (ADR 70). A sealed instance runs no code and takes no step, so
+ * its checkpoint is final, and its holders keep that checkpoint as they keep any other.
+ *
+ * An instance that runs is drained first. It takes no new tasks but the replies to its own messages, since a message
+ * that is still in the mailbox may not reach its receiver from the other cluster. A running task is never cut short.
+ */
+export class MoveSeal {
+  readonly #context: Pick<Context, 'nowMs'>;
+  readonly #instance: SealHost;
+  readonly #tasks: Pick<AgentTasks, 'activity' | 'length' | 'pump'>;
+  #move: number | undefined;
+  #drainedMs = 0;
+  #isSealed = false;
+
+  constructor(
+    context: Pick<Context, 'nowMs'>,
+    instance: SealHost,
+    tasks: Pick<AgentTasks, 'activity' | 'length' | 'pump'>,
+  ) {
+    this.#context = context;
+    this.#instance = instance;
+    this.#tasks = tasks;
+  }
+
+  /** The move for which the instance is sealed; undefined while it runs or is drained. */
+  get sealedFor(): number | undefined {
+    return this.#isSealed ? this.#move : undefined;
+  }
+
+  /** Whether waiting tasks may no longer begin. */
+  get holds(): boolean {
+    return this.#move !== undefined && this.#context.nowMs >= this.#drainedMs;
+  }
+
+  /** Whether a new task has to be refused. Its entry node keeps it until the move has ended. */
+  refuses(task: string): boolean {
+    return this.#move !== undefined && !isReplyTask(task);
+  }
+
+  /** Follows the log. `hasCode`: the code has been started; otherwise there is nothing to drain. */
+  follow(move: number | undefined, hasCode: boolean): void {
+    if (move === this.#move) return;
+    this.#move = move;
+    this.#drainedMs = this.#context.nowMs + drainMs;
+    if (move === undefined) this.#lift();
+    else if (!hasCode) this.#seal();
+  }
+
+  /** Seals an active instance that is drained. */
+  look(): void {
+    if (this.#move === undefined || this.#isSealed || this.#tasks.activity !== 'idle') return;
+    if (this.holds || (this.#tasks.length === 0 && this.#instance.mailbox.letters.length === 0)) this.#seal();
+  }
+
+  #seal(): void {
+    this.#isSealed = true;
+    this.#instance.suspend();
+  }
+
+  #lift(): void {
+    if (this.#isSealed) this.#instance.resume();
+    this.#isSealed = false;
+    this.#tasks.pump();
+  }
+}
