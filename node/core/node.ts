@@ -233,7 +233,16 @@ export class Node {
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     this.#restores = new Restores(context, decisions, manager, holder);
-    this.#sites = new Sites({ context, decisions, loads, views, ask: this.#ask, builtinTypes: init.builtinTypes });
+    const preview = manager.preview.bind(manager);
+    this.#sites = new Sites({
+      context,
+      decisions,
+      loads,
+      views,
+      preview,
+      ask: this.#ask,
+      builtinTypes: init.builtinTypes,
+    });
     const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub, sites: this.#sites };
     this.#backups = this.#createBackups();
     const forBackups = { backups: this.#backups, restores: this.#restores };
@@ -714,7 +723,7 @@ export class Node {
       this.#hosting.onDecided(agent);
       this.#requests.onDecided(agent);
     }
-    this.#holder.onSnapshotInstalled(index, (agent) => state.isNameTaken(agent));
+    this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#operator.onSnapshotInstalled();
   }
 

@@ -344,6 +344,13 @@ const defaults: Required<Answers> = {
     lost: 2,
     text: '2 acknowledged steps are known to be lost',
   }),
+  siteMove: ({ agent, site }) => {
+    const move = { id: 9, site: site ?? 'eu-1', phase: 'done', sinceMs: 1_000, reason: undefined } as const;
+    const at = site === undefined ? {} : { site: { name: site, cutSinceMs: undefined } };
+    return { agent: agentView(agent, { ...at, siteMove: { ...move, direction: site === undefined ? 'in' : 'out' } }) };
+  },
+  sealedStep: () => ({ epoch: 1, sequence: 0 }),
+  sealedPiece: () => ({ total: 0, bytes: new Uint8Array(0) }),
   cancelMigration: ({ agent }) => ({ agent: agentView(agent) }),
   setTopics: ({ agent, topics }) => ({ agent: agentView(agent, { topics }) }),
   drain: ({ node, deadlineMs }) => ({

@@ -4,6 +4,7 @@ import { eventCodes, eventLevels } from '../../core/model/event-codes.ts';
 import { ConstraintsBody } from './constraints-json.ts';
 import { codeOf, flag, list, mapOf, number, orNull, text } from './fields.ts';
 import { HomeLineAnswer } from './home-line-json.ts';
+import { SiteFields } from './site-move-json.ts';
 
 // The schemas of what `views.ts` makes, for the OpenAPI document and `conclave api`. Those with a title are listed by it,
 // and referred to.
@@ -261,6 +262,7 @@ export const AgentAnswer = Type.Object(
     ),
     state_bytes: orNull(number(), 'size of its state; known where `failures` are'),
     state_bytes_max: orNull(number()),
+    ...SiteFields.properties,
     stuck: orNull(
       StuckAnswer,
       'a majority of the holders is missing for 5 s, so that no node can know which step was acknowledged last',

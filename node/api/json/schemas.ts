@@ -245,6 +245,10 @@ export const MigrateBody = Type.Object({
       description: 'for a remote agent, in place of `target`: id or name of the container, or `true` for any other one',
     }),
   ),
+  site: Type.Optional(
+    Type.String({ minLength: 1, maxLength: 128, description: 'in place of `target`: a remote site' }),
+  ),
+  home: Type.Optional(Type.Literal(true, { description: 'in place of `target`: from a remote site to this cluster' })),
   wait: Type.Optional(Type.Boolean({ description: '`false`: answers at once, and not when the agent has moved' })),
 });
 export type MigrateBody = Static<typeof MigrateBody>;

@@ -39,6 +39,7 @@ import type {
 } from './answers.ts';
 import { amountsJson, constraintsJson } from './constraints-json.ts';
 import { homeLineJson } from './home-line-json.ts';
+import { siteFieldsJson } from './site-move-json.ts';
 
 /**
  * The functions in this file convert the core's views to JSON with keys in snake_case. They name every field, because a
@@ -304,6 +305,7 @@ export function agentJson(agent: AgentView): Static<typeof AgentAnswer> {
     waits: waitsJson(agent.waits),
     priority: agent.priority ?? agentPriorityDefault,
     preempt: agent.preempts === true,
+    ...siteFieldsJson(agent),
   };
 }
 

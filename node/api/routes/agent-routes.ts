@@ -16,14 +16,14 @@ import { agentJson, lossJson, stateText, waitsJson } from '../json/views.ts';
 import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
 import { cutToPage, next, pageIn } from './page.ts';
-import { type Api, agentOf, base, consistencyIn, namedBy, perform, type Route, read } from './route.ts';
+import { type Api, agentOf, base, consistencyIn, namedBy, perform, type Route, read, siteErrors } from './route.ts';
 
 const stateTtlMs = 10_000;
 
 const OneAgent = Type.Object({ agent: AgentAnswer });
 
 /** Carries out an operation that changes an agent, and answers with the agent as it is then. */
-async function changed(api: Api, operation: OperationOf<'migrate' | 'cancelMigration' | 'setTopics'>) {
+async function changed(api: Api, operation: OperationOf<'migrate' | 'siteMove' | 'cancelMigration' | 'setTopics'>) {
   const { agent } = await perform(api, operation);
   return { agent: agentJson(agent) };
 }
@@ -36,6 +36,14 @@ async function destinationIn(api: Api, { target, container }: MigrateBody) {
   }
   if (target !== undefined) return { target: findNode(await perform(api, { type: 'nodes' }), target).id };
   return typeof container === 'string' ? { container } : {};
+}
+
+/** Reads a move between home and a site; undefined for a move within this cluster. */
+function siteMoveIn(agent: string, { target, container, site, home, wait }: MigrateBody) {
+  if ((site ?? home) === undefined) return undefined;
+  if ([target, container, site, home].filter((place) => place !== undefined).length > 1)
+    throw errors.bodyMalformed({ reason: '"target", "container", "site" and "home" exclude each other' });
+  return { type: 'siteMove' as const, agent, site, ...(wait !== undefined && { wait }) };
 }
 
 /** The routes for agents. */
@@ -103,7 +111,7 @@ export const agentRoutes: readonly Route[] = [
     description:
       'Answers once at least half of the holders refuse a host that has not heard of the deletion. Then the name is free.',
     answer: Type.Object({ agent: text() }),
-    errors: ['agentUnknown'],
+    errors: ['agentUnknown', 'agentSealed', 'siteUnreachable', 'siteRefuses'],
     params: AgentParams,
     handle: async (api, request) => {
       const { agent } = await perform(api, { type: 'delete', agent: agentOf(request) });
@@ -115,7 +123,7 @@ export const agentRoutes: readonly Route[] = [
     url: `${base}/agents/:agent/state`,
     summary: "Returns an agent's state",
     answer: StateAnswer,
-    errors: ['agentUnknown', 'agentNotReady', 'stateTooLargeToTell'],
+    errors: ['agentUnknown', 'agentNotReady', 'stateTooLargeToTell', ...siteErrors],
     params: AgentParams,
     handle: async (api, request) =>
       stateText(await perform(api, { type: 'state', agent: agentOf(request), ttlMs: stateTtlMs })),
@@ -123,10 +131,10 @@ export const agentRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/agents/:agent/migrate`,
-    summary: 'Moves an agent to another node, or a remote one to another container',
+    summary: 'Moves an agent to another node, container or site',
     description:
       'The agent keeps running while the target is prepared. Answers when the agent is at its new place, or after 10 s ' +
-      'with the move still under way.',
+      'with the move still under way. An agent that moves to a remote site, or home, is stopped while its state travels.',
     answer: OneAgent,
     errors: [
       'agentUnknown',
@@ -137,10 +145,17 @@ export const agentRoutes: readonly Route[] = [
       'containerNotEligible',
       'agentBusyMoving',
       'migrationFailed',
+      'remoteSiteUnknown',
+      'siteUnreachable',
+      'agentAtSite',
+      'agentImmovable',
+      'agentSealed',
     ],
     params: AgentParams,
     body: MigrateBody,
     async handle(api, request) {
+      const siteMove = siteMoveIn(agentOf(request), request.body as MigrateBody);
+      if (siteMove !== undefined) return changed(api, siteMove);
       const { wait, ...to } = request.body as MigrateBody;
       const operation = { type: 'migrate' as const, agent: agentOf(request), ...(await destinationIn(api, to)) };
       return changed(api, wait === undefined ? operation : { ...operation, wait });
@@ -150,6 +165,7 @@ export const agentRoutes: readonly Route[] = [
     method: 'DELETE',
     url: `${base}/agents/:agent/migration`,
     summary: 'Cancels a move, unless the agent already switches',
+    description: 'Also runs a copy that is `sealed` for a move to or from a site that can no longer end.',
     answer: OneAgent,
     errors: ['agentUnknown', 'migrationUnknown', 'migrationSwitched'],
     params: AgentParams,
@@ -162,7 +178,7 @@ export const agentRoutes: readonly Route[] = [
     description:
       'Answers once the log has the topics. A host that has not applied the change yet still sends by the old ones.',
     answer: OneAgent,
-    errors: ['agentUnknown'],
+    errors: ['agentUnknown', 'agentAtSite'],
     params: AgentParams,
     body: TopicsBody,
     handle: (api, request) => {
@@ -178,7 +194,7 @@ export const agentRoutes: readonly Route[] = [
     description:
       'The agent continues from the named survivor, and every later step is lost. `stuck` of the agent lists the survivors.',
     answer: RecoveryAnswer,
-    errors: ['agentUnknown', 'agentNotStuck', 'checkpointChanged'],
+    errors: ['agentUnknown', 'agentNotStuck', 'checkpointChanged', 'agentAtSite'],
     params: AgentParams,
     body: RecoverBody,
     async handle(api, request) {

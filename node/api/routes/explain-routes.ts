@@ -14,6 +14,7 @@ export const ExplanationAnswer = Type.Object({
   since_ms: orNull(number()),
   reason: text("cause of the leader's last decision"),
   text: text('why the agent stays, or what it waits for'),
+  site: Type.Optional(text('the remote site of the agent, whose decisions are not known here')),
   migration: orNull(MigrationAnswer),
   decision: orNull(DecisionAnswer, 'the one that placed the agent'),
   now: DecisionAnswer,
@@ -28,7 +29,7 @@ export function explanationJson({
   now,
   ...explanation
 }: ExplanationView): Static<typeof ExplanationAnswer> {
-  const { agent, status, host, reason, text: why } = explanation;
+  const { agent, status, host, reason, text: why, site } = explanation;
   return {
     agent,
     status,
@@ -37,6 +38,7 @@ export function explanationJson({
     since_ms: sinceMs ?? null,
     reason,
     text: why,
+    ...(site !== undefined && { site }),
     migration: migration === undefined ? null : migrationJson(migration),
     decision: decision === undefined ? null : decisionJson(decision),
     now: decisionJson(now),

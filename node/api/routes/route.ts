@@ -101,6 +101,9 @@ export interface Route extends AccessRules {
   handle(api: Api, request: FastifyRequest, reply: FastifyReply): unknown;
 }
 
+/** Errors of a request that is passed on to the remote site of an agent. */
+export const siteErrors: readonly ErrorCode[] = ['siteUnreachable', 'siteRefuses', 'siteAnswerInvalid'];
+
 export const base = '/api/v1/cluster';
 
 /** Performs an operation on this node. Throws the node's error if it is refused. */

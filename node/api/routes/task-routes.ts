@@ -15,7 +15,17 @@ import { problemOf } from '../json/problem.ts';
 import { AgentParams, RetryBody, TaskBody, TaskParams, TopicParams } from '../json/schemas.ts';
 import { agentTasksJson, taskText, toSafeJson } from '../json/views.ts';
 import type { Caller } from './access.ts';
-import { type Api, agentOf, base, idempotencyKey, perform, type Route, rawHeaders, refuseAbove } from './route.ts';
+import {
+  type Api,
+  agentOf,
+  base,
+  idempotencyKey,
+  perform,
+  type Route,
+  rawHeaders,
+  refuseAbove,
+  siteErrors,
+} from './route.ts';
 
 const url = `${base}/agents/:agent/tasks`;
 /** Time limit for requests about tasks. A reachable host responds to them at once. */
@@ -112,6 +122,7 @@ const taskErrors: readonly ErrorCode[] = [
   'agentNotReady',
   'deadlineExceeded',
   'outcomeUnknown',
+  ...siteErrors,
 ];
 
 /** The routes for the tasks of agents. */
@@ -152,7 +163,7 @@ export const taskRoutes: readonly Route[] = [
     url,
     summary: "Lists an agent's running, waiting and dead-lettered tasks",
     answer: TasksAnswer,
-    errors: ['agentUnknown', 'agentNotReady'],
+    errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
     params: AgentParams,
     handle: async (api, request) =>
       agentTasksJson(await perform(api, { type: 'tasks', agent: agentOf(request), ttlMs: shortTtlMs })),
@@ -209,7 +220,7 @@ export const taskRoutes: readonly Route[] = [
       'task was done before it could be stopped. While a node that may have the task does not answer, that node is asked ' +
       'again until the time of the request is up.',
     answer: CancelAnswer,
-    errors: ['agentUnknown', 'taskUnknown', 'taskOver'],
+    errors: ['agentUnknown', 'taskUnknown', 'taskOver', ...siteErrors],
     params: TaskParams,
     handle: async (api, request) =>
       perform(api, { type: 'taskCancel', agent: agentOf(request), task: taskOf(request), ttlMs: shortTtlMs }),

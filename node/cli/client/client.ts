@@ -442,7 +442,9 @@ function hasDeleted({ method, path }: Call, { body }: CallRefused): boolean {
   return method === 'DELETE' && goneCodes[kind] === body.code;
 }
 
-const retriedCode = (error: CallRefused): boolean => retriedStatus.has(error.status);
+/** A cut line is the same on every node, and only the first error knows whether the request had reached the site. */
+const retriedCode = ({ status, body }: CallRefused): boolean =>
+  retriedStatus.has(status) && body.code !== 'siteUnreachable';
 
 /** Returns the time after which an overloaded node may have capacity, ms; undefined for other failures. */
 function pauseAfter(failure: Error): number | undefined {

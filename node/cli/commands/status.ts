@@ -5,6 +5,7 @@ import { bytesText, colors, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
 import { stuckText } from '../output/stuck-text.ts';
 import { branchesTable } from './agents/forks.ts';
+import { siteAgentLines } from './sites/site-agent-text.ts';
 import { homeLineText } from './sites/site-text.ts';
 
 export type StatusJson = ReturnType<typeof statusJson>;
@@ -88,11 +89,11 @@ export function agentsTable(agents: readonly AgentJson[]): string {
   const rows = agents.map((agent) => [
     agent.id,
     agent.type,
-    colored(agent.stuck === null ? agent.status : 'stuck'),
+    colored(agent.stuck !== null ? 'stuck' : agent.sealed ? 'sealed' : agent.status),
     agent.host_name ?? '-',
     ...(hasRemote ? [agent.container_name ?? '-'] : []),
     String(agent.epoch),
-    `${agent.holders.length}/${agent.holders_wanted}`,
+    agent.site ? '?' : `${agent.holders.length}/${agent.holders_wanted}`,
     canTake(agent),
     stateText(agent),
     agent.strategy,
@@ -141,7 +142,7 @@ export function migrationText(agent: string, migration: NonNullable<AgentJson['m
 
 /** Describes one agent, and says for every node why it was or was not chosen. */
 export function agentText(agent: FullAgent): string {
-  const lines = [agentsTable([agent])];
+  const lines = [agentsTable([agent]), ...siteAgentLines(agent)];
   if (agent.migration !== null) {
     const { since_ms: sinceMs, reason } = agent.migration;
     lines.push(`${migrationText(agent.id, agent.migration)}; since ${new Date(sinceMs).toISOString()}, ${reason}`);

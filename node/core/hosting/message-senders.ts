@@ -12,24 +12,25 @@ const forgottenAtOnce = 8;
  */
 export class MessageSenders {
   readonly #context: Context;
-  readonly #state: Pick<ClusterState, 'agents' | 'index'>;
+  readonly #state: Pick<ClusterState, 'agents' | 'index' | 'home'>;
   /** When this node first noticed that a sender is gone. */
   #goneMs = new Map<string, number>();
   #lookMs = 0;
 
-  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index'>) {
+  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index' | 'home'>) {
     this.#context = context;
     this.#state = state;
   }
 
-  tick(instances: () => readonly Pick<Instance, 'isActive' | 'senders' | 'forgetSender'>[]): void {
+  tick(instances: () => readonly Pick<Instance, 'name' | 'isActive' | 'senders' | 'forgetSender'>[]): void {
     const { nowMs, settings } = this.#context;
     if (nowMs < this.#lookMs) return;
     this.#lookMs = nowMs + settings.sendersGoneMs / 8;
     const before = this.#goneMs;
     this.#goneMs = new Map();
     for (const instance of instances()) {
-      if (!instance.isActive) continue;
+      // At a site, the senders of an agent of home may be at home, where this log does not see them.
+      if (!instance.isActive || this.#state.home.agents.has(instance.name)) continue;
       let forgotten = 0;
       for (const sender of instance.senders()) {
         if (!this.#isGone(sender)) continue;

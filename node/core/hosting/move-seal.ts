@@ -1,7 +1,10 @@
 import type { Context } from '../interface/context.ts';
 import type { Mailbox } from '../model/mailbox.ts';
 import { isReplyTask } from '../model/message-id.ts';
+import { type CheckpointPiece, moveLimits } from '../model/sites/move.ts';
+import type { Kept } from '../replication/holder.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
+import { Checkpoint } from '../wire/messages.ts';
 
 /** The instance that is sealed. */
 export interface SealHost {
@@ -28,6 +31,8 @@ export class MoveSeal {
   #move: number | undefined;
   #drainedMs = 0;
   #isSealed = false;
+  /** The encoded checkpoint, while it is being read. */
+  #encoded: { epoch: number; bytes: Uint8Array } | undefined;
 
   constructor(
     context: Pick<Context, 'nowMs'>,
@@ -58,6 +63,7 @@ export class MoveSeal {
   follow(move: number | undefined, hasCode: boolean): void {
     if (move === this.#move) return;
     this.#move = move;
+    this.#encoded = undefined;
     this.#drainedMs = this.#context.nowMs + drainMs;
     if (move === undefined) this.#lift();
     else if (!hasCode) this.#seal();
@@ -67,6 +73,16 @@ export class MoveSeal {
   look(): void {
     if (this.#move === undefined || this.#isSealed || this.#tasks.activity !== 'idle') return;
     if (this.holds || (this.#tasks.length === 0 && this.#instance.mailbox.letters.length === 0)) this.#seal();
+  }
+
+  /** A piece of the final checkpoint, from `offset` on. */
+  piece({ epoch, sequence, state, results }: Kept, offset: number): CheckpointPiece {
+    if (this.#encoded?.epoch !== epoch) {
+      const bytes = Checkpoint.encode({ epoch, sequence, state: state.slice(0, state.length), results });
+      this.#encoded = { epoch, bytes };
+    }
+    const { bytes } = this.#encoded;
+    return { total: bytes.byteLength, bytes: bytes.slice(offset, offset + moveLimits.pieceBytes) };
   }
 
   #seal(): void {

@@ -31,9 +31,11 @@ import type { RegistrantState } from '../model/registrants/registrant.ts';
 import type { TypeView } from '../model/rollout.ts';
 import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
 import type { HomeLine } from '../model/sites/home.ts';
+import type { SiteMoveView } from '../model/sites/move.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
+import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
 import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
@@ -151,6 +153,7 @@ export type Operation =
   | SiteOperation
   | TaskOperation
   | HubOperation
+  | MoveOperation
   | CutOperation
   | ScheduleOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
@@ -338,6 +341,12 @@ export interface AgentView {
   priority?: number;
   /** Whether the agent may preempt less important ones. */
   preempts?: boolean;
+  /** Present for an agent at a site, of which home knows only the last account. */
+  site?: { name: string; cutSinceMs: number | undefined };
+  /** The latest move between home and a site, as home knows it. */
+  siteMove?: SiteMoveView | undefined;
+  /** Present while this copy is sealed. `isOrphaned`: its move can no longer end, so an operator has to decide. */
+  sealed?: { isOrphaned: boolean } | undefined;
   /** Only for agents of the runtime `remote`. `container`: id of the registrant in which the agent runs, if any. */
   remote?: {
     container: string | undefined;
@@ -361,6 +370,8 @@ export interface ExplanationView {
   /** Cause of the leader's last decision. */
   reason: string;
   migration: MigrationView | undefined;
+  /** The site of an agent that is at one. Home knows no decision of that site. */
+  site?: string;
   /** Why the agent stays on its node, or what it waits for. */
   text: string;
   /** The decision that placed the agent, with the data of that time. */
@@ -450,7 +461,8 @@ export interface FromHost {
 }
 
 export interface Results
-  extends CutResults,
+  extends SealedResults,
+    CutResults,
     ScheduleResults,
     HubResults,
     RegistrantResults,
@@ -476,6 +488,7 @@ export interface Results
   deleteGroup: { group: string };
   compareCode: { type: string; known: boolean; same: boolean };
   migrate: { agent: AgentView };
+  siteMove: { agent: AgentView };
   cancelMigration: { agent: AgentView };
   setTopics: { agent: AgentView };
   recoverAgent: Omit<AgentLoss, 'index'> & { agent: string; waits?: FenceView | undefined; text: string };

@@ -16,7 +16,6 @@ import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import {
   type Check,
   checkConsistency,
-  checkDeploy,
   checkKvPut,
   checkListToken,
   checkSetGroup,
@@ -24,6 +23,7 @@ import {
   isIndex,
   isText,
 } from './operation-check.ts';
+import { checkCode, checkRestoredAgent } from './restored-checks.ts';
 import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
@@ -62,32 +62,10 @@ export interface RestoreResults {
   restoreStatus: RestoreStatus;
 }
 
-/** The fields of a valid deployment, so that its check can judge one part of a declaration at a time. */
-const deployment = { agentType: 'any', count: 1, strategy: '', holders: 1, capabilities: [] };
-
 const firstProblem = (list: unknown, what: string, check: Check): string | undefined => {
   if (!isListOf(list, restoreLimits.recordsMax, isObject)) return `${what}: at most ${restoreLimits.recordsMax}`;
   return (list as Fields[]).map(check).find((problem) => problem !== undefined);
 };
-
-function checkCode(code: unknown): string | undefined {
-  if (!isObject(code) || !isId(code.type) || !isIndex(code.version) || code.version === 0) return 'code';
-  const { source, interpreter, container, remote, isolation } = code;
-  if (typeof source !== 'string') return 'source';
-  const hasSource = source !== '' || (container ?? remote) === undefined;
-  return checkDeploy({ ...deployment, ...(hasSource && { source }), interpreter, container, remote, isolation });
-}
-
-function checkAgent({ name, remote, step, formerly, marks = {}, ...spec }: Fields): string | undefined {
-  if (!isId(name)) return 'name';
-  if (step !== undefined && !(isObject(step) && isIndex(step.epoch) && isIndex(step.sequence))) return 'step';
-  if (!isListOf(formerly, restoreLimits.formerlyMax, isIndex)) return 'list of earlier incarnations';
-  if (!isObject(marks) || (remote !== undefined && !isObject(remote))) return 'agent';
-  const { group } = marks;
-  if (group !== undefined && !(isObject(group) && isId(group.name) && isIndex(group.since))) return 'group';
-  const { agentType, count } = deployment;
-  return checkDeploy({ ...spec, agentType, count }) ?? (remote && checkDeploy({ ...deployment, ...remote }));
-}
 
 const recordChecks: Record<RestoredRecord['kind'], Check> = {
   code: ({ code, numbers = {} }) =>
@@ -145,7 +123,7 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
     if (!isId(f.id)) return 'id';
     if (!isIndex(f.above)) return 'epoch';
     if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
-    return checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkAgent);
+    return checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
   },
   restoreState({ agent, id, offset, total, bytes }) {
     const { partBytesMax, checkpointBytesMax } = restoreLimits;

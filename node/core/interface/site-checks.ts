@@ -9,6 +9,7 @@ import { siteLimits } from '../model/sites/limits.ts';
 import { hasCode } from '../model/type-capability.ts';
 import { nodeNamePattern, nodeNameRule } from '../primitives/name-text.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../primitives/plain-json.ts';
+import { moveOrderChecks } from './move-operations.ts';
 import {
   type Check,
   checkConsistency,
@@ -90,6 +91,7 @@ function checkAllowance(allow: unknown): string | undefined {
 }
 
 const orderChecks: { [K in Order['kind']]: Check } = {
+  ...moveOrderChecks,
   deploy: (f) => (optional(isFlag)(f.isFallback) ? checkSetGroup(f) : 'code'),
   scale: checkScaleGroup,
   // Without code, home adds its own code of the type.
@@ -182,7 +184,9 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
   siteOrder: (f) =>
     checkSite(f) ??
     unless(optional(text(256))(f.request) && optional(Number.isSafeInteger)(f.contentHash), 'request') ??
-    checkOrder(f.order),
+    checkOrder(f.order) ??
+    // Only home's leader orders the steps of a move.
+    unless(!Object.hasOwn(moveOrderChecks, (f.order as Order).kind), 'kind'),
   siteRemove: checkSite,
   siteCall: (f) => checkSite(f) ?? unless(isSiteCall(f.call), 'call') ?? unless(isTtl(f.ttlMs), 'ttl'),
   siteAccount: (f) =>

@@ -1,4 +1,5 @@
 import { rejectedText } from '../../../strategies/rejections.ts';
+import { timeText } from '../primitives/time-text.ts';
 
 /**
  * Definition of an error that a user, an operator or another node can get. All errors are in the table below.
@@ -29,6 +30,11 @@ const define = <D>(status: number, meaning: string, text: (details: D) => string
 
 /** `command`: given for the invitation of a site. */
 const inviteAnew = ({ command = 'invite' }: { command?: string }): string => `"conclave ${command}" makes a new one.`;
+
+const effectAtSite = ({ mayHaveHappened }: { mayHaveHappened?: boolean }): string =>
+  mayHaveHappened
+    ? 'The request was sent before, and may take effect or have taken effect; repeat it later, a task under the same id.'
+    : 'Nothing was changed.';
 
 const definitions = {
   // Authentication.
@@ -591,11 +597,44 @@ const definitions = {
     (d) =>
       `The site "${d.site}" has joined already. Nothing was changed. Use another name, or "conclave site remove" first.`,
   ),
-  siteUnreachable: define<{ site: string; sinceMs: number }>(
+  siteUnreachable: define<{ site: string; sinceMs: number; mayHaveHappened?: boolean }>(
     503,
-    'the line to the site is cut',
+    'the line to the site is cut; `may_have_happened` says whether the request may have reached it',
     (d) =>
-      `The line to the site "${d.site}" is cut. Nothing was changed. "conclave sites" shows when it is connected again.`,
+      `The line to the site "${d.site}" has been cut since ${timeText(d.sinceMs)}. ${effectAtSite(d)} ` +
+      '"conclave sites" shows when it is connected again.',
+  ),
+  siteRefuses: define<{ site: string; reason: string; mayHaveHappened?: boolean }>(
+    409,
+    'the site refuses the request, mostly by the setting of its owner',
+    (d) =>
+      `The site "${d.site}" refuses: ${d.reason}. ${effectAtSite(d)} "conclave site show ${d.site}" lists what it allows.`,
+  ),
+  siteAnswerInvalid: define<{ site: string }>(
+    500,
+    "the site's answer does not have the expected form",
+    (d) =>
+      `The answer of the site "${d.site}" cannot be read. Whether the request took effect is unknown. Compare the ` +
+      'releases of both sides.',
+  ),
+  agentAtSite: define<{ agent: string; site: string }>(
+    409,
+    "the agent is at a site, where only the site's owner can ask for this",
+    (d) =>
+      `Agent "${d.agent}" is at the site "${d.site}", where only the owner can ask for this. Nothing was changed. ` +
+      `"conclave migrate ${d.agent} --home" moves it here.`,
+  ),
+  agentImmovable: define<{ agent: string; reason: string }>(
+    409,
+    'the agent cannot move between home and a site',
+    (d) => `Agent "${d.agent}" cannot move between home and a site: ${d.reason}. Nothing was changed.`,
+  ),
+  agentSealed: define<{ agent: string }>(
+    409,
+    'a move of the agent between home and a site has not ended',
+    (d) =>
+      `A move of agent "${d.agent}" between home and a site has not ended. Nothing was changed. ` +
+      `"conclave agent ${d.agent}" shows what it waits for.`,
   ),
   homeUnknown: define<Record<string, never>>(
     404,

@@ -237,6 +237,20 @@ export const eventCodes = {
     'warn',
     'a site has had intents that this restored cluster has lost: see `conclave site show`',
   ),
+  siteMoveBegun: cluster('info', 'an agent is to move to a site, or home; it runs while the site is asked'),
+  siteMoveAdvanced: cluster('info', 'a move to or from a site has reached `details.phase`; tasks of the agent wait'),
+  siteMoveCommitted: cluster('info', 'the target of a move has the state, and the move can no longer be aborted'),
+  siteMoveAborted: cluster(
+    'warn',
+    'a move to or from a site is aborted, with the reason; the agent stays where it was',
+  ),
+  siteMoveEnded: cluster('info', 'both sides of a move have done their part'),
+  siteMoveUnconfirmed: cluster(
+    'error',
+    'a site was lost at the end of a move, and home keeps a sealed copy of the agent: see `conclave agent`',
+  ),
+  agentSealed: cluster('info', 'an agent of home is stopped at this site, to move home'),
+  agentUnsealed: cluster('info', 'a sealed agent runs again, after its move or by the decision of an operator'),
   // Remote sites, at the site.
   homeJoined: cluster('info', 'this cluster became a site of another one'),
   homeConnected: cluster('info', 'the site has a link to its home'),

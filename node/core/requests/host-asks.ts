@@ -9,6 +9,7 @@ import { errors, refusal } from '../model/errors.ts';
 import { encodeMailbox } from '../model/mailbox.ts';
 import { limits } from '../model/settings.ts';
 import { fromBytes } from '../primitives/text.ts';
+import type { Kept } from '../replication/holder.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { Cancelled } from '../tasks/task-host.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -20,6 +21,10 @@ interface HostAsksInit {
   autonomy: Pick<Autonomy, 'instance'>;
   decisions: Pick<Decisions, 'state'>;
 }
+
+/** A sealed copy answers no user: the other copy may have taken steps that this host has not heard of. */
+const unsealed = (instance: Instance | undefined): Instance | undefined =>
+  instance?.seal.sealedFor === undefined ? instance : undefined;
 
 /**
  * Operations that only the agent's host can carry out: read the agent's state, history, output or mailbox, list its
@@ -45,7 +50,7 @@ export class HostAsks {
     const { id = '', base } = instance?.assignment.branch ?? {};
     const provisional = base && { epoch: base.epoch, provisional: true as const, branch: id };
     const notReady = refusal(errors.agentNotReady({ agent }));
-    const began = instance?.read((read) => done(read ? stateOutcome(agent, read, provisional) : notReady));
+    const began = unsealed(instance)?.read((read) => done(read ? stateOutcome(agent, read, provisional) : notReady));
     if (began !== true) done(notReady);
   }
 
@@ -73,11 +78,34 @@ export class HostAsks {
     done: Done<T>,
     snapshotOf: (instance: Instance) => () => Results[T],
   ): void {
-    const instance = this.#instance(agent);
+    const instance = unsealed(this.#instance(agent));
     const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
     if (instance === undefined) return refuse();
     const result = snapshotOf(instance);
     if (!instance.read((read) => (read ? done({ ok: true, result: result() }) : refuse()))) refuse();
+  }
+
+  readSealedStep(asked: OperationOf<'sealedStep'>, done: Done<'sealedStep'>): void {
+    this.#readSealed<'sealedStep'>(asked, done, ({ epoch, sequence }) => ({ epoch, sequence }));
+  }
+
+  readSealedPiece(asked: OperationOf<'sealedPiece'>, done: Done<'sealedPiece'>): void {
+    const { epoch, offset } = asked;
+    this.#readSealed<'sealedPiece'>(asked, done, (step, { seal }) => seal.piece({ ...step, epoch }, offset));
+  }
+
+  /** The holders confirm the epoch, and every later epoch is sealed from its begin. So the step is the last one. */
+  #readSealed<T extends 'sealedStep' | 'sealedPiece'>(
+    { agent, move }: OperationOf<'sealedStep' | 'sealedPiece'>,
+    done: Done<T>,
+    resultOf: (step: Kept, instance: Instance) => Results[T],
+  ): void {
+    const instance = this.#hosting.get(agent);
+    const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+    if (instance?.seal.sealedFor !== move) return refuse();
+    const answer = (step: Kept | undefined): void =>
+      step && instance.seal.sealedFor === move ? done({ ok: true, result: resultOf(step, instance) }) : refuse();
+    if (!instance.readCheckpoint(answer)) refuse();
   }
 
   /** Needs neither a running instance nor its holders: output matters most when the agent does not answer. */

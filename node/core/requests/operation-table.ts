@@ -3,6 +3,7 @@ import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
 import type { Context } from '../interface/context.ts';
+import { moveChecks } from '../interface/move-operations.ts';
 import type {
   Consistency,
   Done,
@@ -29,6 +30,7 @@ import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
+import { atSite } from '../state-machine/sites/site-names.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from './access/keys.ts';
@@ -43,6 +45,7 @@ import type { HubParts } from './hub/parts.ts';
 import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
 import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
+import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import * as site from './sites/site-requests.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
@@ -200,8 +203,12 @@ const ifThere =
     else at.refuseUnknown(agent, done);
   };
 
-const agentQuery = query<'agent'>(check.checkAgentQuery, 'self', ({ agent }, { views }) =>
-  found(views.agent(agent), () => errors.agentUnknown({ agent })),
+/** Whether the log has an agent of that name, here or at a site. */
+export const isKnown = (agent: string, { decisions: { state } }: Pick<Parts, 'decisions'>): boolean =>
+  state.agents.has(agent) || atSite(state, agent) !== undefined;
+
+const agentQuery = query<'agent'>(check.checkAgentQuery, 'self', ({ agent }, { views, decisions }) =>
+  found(siteAgentView(decisions.state, agent) ?? views.agent(agent), () => errors.agentUnknown({ agent })),
 );
 
 /** Everything that users can ask: who carries it out, and how. A new operation is a new entry. */
@@ -223,18 +230,19 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   agents: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.agents(page) })),
   agent: {
     ...agentQuery,
-    target: ({ agent }, at) => (at.decisions.state.agents.has(agent) ? at.context.self : leaderOf(at)),
+    target: ({ agent }, at) => (isKnown(agent, at) ? at.context.self : leaderOf(at)),
     handle(operation, at, info, done) {
       const { agent, consistency } = operation;
       // Without a consistency, only the leader can answer that there is no such agent.
-      if (consistency === undefined && !at.decisions.state.agents.has(agent)) at.refuseUnknown(agent, done);
+      if (consistency === undefined && !isKnown(agent, at)) at.refuseUnknown(agent, done);
       else agentQuery.handle(operation, at, info, done);
     },
   },
   explain: query(
     (f) => check.checkAgent(f) ?? check.checkLeaderQuery(f),
     'leader',
-    ({ agent }, { views }) => found(views.explain(agent), () => errors.agentUnknown({ agent })),
+    ({ agent }, { views, decisions }) =>
+      found(siteAgentExplanation(decisions.state, agent) ?? views.explain(agent), () => errors.agentUnknown({ agent })),
   ),
   agentTypes: query(check.checkConsistency, 'self', (_, { views }) => ({ ok: true, result: views.types() })),
   agentType: query(check.checkTypeQuery, 'self', ({ agentType: type }, { decisions, views }) => {
@@ -380,6 +388,19 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'other',
     isUrgent: true,
     handle: (operation, at, { request }, done) => site.callSite(at, operation, request, done),
+  },
+  siteMove: command(moveChecks.siteMove, ({ operator }, ...info) => operator.siteAgents.move(...info)),
+  sealedStep: {
+    check: moveChecks.sealedStep,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedStep(operation, done)),
+  },
+  sealedPiece: {
+    check: moveChecks.sealedPiece,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
   },
   siteAccount: {
     check: siteChecks.siteAccount,

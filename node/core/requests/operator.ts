@@ -23,6 +23,7 @@ import { Removals } from './access/removals.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
+import { SiteAgentRequests } from './sites/site-agent-requests.ts';
 import { typeView } from './type-views.ts';
 import type { Views } from './views.ts';
 
@@ -60,6 +61,7 @@ export class Operator {
   readonly #fitness: Fitness;
   readonly removals: Removals;
   readonly registry: Registry;
+  readonly siteAgents: SiteAgentRequests;
   #waitingRequests: Awaited[] = [];
   /** Callbacks of the requests that wait for the end of a deleted agent. */
   readonly #deletionCallbacks = new Map<string, (() => void)[]>();
@@ -72,6 +74,7 @@ export class Operator {
     this.#views = views;
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
+    this.siteAgents = new SiteAgentRequests(context, decisions, views);
   }
 
   get #state(): ClusterState {
@@ -147,6 +150,7 @@ export class Operator {
   }
 
   delete({ agent }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
+    if (this.siteAgents.delete(agent, by, done)) return;
     const onResult = (result: Result): void => {
       if (!result.ok) return done(result);
       const answer = () => done({ ok: true, result: { agent } });
@@ -199,6 +203,7 @@ export class Operator {
   }
 
   cancelMigration({ agent }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): void {
+    if (this.siteAgents.cancel(agent, by, done)) return;
     this.#decisions.propose({ kind: 'migrationCancel', agent, by }, (result) =>
       done(result.ok ? this.#outcomeOfMove(agent, undefined) : result),
     );
@@ -414,6 +419,7 @@ export class Operator {
   /** Answers the requests whose agents are settled by now, or whose time is up. */
   tick(): void {
     this.removals.tick();
+    this.siteAgents.tick();
     if (this.#waitingRequests.length === 0) return;
     const { nowMs } = this.#context;
     const ready = this.#waitingRequests.filter((awaited) => nowMs >= awaited.deadlineMs || this.#isSettled(awaited));

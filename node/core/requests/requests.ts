@@ -14,7 +14,9 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
+import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { nameOf } from '../state-machine/member-name.ts';
+import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
@@ -23,6 +25,7 @@ import {
   changesLog,
   checkOperation,
   handle,
+  isKnown,
   isThere,
   isUrgent,
   needsLeader,
@@ -30,6 +33,7 @@ import {
   type RequestInfo,
   targetOf,
   taskHostOf,
+  whatDoes,
 } from './operation-table.ts';
 import {
   decodeOutcome,
@@ -41,6 +45,8 @@ import {
 } from './outcome-codec.ts';
 import { outcomeUnknown, whyOverdue } from './overdue.ts';
 import { RequestRoom } from './request-room.ts';
+import { outcomeFromSite } from './sites/site-answers.ts';
+import { routeToSite, siteCallOf, whyNotAtSite } from './sites/site-route.ts';
 
 type OnProgress = (number: number, value: Uint8Array) => void;
 
@@ -100,10 +106,17 @@ interface PendingOperation {
   triesBefore: number;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
   isToHost: boolean;
+  /** The site to which the last attempt went, through `sentTo`. */
+  site?: string | undefined;
+  /** Whether any attempt went to a site. */
+  wasAtSite?: true;
 }
 
 /** Maximum number of requests that wait for the same task. */
 const askersMax = 16;
+
+/** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
+const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
 
 /** Errors worth a retry: another node, or this one a moment later, may have a better answer. */
 const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotReady', 'notMember'];
@@ -274,11 +287,17 @@ export class Requests {
 
   #dispatch(pending: PendingOperation): void {
     const { nowMs, self } = this.#context;
-    const { operation, trace, requester } = pending;
+    const { operation } = pending;
+    const { state } = this.#decisions;
     if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;
+    const away = routeToSite(state, operation);
+    pending.site = away?.site.name;
+    if (away !== undefined) return this.#sendToSite(pending, away);
+    const notHere = pending.tries === 0 ? whyNotAtSite(state, operation) : undefined;
+    if (notHere !== undefined) return this.#end(pending, refusal(notHere));
     const target = targetOf(operation, this.#parts, pending.tries);
     pending.isToHost = operation.type === 'task' && this.#findsHost(pending, operation, target);
     if (pending.isToHost) return this.#sendToHost(pending, operation as TaskOperation);
@@ -286,15 +305,33 @@ export class Requests {
     const by = changesLog(operation) ? this.#numberOf(pending) : undefined;
     // Until this node is a member, a second attempt could not be told from the first.
     if (by === undefined && changesLog(operation)) return;
-    const now = this.#forThisTry(pending);
+    this.#send(pending, target, this.#forThisTry(pending), by);
+  }
+
+  /** Sends an attempt to the node that holds the link of the agent's site. A cut line ends the request at once. */
+  #sendToSite(pending: PendingOperation, away: AtSite): void {
+    const { name: site, link, sinceMs } = away.site;
+    pending.isToHost = false;
+    if (link === undefined) {
+      const mayHaveHappened = whatDoes(pending.operation) === 'changesAgent' && pending.firstSentMs !== undefined;
+      return this.#end(pending, refusal(errors.siteUnreachable({ site, sinceMs, mayHaveHappened })));
+    }
+    if (link.node !== this.#context.self && !this.#peers.canReach(link.node)) return;
+    pending.wasAtSite = true;
+    this.#send(pending, link.node, siteCallOf(this.#forThisTry(pending) as CrossingOperation, away), undefined);
+  }
+
+  #send(pending: PendingOperation, target: NodeId, now: Operation, by: Serial | undefined): void {
+    const { trace, requester, site } = pending;
+    const request = requestOf(pending);
     this.#noteSent(pending, target);
-    if (target === self) {
-      this.#perform(now, { request: pending.id, by, trace, requester }, (outcome) => this.#onOutcome(pending, outcome));
-      return;
+    if (target === this.#context.self) {
+      const done: Done = (outcome) => pending.site === site && this.#onOutcome(pending, outcome);
+      return this.#perform(now, { request, by, trace, requester }, done);
     }
     const { session, serial, lowest } = by ?? { session: '', serial: 0, lowest: 0 };
     const body = {
-      request: pending.id,
+      request,
       operation: encodeOperation(now),
       session,
       serial,
@@ -338,6 +375,8 @@ export class Requests {
     const { nowMs, self, out } = this.#context;
     const host = taskHostOf(operation, this.#parts);
     if (host === undefined || (host !== self && !this.#peers.canReach(host))) return;
+    // The task waits here until the move has ended.
+    if (this.#decisions.state.agents.get(operation.agent)?.sealedFor !== undefined) return;
     const { agent, task, payload, priority = taskPriorityDefault, key = '' } = operation;
     const { retry = '', progress = false, settledBelow, answerTo, contentHash } = operation;
     const { firstSentMs, deadlineMs } = pending;
@@ -462,7 +501,7 @@ export class Requests {
     const notReady = refusal(errors.agentNotReady({ agent }));
     if (!this.#decisions.mayLead()) return done(notReady);
     this.#decisions.read((leads) => {
-      const isUnknown = leads && !this.#decisions.state.agents.has(agent);
+      const isUnknown = leads && !isKnown(agent, this.#parts);
       done(isUnknown ? refusal(errors.agentUnknown({ agent })) : notReady);
     });
   }
@@ -484,8 +523,18 @@ export class Requests {
     return waitingTasksOf(agent, known === undefined ? [] : [known.operation as TaskOperation]);
   }
 
-  #onOutcome(pending: PendingOperation, outcome: Outcome): void {
+  /** What an answer means for an operation that is, or was, for an agent at a site. */
+  #inViewOfSite({ operation, site, wasAtSite, tries }: PendingOperation, answer: Outcome): Outcome {
+    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && tries > 1;
+    if (site !== undefined)
+      return outcomeFromSite(operation as CrossingOperation, site, answer as Outcome<'siteCall'>, mayHaveHappened);
+    const isGone = wasAtSite && !answer.ok && answer.error.code === 'agentUnknown';
+    return isGone && operation.type === 'task' ? refusal(unknownTask(operation)) : answer;
+  }
+
+  #onOutcome(pending: PendingOperation, answer: Outcome): void {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
+    const outcome = this.#inViewOfSite(pending, answer);
     // The tick sends the operation again.
     if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) pending.sentTo = undefined;
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
@@ -528,8 +577,9 @@ export class Requests {
 
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {
     const outcome = decodeOutcome(body);
-    const pending = this.#pendingOperations.get(request);
-    if (this.#entryNodes.onAnswer(from, request, outcome) || pending?.sentTo !== from) return;
+    const pending = this.#pendingOperations.get(request.split('@')[0] ?? '');
+    if (this.#entryNodes.onAnswer(from, request, outcome)) return;
+    if (pending?.sentTo !== from || requestOf(pending) !== request) return;
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
     this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
@@ -597,10 +647,12 @@ export class Requests {
 
   /** Called when an agent was placed, became active, or was deleted. */
   onDecided(agent: string): void {
-    const isDeleted = !this.#decisions.state.agents.has(agent);
+    const isDeleted = !isKnown(agent, this.#parts);
     for (const pending of this.#tasks.values()) {
       const operation = pending.operation as TaskOperation;
-      if (operation.agent !== agent || !pending.isToHost) continue;
+      if (operation.agent !== agent) continue;
+      if (this.#isRerouted(pending)) this.#dispatch(pending);
+      if (!pending.isToHost || this.#pendingOperations.get(pending.id) !== pending) continue;
       // Once the task was sent, it may have been done before.
       if (isDeleted) {
         const wasSent = pending.firstSentMs !== undefined;
@@ -631,11 +683,17 @@ export class Requests {
     }
   }
 
+  /** Whether the agent has moved to or from a site since the last attempt, or that site's link has changed. */
+  #isRerouted({ operation, site: before, sentTo }: PendingOperation): boolean {
+    const { site } = routeToSite(this.#decisions.state, operation) ?? {};
+    return site?.name !== before || (site !== undefined && sentTo !== undefined && sentTo !== site.link?.node);
+  }
+
   /** Whether the operation has to be sent again. */
   #isDue(pending: PendingOperation): boolean {
     const { operation, sentTo, sentMs, isToHost } = pending;
     const sinceMs = this.#context.nowMs - sentMs;
-    if (sinceMs >= this.#answerWithinMs(pending)) return true;
+    if (sinceMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
     if (!isToHost) return sentTo === undefined && sinceMs >= this.#context.settings.retryIntervalMs / 4;
     return sentTo === undefined || sentTo !== taskHostOf(operation as TaskOperation, this.#parts);
   }
@@ -659,11 +717,20 @@ export class Requests {
   #whyNotInTime(pending: PendingOperation, ttlMs: number): ConclaveError {
     const { leader, state } = this.#decisions;
     const { self, start, out } = this.#context;
-    return whyOverdue({ ...pending, ttlMs, isBehind: this.#isBehind(pending) }, state, {
-      cluster: out.cluster,
-      leader,
-      isMember: state.sessionOf(self, start) !== undefined,
-    });
+    return whyOverdue(
+      {
+        ...pending,
+        isToHost: pending.isToHost || pending.wasAtSite === true,
+        ttlMs,
+        isBehind: this.#isBehind(pending),
+      },
+      state,
+      {
+        cluster: out.cluster,
+        leader,
+        isMember: state.sessionOf(self, start) !== undefined,
+      },
+    );
   }
 
   /** Whether earlier tasks of the same key are still ahead. */

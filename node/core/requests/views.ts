@@ -46,6 +46,7 @@ import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
 import { homeLine } from './sites/home-line.ts';
+import { moveFields } from './sites/site-agent-views.ts';
 import { typeView, typeViews } from './type-views.ts';
 
 /** The parts of the leader's work that users see. */
@@ -319,6 +320,7 @@ export class Views {
       size: this.#holders.sizeOf(agent, ownNow),
       stuck: this.#holders.stuck(agent),
       waits,
+      ...moveFields(this.#decisions.state, agent),
     };
   }
 }

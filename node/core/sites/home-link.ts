@@ -12,7 +12,8 @@ import type { Home } from '../model/sites/home.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { delayAfter } from '../primitives/backoff.ts';
-import { type Ask, answerCall } from './call-handlers.ts';
+import { answerCall } from './call-handlers.ts';
+import type { Ask, Preview } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
 import { Line, wallMsAt } from './line.ts';
 import { loadOfSite, statusOfSite } from './site-status.ts';
@@ -22,6 +23,7 @@ export interface HomeLinkInit {
   decisions: Decisions;
   loads: LoadBoard;
   ask: Ask;
+  preview: Preview;
   views: { agent(id: string): AgentView | undefined };
   /** The code of the types that are built into this program, by name. */
   builtinTypes: ReadonlyMap<string, string> | undefined;
@@ -218,10 +220,10 @@ export class HomeLink {
       const refusal = `the site's program cannot read the order: it has a wrong ${wrong}`;
       return { intent: { ...intent, order: { kind: 'delete', name: '' } }, refusal };
     }
-    if (order.kind !== 'deploy') return { intent };
-    if (mixOf(order.strategy, strategies) === undefined)
-      return { intent, refusal: `the site has no strategy ${order.strategy}` };
-    return { intent, builtin: this.#init.builtinTypes?.get(order.agentType) };
+    if (order.kind !== 'deploy' && order.kind !== 'moveArrive') return { intent };
+    const { strategy, agentType } = order.kind === 'deploy' ? order : { ...order.agent, agentType: order.code.type };
+    if (mixOf(strategy, strategies) === undefined) return { intent, refusal: `the site has no strategy ${strategy}` };
+    return { intent, builtin: this.#init.builtinTypes?.get(agentType) };
   }
 
   #onCall(home: Home, session: Session, { id, call }: { id: number; call: SiteCall }): void {
@@ -235,6 +237,6 @@ export class HomeLink {
     };
     session.calls += 1;
     if (session.calls > max) return answer(refusal(errors.backlogFull({ what: 'calls of home at the site', max })));
-    answerCall(call, { context: this.#context, decisions: this.#decisions, home, ask: this.#init.ask }, answer);
+    answerCall(call, { ...this.#init, home }, answer);
   }
 }

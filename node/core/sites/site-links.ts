@@ -5,7 +5,7 @@ import { limits } from '../model/settings.ts';
 import type { Account } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
-import type { Ask } from './call-handlers.ts';
+import type { Ask } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { Line } from './line.ts';
 

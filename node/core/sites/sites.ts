@@ -1,5 +1,6 @@
 import type { EventOf } from '../interface/event.ts';
 import { HomeLink, type HomeLinkInit } from './home-link.ts';
+import { MoveController } from './move-controller.ts';
 import { SiteAccounts } from './site-accounts.ts';
 import { SiteLinks } from './site-links.ts';
 
@@ -8,18 +9,21 @@ export class Sites {
   readonly home: HomeLink;
   readonly links: SiteLinks;
   readonly accounts: SiteAccounts;
+  readonly #moves: MoveController;
 
   constructor(init: HomeLinkInit) {
     const { context, decisions, ask } = init;
     this.home = new HomeLink(init);
     this.links = new SiteLinks(context, decisions.state, ask);
     this.accounts = new SiteAccounts(context, decisions);
+    this.#moves = new MoveController(init);
   }
 
   /** Called after every event, and again after what it has led to. */
   reconcile(): void {
     this.home.reconcile();
     this.links.reconcile();
+    this.#moves.reconcile();
   }
 
   tick(): void {

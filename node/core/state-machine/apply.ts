@@ -53,6 +53,7 @@ import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
 import { siteAccountAppliers } from './sites/account-apply.ts';
 import { homeAppliers } from './sites/home-apply.ts';
+import { isMoving, isOrphaned, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
@@ -98,6 +99,7 @@ const appliers: Appliers = {
   ...restoreAppliers,
   ...clusterRestoreAppliers,
   ...siteAppliers,
+  ...moveAppliers,
   ...siteAccountAppliers,
   ...homeAppliers(apply),
   agentRecover: applyAcceptLoss,
@@ -288,9 +290,12 @@ const appliers: Appliers = {
     );
   },
 
-  agentDelete(state, { agent: id, surplusOf }, index) {
+  agentDelete(state, { agent: id, surplusOf, by }, index) {
     const agent = state.agents.get(id);
     if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    // The leader drops the spare copy of a move. A user might delete the one that the other side counts on.
+    const isSealed = isMoving(state, id) || (agent.sealedFor !== undefined && !isOrphaned(state, agent));
+    if (isSealed && by !== undefined) return { ok: false, error: errors.agentSealed({ agent: id }) };
     const refused = whyNotShrink(state, agent, surplusOf);
     if (refused !== undefined) return refused;
     state.deleteAgent(agent, index);

@@ -25,6 +25,7 @@ import { NumberedNames } from './numbered-names.ts';
 import { RegistrantTable } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
 import { HomeState } from './sites/home-state.ts';
+import { MoveTable } from './sites/move-table.ts';
 import { SiteTable } from './sites/site-table.ts';
 import { WebhookBacklog } from './webhook-backlog.ts';
 
@@ -146,6 +147,7 @@ export class ClusterState {
   /** The remote sites of this cluster, and the home of which it is a site. */
   readonly sites = new SiteTable();
   readonly home = new HomeState();
+  readonly siteMoves = new MoveTable();
   keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
@@ -229,8 +231,13 @@ export class ClusterState {
   }
 
   /** Whether an agent of that name exists, or was deleted and is not gone yet. */
-  isNameTaken(agent: string): boolean {
+  hasRecord(agent: string): boolean {
     return this.agents.has(agent) || this.deletedAgents.has(agent);
+  }
+
+  /** Whether the name is that of an agent here or at a site. */
+  isNameTaken(agent: string): boolean {
+    return this.hasRecord(agent) || this.sites.ofAgent(agent) !== undefined;
   }
 
   /**

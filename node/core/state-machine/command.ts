@@ -27,6 +27,7 @@ import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
 import type { HomeCommand } from '../model/sites/home.ts';
+import type { MoveCommand } from '../model/sites/move.ts';
 import type { SiteCommand } from '../model/sites/site.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
@@ -122,6 +123,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | TokenCommand
   | SiteCommand
   | HomeCommand
+  | MoveCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | KvCommand

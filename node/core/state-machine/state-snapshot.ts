@@ -6,6 +6,7 @@ import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
+import type { SiteMove } from '../model/sites/move.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -51,6 +52,7 @@ interface Head {
   registrants?: StoredRegistrants | undefined;
   sites?: StoredSites | undefined;
   home?: StoredHome | undefined;
+  siteMoves?: readonly SiteMove[] | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
@@ -158,6 +160,7 @@ function headOf(state: ClusterState): Head {
     registrants: state.registrants.encode(),
     sites: state.sites.encode(),
     home: state.home.encode(),
+    siteMoves: state.siteMoves.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
@@ -243,6 +246,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.registrants.load(head.registrants);
   state.sites.load(head.sites);
   state.home.load(head.home);
+  state.siteMoves.load(head.siteMoves);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);

@@ -66,7 +66,7 @@ export function withPresent(state: ClusterState, type: TypeRecord, version: numb
  * the one before the present one, and those of a rollout.
  */
 export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
-  const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to]);
+  const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
   for (const agent of state.agents.ofType(type.type)) {
     needed.add(versionOf(agent));
     needed.add(agent.writtenBy);
@@ -81,9 +81,10 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
 export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0) + 1 < limits.versionsOfTypeMax;
 
 /** The type that was defined first among those that no agent, group or rollout uses. */
-export function oldestUnused({ agents, groups, types }: ClusterState): string | undefined {
+export function oldestUnused({ agents, groups, types, sites }: ClusterState): string | undefined {
   const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
-  const isUsed = (type: string): boolean => agents.hasType(type) || declared.has(type);
+  const isUsed = (type: string): boolean =>
+    agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined)[0]?.type;
 }

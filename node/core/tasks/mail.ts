@@ -71,6 +71,8 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   // The receiving agent was deleted meanwhile.
   'outcomeUnknown',
   'bodyMalformed',
+  'siteRefuses',
+  'siteAnswerInvalid',
 ]);
 
 /**
@@ -438,7 +440,14 @@ export class Mail {
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
-    else if (nowMs >= tries.notBeforeMs && this.#maySend(to)) this.#ask(message, tries);
+    else if (nowMs < tries.notBeforeMs || !this.#maySend(to)) return;
+    else if (this.#mayReach(to)) this.#ask(message, tries);
+    else this.#end(message, { ok: false, error: none });
+  }
+
+  /** A message may have moved to a site with its sender, and must not reach an agent of the site's owner there. */
+  #mayReach(to: string): boolean {
+    return this.#carrier.resolve(to, () => 0, this.#agent).length > 0;
   }
 
   #maySend(to: string): boolean {

@@ -4,6 +4,7 @@ import type { Context } from '../../../node/core/interface/context.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
+import { HomeState } from '../../../node/core/state-machine/sites/home-state.ts';
 
 test("records of an agent's messages are deleted some time after the agent, and never for living agents", () => {
   const context = { nowMs: 0, settings: defaultSettings } as Context;
@@ -15,6 +16,7 @@ test("records of an agent's messages are deleted some time after the agent, and 
   let there = ['a:7', 'a:7.15', 'a:x1:7.4096', 'b:8', 'c:9', 'late:31'];
   const forgotten: string[] = [];
   const instance = {
+    name: 'receiver',
     isActive: true,
     senders: () => there,
     forgetSender(sender: string) {
@@ -23,7 +25,7 @@ test("records of an agent's messages are deleted some time after the agent, and 
     },
   };
   const resting = { ...instance, isActive: false };
-  const senders = new MessageSenders(context, state);
+  const senders = new MessageSenders(context, Object.assign(state, { home: new HomeState() }));
   const pass = (ms: number, of = instance): void => {
     for (const endMs = context.nowMs + ms; context.nowMs < endMs; context.nowMs += 10_000) senders.tick(() => [of]);
   };

@@ -6,6 +6,7 @@ import { errors } from '../../../node/core/model/errors.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type EntryNodeAnswers, EntryNodes } from '../../../node/core/requests/entry-nodes.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
 
 type Parts = ConstructorParameters<typeof Requests>[0];
@@ -58,7 +59,7 @@ class Cluster {
         decisions: {
           mayLead: () => self === 'n1',
           leader: 'n1',
-          state: { agents: new Map([['a', { placement: { host: 'n1' } }]]), members, alive },
+          state: { sites: new SiteTable(), agents: new Map([['a', { placement: { host: 'n1' } }]]), members, alive },
         },
         autonomy: { hostOf: () => undefined, instance: () => undefined },
         hosting: { get: () => (self === 'n1' ? instance : undefined) },

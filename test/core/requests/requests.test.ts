@@ -5,6 +5,7 @@ import type { ConclaveError } from '../../../node/core/model/errors.ts';
 import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
@@ -16,7 +17,7 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
   const serials: number[] = [];
   const parts = {
     context,
-    decisions: { mayLead: () => true, within, leader: 'n1', state: { sessionOf: () => '7' } },
+    decisions: { mayLead: () => true, within, leader: 'n1', state: { sites: new SiteTable(), sessionOf: () => '7' } },
     peers: { canReach: () => true },
     operator: {
       delete(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
@@ -59,7 +60,10 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])) },
+      state: {
+        sites: new SiteTable(),
+        agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])),
+      },
     },
     autonomy: { hostOf: () => undefined },
     peers: { canReach: () => true },
@@ -108,7 +112,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { agents: new Map([['a', { placement: { host: 'n1' } }]]) },
+      state: { sites: new SiteTable(), agents: new Map([['a', { placement: { host: 'n1' } }]]) },
     },
     autonomy: { hostOf: () => undefined },
     events: {
@@ -133,7 +137,7 @@ test('two starts of a node with the same number use different ids for forwarded 
     const out = { sendUrgent: (_to: string, { body }: { body: { request: string } }) => void named.push(body.request) };
     const parts = {
       context: { self: 'n1', boot: 2, start, nowMs: 0, settings: defaultSettings, out },
-      decisions: { mayLead: () => false, leader: 'n2', state: { agents: new Map() } },
+      decisions: { mayLead: () => false, leader: 'n2', state: { sites: new SiteTable(), agents: new Map() } },
       autonomy: { hostOf: () => undefined },
       peers: { canReach: () => true },
     };
@@ -152,7 +156,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { agents: new Map() },
+      state: { sites: new SiteTable(), agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
@@ -180,7 +184,7 @@ test('a command whose message to the leader was lost is sent again within two se
   const context = { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out };
   const parts = {
     context,
-    decisions: { mayLead: () => false, leader: 'n2', state: { sessionOf: () => '7' } },
+    decisions: { mayLead: () => false, leader: 'n2', state: { sites: new SiteTable(), sessionOf: () => '7' } },
     peers: { canReach: () => true },
   };
   const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);

@@ -4,6 +4,7 @@ import { decodeOperation, encodeOperation } from '../../../node/core/interface/o
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
 
 /** An entry node that is connected to the host of agent "a" and to the leader; the test plays both. */
@@ -25,7 +26,7 @@ class EntryNode {
     decisions: {
       mayLead: () => false,
       leader: 'leader',
-      state: { agents: this.agents, sessionOf: () => undefined, stands: () => true },
+      state: { sites: new SiteTable(), agents: this.agents, sessionOf: () => undefined, stands: () => true },
     },
     autonomy: { hostOf: () => undefined },
     peers: { canReach: (node: string) => !this.away.has(node) },

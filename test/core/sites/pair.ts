@@ -5,6 +5,7 @@ import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { type Allowance, allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import type { Order, OrderOf } from '../../../node/core/model/sites/intent.ts';
 import type { Site } from '../../../node/core/model/sites/site.ts';
+import { undecided } from '../../../node/core/placement/placement.ts';
 import { linkEvents, Sites } from '../../../node/core/sites/sites.ts';
 import type { Result } from '../../../node/core/state-machine/applied.ts';
 import { applyOnce, type Decided } from '../../../node/core/state-machine/apply-once.ts';
@@ -68,6 +69,7 @@ export class Side {
       decisions,
       loads: { of: () => undefined } as unknown as LoadBoard,
       views: { agent },
+      preview: undecided,
       ask: (operation, done) => this.#ask(operation, done),
       builtinTypes: new Map([['worker', 'the worker of the site']]),
     });

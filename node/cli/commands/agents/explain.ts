@@ -45,6 +45,7 @@ function explanationText({
     `${agent} ${host === null || status === 'pending' ? `has no ${now.containers ? 'container' : 'node'}` : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
     `${text}.`,
   ];
+  if (told.site !== undefined) return lines.join('\n');
   // The decision for an agent that still waits is left out: it equals the current one, or is out of date.
   if (decision !== null && decision.node !== null) {
     const how = decision.ordered

@@ -6,12 +6,16 @@ import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
+import { siteAgentLines } from '../sites/site-agent-text.ts';
+import { moveBetweenSites } from '../sites/site-move.ts';
 import { agentsTable, migrationText } from '../status.ts';
 
 interface MigrateOptions {
   wait?: boolean;
   cancel?: boolean;
   host?: boolean;
+  at?: string;
+  home?: boolean;
 }
 
 const pollMs = 200;
@@ -22,20 +26,26 @@ export function registerMigrate(program: Command, session: Session): void {
     .command('migrate')
     .argument('<agent>')
     .argument('[node]', 'name, id or end of an id; for a remote agent, a container (default: any other)')
-    .description('move an agent with its state to another node or container')
+    .description('move an agent with its state to another node, container or site')
+    .option('--at <site>', 'move it to a remote site; its tasks wait while its state travels')
+    .option('--home', 'move it from its remote site to this cluster')
     .option('--wait', 'wait until the agent has moved, and print the progress; exit code 1 if the move fails')
     .option('--cancel', 'cancel the move; possible until the agent has switched')
     .option('--host', 'move only the host of a remote agent: the name is that of a node')
     .addHelpText(
       'after',
-      '\nExamples:\n  conclave migrate trading-1 node-3 --wait\n  conclave migrate trading-1 --cancel',
+      '\nExamples:\n  conclave migrate trading-1 node-3 --wait\n  conclave migrate trading-1 --at eu-1\n  conclave migrate trading-1 --cancel',
     )
-    .action((agent: string, node: string | undefined, { wait, cancel, host }: MigrateOptions) =>
+    .action((agent: string, node: string | undefined, { wait, cancel, host, at, home }: MigrateOptions) =>
       session.withClient(async (client, { json }) => {
         const path = pathOf(agent);
         const tell = (text: string): void => void session.console.err.write(`${text}\n`);
+        const isAcross = at !== undefined || home === true;
+        if (isAcross && [node, at, home, cancel, host].filter((given) => given !== undefined).length > 1)
+          throw new UsageError('Give only one of a node, "--at", "--home" and "--cancel". Nothing was changed.');
         let answer: FullAgent & { already_there?: boolean };
         if (cancel) answer = (await client.delete<{ agent: FullAgent }>(`${path}/migration`)).agent;
+        else if (isAcross) answer = await moveBetweenSites(client, agent, at, wait ? tell : undefined);
         else {
           const before = await client.getFromLeader<FullAgent>(path);
           const isContainer = before.remote && !host;
@@ -53,7 +63,9 @@ export function registerMigrate(program: Command, session: Session): void {
         }
         const inside = answer.container_name === null ? '' : `in ${answer.container_name} `;
         const there = `${answer.id} is ${inside}on ${answer.host_name} already. Nothing was changed.`;
-        print(session.console, json, answer, () => (answer.already_there ? there : agentsTable([answer])));
+        const more = isAcross || cancel ? siteAgentLines(answer) : [];
+        const text = answer.already_there ? there : [agentsTable([answer]), ...more].join('\n');
+        print(session.console, json, answer, () => text);
       }),
     );
 }

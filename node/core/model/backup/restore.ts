@@ -57,6 +57,8 @@ export interface RestoredCode extends RunnableCode {
 export interface AgentMarks {
   /** Counts only in the restore of a whole cluster, which brings the group. */
   group?: GroupMark | undefined;
+  /** The move between home and a site that creates the agent. */
+  sealedFor?: number | undefined;
 }
 
 /** An agent of another cluster or of an earlier time, without its state. */

@@ -1,17 +1,19 @@
 import type { CodeSpec } from '../agent-spec.ts';
 import type { NamedRequest } from '../asked-before.ts';
 import type { GroupCondition, GroupSpec } from '../group.ts';
+import type { MoveOrder } from './move.ts';
 
 /** `isFallback`: home added the code by itself, so a site that offers the type runs its own code instead. */
 export type OrderCode = CodeSpec & { isFallback?: boolean | undefined };
 
 /** What home wants at a site. Deployed agents form a group there, so the site keeps their number by itself. */
 export type Order =
+  | MoveOrder
   | ({ kind: 'deploy' } & GroupSpec & GroupCondition & OrderCode)
   | ({ kind: 'scale'; group: string; replicas: number } & GroupCondition)
   | ({ kind: 'upgrade'; agentType: string; maxFailures?: number | undefined; settleMs?: number | undefined } & CodeSpec)
-  /** `name`: a group of home, or a single agent of home. */
-  | { kind: 'delete'; name: string };
+  /** `name`: a group of home, or a single agent of home. `isAgent`: a group of the same name is not meant. */
+  | { kind: 'delete'; name: string; isAgent?: boolean };
 
 export type OrderOf<K extends Order['kind']> = Extract<Order, { kind: K }>;
 
@@ -58,6 +60,9 @@ export interface IntentView extends IntentNote {
 
 const orderTexts: { [K in Order['kind']]: (order: OrderOf<K>) => string } = {
   deploy: ({ group, replicas, agentType }) => `deploy ${replicas} of type ${agentType} as ${group}`,
+  moveSeal: ({ name }) => `seal ${name}, to move it home`,
+  moveArrive: ({ agent }) => `take in ${agent.name}`,
+  moveEnd: ({ name, runs }) => (runs ? `run ${name}` : `drop the sealed copy of ${name}`),
   scale: ({ group, replicas }) => `scale ${group} to ${replicas}`,
   upgrade: ({ agentType }) => `upgrade type ${agentType}`,
   delete: ({ name }) => `delete ${name}`,

@@ -2,6 +2,7 @@ import type { NodeId } from '../../wire/message.ts';
 import type { NamedRequest } from '../asked-before.ts';
 import type { SiteEvent, SiteLoad, SiteStatus } from './account.ts';
 import type { IntentView, Order, PendingIntent } from './intent.ts';
+import type { NamedAgent } from './move.ts';
 
 /** The keys of a site's link, as home keeps them. The core does not read them, and no view has them. */
 export interface LinkKeys {
@@ -45,6 +46,9 @@ export interface Site extends Readonly<LinkKeys> {
   /** Number of the last event of the site that this log has reported, or reported as lost. */
   readonly eventsSettled: number;
   readonly status?: SiteStatus | undefined;
+  /** The agents there that have a name of their own at home, and the groups that home has ordered there. */
+  readonly named?: readonly NamedAgent[] | undefined;
+  readonly ordered?: readonly { group: string; type: string }[] | undefined;
 }
 
 /** A removed site keeps its keys, so that home can tell it of the removal on an authenticated link. */

@@ -28,6 +28,9 @@ export const rolloutAppliers: RolloutAppliers = {
     const type = state.types.get(name);
     if (type === undefined) return { ok: false, error: errors.typeUnknown({ type: name }) };
     if (type.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type: name }) };
+    // A sealed agent runs no code, so the rollout could not judge the new version by it.
+    const sealed = state.agents.ofType(name).find(({ sealedFor }) => sealedFor !== undefined);
+    if (sealed !== undefined) return { ok: false, error: errors.agentSealed({ agent: sealed.id }) };
     const target = command.previous === true ? previousOf(type) : addVersion(state, type, command);
     if ('ok' in target) return target;
     const { type: next, to } = target;

@@ -41,8 +41,11 @@ export function newAgentsOf(state: ClusterState, { id, agents, replaces }: Agent
 /** The first name of a new agent that another agent has, which is not to be replaced. */
 export function takenName(state: ClusterState, restoration: AgentsRestoration): string | undefined {
   const { replaces = -1 } = restoration;
-  const names = newAgentsOf(state, restoration).map(({ name }) => name);
-  return names.find((name) => state.isNameTaken(name) && state.agents.get(name)?.created !== replaces);
+  // An agent that moves home has its name already.
+  const isTaken = ({ name, marks }: RestoredAgent): boolean =>
+    marks?.sealedFor === undefined ? state.isNameTaken(name) : state.hasRecord(name);
+  const agents = newAgentsOf(state, restoration);
+  return agents.find((agent) => isTaken(agent) && state.agents.get(agent.name)?.created !== replaces)?.name;
 }
 
 function whyNotRestore(state: ClusterState, command: Restoring, agents: RestoredAgent[]): ConclaveError | undefined {

@@ -71,13 +71,24 @@ export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
   const agents = [...state.agents.values()].filter(
-    (agent) => !lacksCheckpoint(backup, agent) && !state.groups.get(agent.group?.name ?? '')?.isLeaving,
+    (agent) =>
+      !lacksCheckpoint(backup, agent) &&
+      !state.groups.get(agent.group?.name ?? '')?.isLeaving &&
+      // The spare copy of a move, whose agent is at a site.
+      state.sites.ofAgent(agent.id) === undefined,
   );
+  // A restore ends the moves that this cluster was deciding. Other sealed copies may run on the other side.
+  const marksOf = ({ sealedFor, group }: AgentRecord) =>
+    sealedFor !== undefined &&
+    !state.siteMoves.open.some(({ id }) => id === sealedFor) && { marks: { group, sealedFor } };
   // Agents that are still to be placed together are those of one command.
   const gangOf = ({ id, together, created }: AgentRecord): number => (together && !steps.has(id) ? created : 0);
   const alike = Map.groupBy(agents, (agent) => `${agent.type} ${versionOf(agent)} ${gangOf(agent)}`);
   return [...alike.values()].flatMap((records) => {
-    const declared = records.map((record) => restoredAgentOf(record, steps.get(record.id)));
+    const declared = records.map((record) => ({
+      ...restoredAgentOf(record, steps.get(record.id)),
+      ...marksOf(record),
+    }));
     return inBatches(declared).map((batch) => declaration(backup, records[0] as AgentRecord, batch, source.id));
   });
 }

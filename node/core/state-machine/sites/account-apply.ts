@@ -4,6 +4,7 @@ import { type Applied, accepted, refuse, unreported } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import { nameOf } from '../member-name.ts';
 import { intentView, isJoined, type SiteCommandOf } from './site-apply.ts';
+import { namesAfter } from './site-names.ts';
 
 /** Runs an applier only while the command's link is the present one of its site. */
 const onLink =
@@ -82,7 +83,7 @@ export const siteAccountAppliers = {
 
   siteStatus: onLink<SiteCommandOf<'siteStatus'>>((state, site, { serial, status }) => {
     if (site.link === undefined || serial <= site.link.serial) return refuse('a later account came first');
-    state.sites.set({ ...site, link: { ...site.link, serial }, status });
+    state.sites.set({ ...site, link: { ...site.link, serial }, status, ...namesAfter(state, site, status) });
     return unreported;
   }),
 };

@@ -35,7 +35,8 @@ function applyIntent(state: ClusterState, home: Home, command: Of<'homeIntent'>,
   const { id, number, order } = intent;
   // Home settles only what this log has committed, unless the site was restored from a backup since.
   if (number !== Math.max(home.cursor, settled) + 1) return refuse(`intent ${number} is not the next one`);
-  const run = (draft: object): Applied => apply(state, { ...draft, atMs } as Command, index);
+  // An order may skip indexes before it creates an agent.
+  const run = (draft: object): Applied => apply(state, { ...draft, atMs } as Command, Math.max(index, state.index));
   const result = command.refusal ?? applyOrder(order, { state, home, builtin, run });
   const refusal = typeof result === 'string' ? result.slice(0, siteLimits.textLengthMax) : undefined;
   const outcomes = [...home.outcomes, { id, number, refusal }].slice(-siteLimits.outcomesMax);

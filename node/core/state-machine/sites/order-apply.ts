@@ -1,23 +1,12 @@
 import { agentSpecOf, type CodeSpec } from '../../model/agent-spec.ts';
 import { rolloutDefaults } from '../../model/rollout.ts';
 import { limits } from '../../model/settings.ts';
-import type { Home } from '../../model/sites/home.ts';
 import type { Order, OrderOf } from '../../model/sites/intent.ts';
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
 import type { Applied } from '../applied.ts';
-import type { ClusterState } from '../cluster-state.ts';
-import type { Draft } from '../command.ts';
 import { isOnlyOfHome, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
-
-/** What an order is applied to. */
-export interface OrderScope {
-  state: ClusterState;
-  home: Home;
-  /** The site's built-in code of the type that the order names. */
-  builtin: string | undefined;
-  /** Applies an ordinary command within the intent's log entry. */
-  run(command: Draft): Applied;
-}
+import { moveOrderAppliers } from './move-orders.ts';
+import type { OrderScope } from './order-scope.ts';
 
 const codeOf = (code: CodeSpec): CodeSpec => ({ source: code.source, ...runtimeOf(code) });
 
@@ -26,6 +15,8 @@ const notOfHome = (name: string): string => `home has no group or agent ${name} 
 
 /** Each applier returns the result of a command, or why the order is refused. Orders are copied field by field. */
 const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderScope) => Applied | string } = {
+  ...moveOrderAppliers,
+
   deploy(order, { state, home, builtin, run }) {
     const { group, replicas, ifReplicas, agentType: type } = order;
     if (state.groups.has(group) && !state.home.groups.has(group))
@@ -75,8 +66,8 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
     return reason ?? run({ kind: 'rolloutBegin', type, ...code, maxFailures, settleMs });
   },
 
-  delete({ name }, { state, run }) {
-    if (state.home.groups.has(name)) return run({ kind: 'groupDelete', group: name });
+  delete({ name, isAgent }, { state, run }) {
+    if (isAgent !== true && state.home.groups.has(name)) return run({ kind: 'groupDelete', group: name });
     return state.home.agents.has(name) ? run({ kind: 'agentDelete', agent: name }) : notOfHome(name);
   },
 };

@@ -43,6 +43,7 @@ export const siteAppliers = {
     const site = state.sites.get(name);
     if (site === undefined) return { ok: false, error: errors.remoteSiteUnknown({ site: name }) };
     state.sites.remove(site);
+    state.names.forget();
     const agents = site.status?.agents.length ?? 0;
     const text = `the site ${name} is removed; ${agents} agents stay there, as its owner's`;
     return accepted('siteRemoved', text, { site: name, agents });
@@ -54,7 +55,8 @@ export const siteAppliers = {
     const open = site.pending.map((intent) => intentView(intent, 'unknown', 'the site has left'));
     const history = [...site.history, ...open].slice(-siteLimits.historyMax);
     const ended = { hasLeft: true, link: undefined, status: undefined, sinceMs: Math.floor(atMs) };
-    state.sites.set({ ...site, ...ended, pending: [], history });
+    state.sites.set({ ...site, ...ended, pending: [], history, named: undefined, ordered: undefined });
+    state.names.forget();
     const agents = site.status?.agents.length ?? 0;
     const text = `the site ${site.name} has left; ${agents} agents stay there, as its owner's`;
     return accepted('siteLeft', text, { site: site.name, agents });

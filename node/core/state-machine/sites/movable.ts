@@ -1,0 +1,19 @@
+import { isInbox } from '../../hub/inbox-name.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+
+export const ofGroup = (group: string): string =>
+  `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;
+
+/** Why an agent cannot move to another cluster; undefined when it can. */
+export function whyImmovable({ types }: ClusterState, agent: AgentRecord): string | undefined {
+  const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
+  if (isInbox(id)) return "it is a container's inbox";
+  if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
+  if (group !== undefined) return ofGroup(group.name);
+  if (partition === 'autonomous')
+    return 'it is autonomous: nodes that are cut off may run a branch of it, which no seal reaches';
+  if (topics.length > 0) return 'it subscribes to topics, which do not reach another cluster; remove them first';
+  if (active === undefined || arrival !== undefined) return 'it has not run yet';
+  const isUpgrading = types.get(agent.type)?.rollout !== undefined || upgrade?.settled === false;
+  return isUpgrading || writtenBy !== undefined ? 'its type is being upgraded; move it afterwards' : undefined;
+}
