@@ -3,6 +3,7 @@ import type { Event } from '../../../node/core/interface/event.ts';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import { readInstanceName } from '../../../node/core/model/branch.ts';
+import { decodeFrame, type HomeFrame, homeFrames } from '../../../node/core/sites/frames.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
@@ -36,6 +37,9 @@ export class TaskInTime implements Checker {
 
   happened(node: NodeId, event: Event): void {
     if (event.type === 'request') this.#asked(node, event.operation);
+    const frame = event.type === 'linkFrame' && decodeFrame<HomeFrame>(event.bytes, homeFrames);
+    if (typeof frame === 'object' && frame.type === 'call')
+      this.#asked(node, { ...frame.call, type: frame.call.kind } as Operation);
     if (event.type !== 'message') return;
     const { message } = event;
     if (message.type === 'taskAsk') this.#asked(node, { type: 'task', ...message.body });
