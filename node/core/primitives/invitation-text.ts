@@ -48,7 +48,12 @@ export function formatInvitation(content: InvitationContent): string {
   if (content.site !== '') writer.writeStringField(7, content.site);
   for (const label of content.labels) writer.writeStringField(8, label);
   if (content.mayVote) writer.writeBooleanField(9, true);
-  const base64 = btoa(String.fromCharCode(...writer.finish()));
+  return toWord(prefix, writer.finish());
+}
+
+/** Returns a prefix, the bytes in base64url, and a checksum. */
+export function toWord(prefix: string, bytes: Uint8Array): string {
+  const base64 = btoa(String.fromCharCode(...bytes));
   const body = base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
   return `${prefix}${body}${checksumOf(body)}`;
 }
@@ -60,7 +65,10 @@ const inserted = /[\s\p{Cf}\\>]/gu;
  * Reads an invitation as people paste it: broken into lines, in quotes, or with the whole command around it. Throws
  * `InvitationUnreadable`.
  */
-export function parseInvitation(pasted: string): InvitationContent {
+export const parseInvitation = (pasted: string): InvitationContent => fromWord(prefix, pasted, decode);
+
+/** Finds what `toWord` made in a pasted text. `read` throws or returns undefined for bytes that are no invitation. */
+export function fromWord<T>(prefix: string, pasted: string, read: (bytes: Uint8Array) => T | undefined): T {
   if (pasted.length > 2 * invitationLengthMax) throw new InvitationUnreadable('is far longer than any invitation');
   const text = pasted.replace(inserted, '');
   const start = text.indexOf(prefix);
@@ -70,9 +78,20 @@ export function parseInvitation(pasted: string): InvitationContent {
   const ends = [word.length, ...[...word.matchAll(/(?<=[0-9a-f]{8})--/g)].slice(-8).map(({ index }) => index)];
   for (const end of ends) {
     const body = word.slice(0, Math.max(0, end - checksumLength));
-    if (word.slice(body.length, end) === checksumOf(body)) return decode(body);
+    if (word.slice(body.length, end) === checksumOf(body)) return readBody(body, read);
   }
   throw new InvitationUnreadable('is mistyped or incomplete: its checksum does not match');
+}
+
+function readBody<T>(body: string, read: (bytes: Uint8Array) => T | undefined): T {
+  try {
+    const binary = atob(body.replaceAll('-', '+').replaceAll('_', '/'));
+    const content = read(Uint8Array.from(binary, (byte) => byte.charCodeAt(0)));
+    if (content !== undefined) return content;
+  } catch {
+    // The checksum matches, so another program wrote the text on purpose.
+  }
+  throw new InvitationUnreadable('has a format that this version of Conclave cannot read');
 }
 
 function readField(field: number, content: InvitationContent, reader: PbfReader): void {
@@ -87,7 +106,7 @@ function readField(field: number, content: InvitationContent, reader: PbfReader)
   else if (field === 9) content.mayVote = reader.readBoolean();
 }
 
-function decode(body: string): InvitationContent {
+function decode(bytes: Uint8Array): InvitationContent | undefined {
   const content: InvitationContent = {
     cluster: '',
     fingerprint: new Uint8Array(),
@@ -99,14 +118,8 @@ function decode(body: string): InvitationContent {
     labels: [],
     mayVote: false,
   };
-  try {
-    const binary = atob(body.replaceAll('-', '+').replaceAll('_', '/'));
-    new PbfReader(Uint8Array.from(binary, (byte) => byte.charCodeAt(0))).readFields(readField, content);
-    if (isComplete(content)) return content;
-  } catch {
-    // The checksum matches, so another program wrote the text on purpose.
-  }
-  throw new InvitationUnreadable('has a format that this version of Conclave cannot read');
+  new PbfReader(bytes).readFields(readField, content);
+  return isComplete(content) ? content : undefined;
 }
 
 function isComplete({ cluster, fingerprint, id, secret, addresses, expiresMs }: InvitationContent): boolean {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type LookupFunction, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { addressText, endpointOf } from '../../core/primitives/invitation-text.ts';
+import { whyNoConnection } from '../network/connection-failure.ts';
 import { ListenFailed } from '../network/transport.ts';
 
 const callMsMax = 3_000;
@@ -73,21 +74,4 @@ async function expectWord(address: string, word: string, lookup: LookupFunction,
     if (heard.length >= word.length) break;
   }
   if (heard !== word) throw new Error('another program listens there');
-}
-
-const causeTexts: Record<string, string> = {
-  ECONNREFUSED: 'connection refused',
-  ECONNRESET: 'connection reset',
-  EHOSTUNREACH: 'no route to the host',
-  ENETUNREACH: 'no route to the network',
-  ENOTFOUND: 'the name does not exist',
-  EAI_AGAIN: 'the name cannot be resolved',
-  AbortError: 'no answer in time',
-  TimeoutError: 'no answer in time',
-};
-
-/** Says in a few words why a connection failed. */
-export function whyNoConnection(error: unknown): string {
-  const { code = '', name, message } = error as NodeJS.ErrnoException;
-  return causeTexts[code] ?? causeTexts[name] ?? message;
 }

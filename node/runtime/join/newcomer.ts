@@ -6,8 +6,8 @@ import { peerIdFromPublicKey } from '@libp2p/peer-id';
 import { tcp } from '@libp2p/tcp';
 import { multiaddr } from '@multiformats/multiaddr';
 import { addressText, type InvitationContent } from '../../core/primitives/invitation-text.ts';
+import { whyNoConnection } from '../network/connection-failure.ts';
 import { joinPreamble } from '../network/join-preamble.ts';
-import { whyNoConnection } from './call-back.ts';
 import {
   exchangeMsMax,
   type GreetingAnswer,

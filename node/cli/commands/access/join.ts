@@ -1,18 +1,10 @@
-import { createReadStream } from 'node:fs';
-import type { Readable } from 'node:stream';
 import { type Command, InvalidArgumentError } from 'commander';
-import { fileText } from '../../../core/primitives/file-text.ts';
-import {
-  type InvitationContent,
-  InvitationUnreadable,
-  invitationLengthMax,
-  parseInvitation,
-} from '../../../core/primitives/invitation-text.ts';
+import { parseInvitation } from '../../../core/primitives/invitation-text.ts';
 import { nodeNamePattern, nodeNameRule } from '../../../core/primitives/name-text.ts';
 import type { Session } from '../../client/session.ts';
 import { joinAddressOf, upTimeoutS, withFleetOptions } from '../../options/fleet-options.ts';
+import { readInvitation } from '../../options/invitation-input.ts';
 import { whole } from '../../options/whole-number.ts';
-import { UsageError } from '../../output/command-error.ts';
 import { type JoinOptions, join } from '../up.ts';
 
 const help = `
@@ -45,38 +37,11 @@ export function registerJoin(program: Command, session: Session): void {
     .addHelpText('after', help)
     .action((words: string[], { file, ...options }: JoinOptions & { file?: string }) =>
       session.run(async ({ name, json, timeout = upTimeoutS }) => {
-        const invitation = await readInvitation(words, file);
+        const invitation = await readInvitation(words, file, parseInvitation, 'conclave invite');
         session.exitCode = await join(
           { ...options, invitation, name, json, timeoutMs: timeout * 1_000 },
           session.console,
         );
       }),
     );
-}
-
-/** A shell makes several words of an invitation that was pasted with spaces. Throws `UsageError`. */
-async function readInvitation(words: string[], file: string | undefined): Promise<InvitationContent | undefined> {
-  if (words.length > 0 && file !== undefined)
-    throw new UsageError('Both an invitation and "--file" were given. Nothing was changed. Give one of them.');
-  if (words.length === 0 && file === undefined) return undefined;
-  const pasted = words.join(' ');
-  try {
-    if (file !== undefined) return parseInvitation(await readAll(createReadStream(file)));
-    return parseInvitation(pasted === '-' ? await readAll(process.stdin) : pasted);
-  } catch (error) {
-    const { message } = error as Error;
-    const problem = error instanceof InvitationUnreadable ? message : `cannot be read (${message})`;
-    throw new UsageError(
-      `The invitation ${problem}. Nothing was changed. Copy all that "conclave invite" printed, or name a file with "--file".`,
-    );
-  }
-}
-
-async function readAll(input: Readable): Promise<string> {
-  let bytes = Buffer.alloc(0);
-  for await (const chunk of input) {
-    bytes = Buffer.concat([bytes, chunk]);
-    if (bytes.byteLength > 4 * invitationLengthMax) break;
-  }
-  return fileText(bytes);
 }
