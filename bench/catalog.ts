@@ -5,6 +5,7 @@ import { agentFailover } from './figures/agent_failover_ms.ts';
 import { agentTasks, clusterTasks, taskLatency } from './figures/agent_tasks.ts';
 import { agentsPerGb } from './figures/agents_per_gb.ts';
 import { backup1000 } from './figures/backup/backup_1000_s.ts';
+import { restore1000 } from './figures/backup/restore_1000_s.ts';
 import { deploy1000 } from './figures/deploy_1000_s.ts';
 import { falseDeaths } from './figures/false_deaths.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
@@ -74,6 +75,7 @@ export const figures: readonly Figure[] = [
   leaderLoss,
   deploy1000,
   backup1000,
+  restore1000,
   metricsScrape,
   pageFirstView,
   pageSize,

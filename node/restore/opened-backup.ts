@@ -1,6 +1,7 @@
 import type { BackupHeader, BackupRecord } from '../backup/records.ts';
 import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
+import type { BackupSchedule } from '../core/model/backup/schedule.ts';
 import type { StepName } from '../core/model/branch.ts';
 import { decodeMailbox } from '../core/model/mailbox.ts';
 import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
@@ -133,14 +134,16 @@ export class OpenedBackup {
   }
 
   /** What only one cluster may have, in words, and the steps by which the restored one takes it over. */
-  ties(): { what: string[]; steps: Step[] } {
-    const { sites, home } = this.#index.state;
+  ties(): { what: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
+    const { sites, home, backups } = this.#index.state;
     const names = [...sites.values()].map(({ name }) => name).join(', ');
     const what = [
       ...(sites.size > 0 ? [`its sites (${names})`] : []),
       ...(home.record === undefined ? [] : [`its place as the site ${home.record.site} of another cluster`]),
+      ...(backups === undefined ? [] : [`its schedule of backups to ${backups.schedule.to}`]),
     ];
-    return { what, steps: tieBatches(this.#index).map((ties) => stepOf({ type: 'restoreTies', id: this.id, ties })) };
+    const steps = tieBatches(this.#index).map((ties) => stepOf({ type: 'restoreTies', id: this.id, ties }));
+    return { what, steps, schedule: backups?.schedule };
   }
 
   /** The chosen agent, to be created under the name `as`. */

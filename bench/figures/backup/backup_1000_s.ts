@@ -3,15 +3,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { summarizeBackup } from '../../../node/backup/summary.ts';
 import type { Figure } from '../../figure.ts';
-import { agents, conclave, openThousandAgents } from './thousand-agents.ts';
+import { agents, conclave, openThousandAgents, secondsOf } from './thousand-agents.ts';
 
 const repetitions = 3;
-
-async function secondsOf(work: () => Promise<unknown>): Promise<number> {
-  const start = performance.now();
-  await work();
-  return (performance.now() - start) / 1_000;
-}
 
 /** Time of `conclave backup --out` for 1,000 agents with 100 MB. The floor is a durable write of the same bytes. */
 export const backup1000: Figure = {

@@ -28,6 +28,12 @@ export async function openThousandAgents(bench: Bench): Promise<Cluster> {
   return cluster;
 }
 
+export async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const start = performance.now();
+  await work();
+  return (performance.now() - start) / 1_000;
+}
+
 /** Runs the command line against a cluster, and returns what it prints for programs. */
 export async function conclave<T>(bench: Bench, cluster: Cluster, ...argv: string[]): Promise<T> {
   const admins = (await cluster.fleet.list()).map(({ admin }) => admin).join(',');

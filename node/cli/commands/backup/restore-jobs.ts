@@ -41,12 +41,12 @@ function waitingLines(waiting: readonly Waiting[]): string[] {
 }
 
 /** Errors say that nothing was changed, which is true only of their own request. */
-async function midway<T>(work: () => Promise<T>): Promise<T> {
+async function midway<T>(work: () => Promise<T>, state = 'The restore is not finished'): Promise<T> {
   try {
     return await work();
   } catch (error) {
     const cause = (error as Error).message?.replace(' Nothing was changed.', '');
-    const message = `${cause}\nThe restore is not finished. Run the same command again.`;
+    const message = `${cause}\n${state}. Run the same command again.`;
     if (error instanceof CallRefused) throw new CallRefused({ ...error.body, message }, error.status);
     if (error instanceof ClusterUnreachable) throw new ClusterUnreachable(message);
     throw error instanceof TypeError ? error : new CommandRefused(message);
@@ -96,6 +96,10 @@ export function clusterRestore(
       return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);
     });
   };
+  const takeOver = async (cluster: Restoring): Promise<void> => {
+    for (const step of ties.steps) await cluster.step(step);
+    if (ties.schedule !== undefined) await cluster.schedule(ties.schedule);
+  };
   return {
     async forecast(cluster) {
       const { action, text } = await look(cluster);
@@ -108,7 +112,7 @@ export function clusterRestore(
         await cluster.step(begin);
         await midway(() => fill(cluster));
       }
-      if (takesOver) for (const step of ties.steps) await midway(() => cluster.step(step));
+      if (takesOver) await midway(() => takeOver(cluster), 'The agents are restored, but not all is taken over');
       if (action === 'nothing')
         return { id, action, agents: 0, waiting: [], lacking, text: [foreseen, ...notes].join('\n') };
       const onLook = (active: number) => line.show(() => `started ${active} of ${counted(agents.length)}`);

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PartJson, RestoreJson, StepJson } from '../../../api/routes/backup/restore-routes.ts';
+import type { BackupSchedule } from '../../../core/model/backup/schedule.ts';
 import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
 import type { Step } from '../../../restore/opened-backup.ts';
 import type { Client } from '../../client/client.ts';
@@ -37,6 +38,12 @@ export class Restoring {
   /** Resolves with the agents whose checkpoints are due. */
   async step(step: Step): Promise<readonly string[]> {
     return (await repeated(() => this.#client.post<StepJson>('/restore/steps', step))).awaited;
+  }
+
+  /** The cluster first tries the store, as for any new schedule. */
+  async schedule({ when, ...rest }: BackupSchedule): Promise<void> {
+    const times = 'cron' in when ? { cron: when.cron, time_zone: when.timeZone } : { every_ms: when.everyMs };
+    await repeated(() => this.#client.put('/backups/schedule', { ...rest, ...times }));
   }
 
   async send(id: string, agent: string, checkpoint: Uint8Array): Promise<void> {

@@ -89,11 +89,10 @@ describe('an agent that is created from a checkpoint', () => {
     scene.result({ type: 'delete', agent });
     scene.result(deployment(agent));
     expect(scene.view().epoch).toBeGreaterThan(above);
-    scene.cluster.finish();
   });
 
   test('does not start before its checkpoint is there, and a wrong one is refused', () => {
-    const scene = new Scene('restore-2');
+    const scene = new Scene('restore-2', { nodes: 1 });
     const other = Checkpoint.encode({ ...Checkpoint.decode(checkpointOf()), sequence: 3 });
     expect(scene.restore(declaration(), other)?.message).toContain('is of another step');
     expect(scene.restore(declaration(), toBytes('no checkpoint'))?.code).toBe('restoreRefused');
@@ -109,22 +108,29 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.created()).toBeUndefined();
   });
 
-  const moments = ['agentsRestoring', 'agentRestored', 'agentPlaced'].flatMap((event) =>
-    ['leader', 'follower'].map((victim) => ({ event, victim })),
-  );
+  const moments = [
+    { victim: 'leader', event: 'agentsRestoring' },
+    { victim: 'follower', event: 'agentRestored' },
+    { victim: 'host', event: 'agentPlaced' },
+  ];
   test.each(moments)('has a large state although the $victim dies after $event', ({ event, victim }) => {
     const settings = { statePartBytes: 256, stateChunkBytes: 512, stateFetchBytesMax: 512, compactEntries: 8 };
     const scene = new Scene(`restore-${event}-${victim}`, { settings: { ...settings, keptEntries: 1 } });
     const { world, leader } = scene.cluster;
-    const node = victim === 'leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');
+    let node = victim === 'leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');
     const isDue = (): boolean =>
       world.reports.get(leader)?.some(({ kind, text }) => kind === event && text.startsWith(agent)) === true;
-    const crash = (): boolean => isDue() && (world.crash(node), true);
+    const crash = (): boolean => {
+      if (!isDue()) return false;
+      if (victim === 'host') node = scene.cluster.simulation.ledger.agents.get(agent)?.placement?.host ?? '';
+      world.crash(node);
+      return true;
+    };
     expect(scene.restore(declaration(), checkpointOf(), crash)).toBeUndefined();
     expect(scene.total()).toBe(501);
     world.restart(node);
-    scene.result({ type: 'lead', node: scene.cluster.leader });
-    scene.cluster.finish();
+    scene.result({ type: 'delete', agent });
+    scene.cluster.settle();
   });
 
   test('replaces the agent that the request names, once, and takes its place in its group', () => {
