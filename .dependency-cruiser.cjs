@@ -39,6 +39,7 @@ const orders = {
     'store',
     'join',
     'keys',
+    'sites',
     'threads',
     'tracing',
     'worker-process',
@@ -198,7 +199,8 @@ module.exports = {
       from: { path: '^(docker|node/backup|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover|restore)|sim)/',
-        pathNot: '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text)\\.ts$',
+        pathNot:
+          '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text|site-invitation-text)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

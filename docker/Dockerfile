@@ -10,6 +10,7 @@ COPY dist /opt/conclave
 # Two arenas of the C library's allocator take 14 MB less than one for each thread.
 ENV NODE_ENV=production \
     MALLOC_ARENA_MAX=2 \
+    CONCLAVE_IN_CONTAINER=on \
     CONCLAVE_DATA=/data \
     CONCLAVE_LISTEN=/ip4/0.0.0.0/tcp/7000 \
     CONCLAVE_ADMIN_HOST=0.0.0.0 \

@@ -1,6 +1,7 @@
 import { EndpointError, findEndpoint } from './endpoint.ts';
 import { connectEngine, EngineUnreachable } from './engine.ts';
 import { FleetError } from './fleet.ts';
+import { siteAddressName } from './site-port.ts';
 
 /** The routes and the bind address of the nodes' HTTP API; by default Conclave's own routes, on loopback. */
 interface ApiChoices {
@@ -8,6 +9,8 @@ interface ApiChoices {
   earlierApi?: boolean | undefined;
   /** The API listens on all addresses of the machine. */
   expose?: boolean | undefined;
+  /** `[host:]port` at which remote sites reach the first node, on a port that takes nothing but their links. */
+  siteAddress?: string | undefined;
 }
 
 export const allAddresses = '0.0.0.0';
@@ -76,10 +79,12 @@ export async function checkWatchedNetworks(watched: readonly string[]): Promise<
 
 /** Returns the environment variables that tell a node which interpreters and images it may use. */
 export function programVariables(
-  { interpreters = [], containers = [], registrantNetworks = [], discover = [], earlierApi, expose }: AgentPrograms,
+  { interpreters = [], containers = [], registrantNetworks = [], discover = [], ...ports }: AgentPrograms,
   socketPath = socketInNode,
 ): Record<string, string> {
+  const { earlierApi, expose, siteAddress } = ports;
   return {
+    ...(siteAddress && { [siteAddressName]: siteAddress }),
     ...(earlierApi !== undefined && { CONCLAVE_EARLIER_API: earlierApi ? 'on' : 'off' }),
     ...(expose && { CONCLAVE_ADMIN_HOST: allAddresses }),
     ...(interpreters.length > 0 && { CONCLAVE_INTERPRETERS: interpreters.join(',') }),

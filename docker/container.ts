@@ -5,6 +5,7 @@ import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } f
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
 import { agentVariablesName, backupSecretsName, webhookSecretName } from './node-settings.ts';
+import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {
@@ -39,6 +40,7 @@ const certificateKeyFile = 'api-key.pem';
 const otlpHeadersFile = 'otlp-headers';
 const backupSecretsFile = 'backup.env';
 const webhookSecretFile = 'webhook.secret';
+const siteProxyFile = 'site-proxy.env';
 const invitationFile = 'invitation';
 /** Id of the user and of the group that a node runs as. */
 export const nodeUser = 1000;
@@ -114,7 +116,8 @@ function portBindings({ number, portFirst, address, hostSettings: { joinAddress 
  */
 export function containerOptions(plan: NodePlan): ContainerCreateOptions & { name: string } {
   const { cluster, number, image, expect, portFirst, address, join, home, programs, hostSettings = {} } = plan;
-  const PortBindings = portBindings(plan);
+  const sitePort = sitePortOf(programs.siteAddress, number, address);
+  const PortBindings = { ...portBindings(plan), ...siteBinding(sitePort) };
   const access = engineAccess(plan.engine);
   const name = containerNameOf(cluster, number);
   const hostPort = portFirst + number - 1;
@@ -138,7 +141,9 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
     ...(plan.hasBackupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
     ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
+    CONCLAVE_SITE_PROXY_FILE: `/data/${secretsDirectory}/${siteProxyFile}`,
     ...programVariables(programs),
+    ...siteVariables(sitePort, 'container'),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
   };
   const variables = withInvitation(environment, hostSettings, `/data/${secretsDirectory}/${invitationFile}`);
@@ -199,6 +204,7 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
     [otlpHeadersFile]: secrets.otlpHeaders,
     [backupSecretsFile]: secrets.backupSecrets,
     [webhookSecretFile]: secrets.webhookSecret,
+    [siteProxyFile]: secrets.siteProxy,
   };
   for (const [name, bytes] of Object.entries(files))
     if (bytes !== undefined)

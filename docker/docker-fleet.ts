@@ -39,12 +39,14 @@ import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, removeImages } from './image.ts';
 import { boundHostOf, checkPeerPorts, hasOtherSettings, isLoopback } from './join-address.ts';
 import { describeKept, describeOtherBuilds } from './kept-settings.ts';
+import { withMachineName } from './machine-name.ts';
 import { findNodeEngine } from './node-engine.ts';
 import {
   agentVariablesName,
   backupSecretsName,
   given,
   givenOtlpHeaders,
+  givenProxy,
   settingNames,
   webhookSecretName,
 } from './node-settings.ts';
@@ -52,6 +54,7 @@ import { inParallel } from './parallel.ts';
 import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
 import { readNodes } from './restart-policy.ts';
+import { checkSitePorts } from './site-port.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf, type Replacer } from './upgrade/node-setup.ts';
@@ -175,6 +178,7 @@ class ContainerFleet implements DockerFleet {
       // The container of a held node runs, and has its ports.
       for (const { name } of refused) await this.stop(name);
       await checkPorts(portFirst, missing, present.length > 0, address.isThisMachine);
+      await checkSitePorts(this.#options.programs?.siteAddress, missing, address);
       const peerBind = await findPeerBind(hostSettings, missing, address);
       const keptText = await this.#describeKept(kept, missing.length);
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
@@ -189,15 +193,8 @@ class ContainerFleet implements DockerFleet {
         await this.#ensureNetworks(networks, undo);
         const expect = founders === 0 ? Math.min(count, foundersMax) : founders;
         const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
-        const plan: CreatePlan = {
-          ...shared,
-          programs,
-          settings: given(settingNames),
-          refused,
-          known,
-          volumes,
-          notices,
-        };
+        const settings = given(settingNames);
+        const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
         start = (number) => this.#create(number, plan, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
@@ -428,7 +425,8 @@ class ContainerFleet implements DockerFleet {
   /**
    * Creates a container. The `down` of another cluster may have removed the image meanwhile; it is then built again.
    */
-  async #makeContainer(options: ContainerCreateOptions) {
+  async #makeContainer(planned: ContainerCreateOptions) {
+    const options = await withMachineName(this.engine, planned);
     try {
       return await this.engine.makeContainer(options);
     } catch (error) {
@@ -619,12 +617,13 @@ function isReached(url: string): Promise<boolean> {
 
 /** The secrets that the environment of `up` names. Throws `FleetError`. */
 async function givenSecrets(): Promise<
-  Pick<NodeSecrets, 'agentVariables' | 'backupSecrets' | 'otlpHeaders' | 'webhookSecret'>
+  Pick<NodeSecrets, 'agentVariables' | 'backupSecrets' | 'otlpHeaders' | 'siteProxy' | 'webhookSecret'>
 > {
   return {
     agentVariables: await readFileNamedBy(agentVariablesName, 'lines NAME=value'),
     backupSecrets: await readFileNamedBy(backupSecretsName, 'lines NAME=value'),
     otlpHeaders: givenOtlpHeaders(),
+    siteProxy: givenProxy(),
     webhookSecret: await readFileNamedBy(webhookSecretName, 'the secret of the webhook'),
   };
 }

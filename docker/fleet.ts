@@ -122,6 +122,8 @@ export interface NodeSecrets {
   agentVariables?: Uint8Array | undefined;
   /** Headers for the collector of traces. */
   otlpHeaders?: string | undefined;
+  /** The variables of the proxy for links, one `NAME=value` per line. */
+  siteProxy?: Uint8Array | undefined;
   /** Content of the file with the secret of the webhook. */
   webhookSecret?: Uint8Array | undefined;
   /** Content of the file with the secrets for scheduled backups. */

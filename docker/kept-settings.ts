@@ -27,6 +27,7 @@ export interface KeptSettings extends Given {
 const optionOf: Readonly<Record<string, string>> = {
   CONCLAVE_EARLIER_API: '--earlier-api',
   CONCLAVE_ADMIN_HOST: '--expose',
+  CONCLAVE_SITE_ADDRESS: '--site-address',
   CONCLAVE_INTERPRETERS: '--interpreters',
   CONCLAVE_CONTAINER_IMAGES: '--containers',
   CONCLAVE_DISCOVERY_NETWORKS: '--discover',

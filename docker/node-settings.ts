@@ -43,6 +43,9 @@ function otlpNames(options: readonly string[]): string[] {
   return options.flatMap((option) => [`OTEL_EXPORTER_OTLP_${option}`, `OTEL_EXPORTER_OTLP_TRACES_${option}`]);
 }
 
+/** Variables that name the proxy for links. Its URL may have a password, so a container gets them in a file. */
+export const proxyNames = ['CONCLAVE_SITE_PROXY', 'HTTPS_PROXY', 'https_proxy', 'NO_PROXY', 'no_proxy'];
+
 /** Variable that names the file with environment variables for agents. */
 export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';
 
@@ -59,3 +62,10 @@ export const given = (names: readonly string[]): Record<string, string> =>
 /** Returns the headers for the collector as the content of a file; undefined if none are set. */
 export const givenOtlpHeaders = (): string | undefined =>
   Object.values(given(otlpHeadersNames)).join('\n') || undefined;
+
+/** Returns the variables of the proxy as the content of a file; undefined if they name no proxy. */
+export function givenProxy(): Uint8Array | undefined {
+  const variables = Object.entries(given(proxyNames));
+  if (variables.every(([name]) => /^no_/i.test(name))) return undefined;
+  return Buffer.from(variables.map(([name, value]) => `${name}=${value}\n`).join(''));
+}

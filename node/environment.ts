@@ -22,6 +22,7 @@ import { type InvitationSettings, readInvitationSettings } from './invitation-se
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from './peer-address.ts';
 import { readRegistrantNetworks } from './registrant-settings.ts';
+import { readSiteLinks, type SiteLinkSettings } from './site-settings.ts';
 import { stopTimeoutSDefault } from './stop-settings.ts';
 import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
@@ -83,6 +84,7 @@ export interface Environment extends AdminSettings {
   webhook: WebhookSettings | undefined;
   /** The file with the credentials and the passphrase for scheduled backups. */
   backupSecretsFile: string | undefined;
+  siteLinks: SiteLinkSettings;
   /** The networks in which this node may call registered containers. */
   registrantNetworks: string[];
   onDamage: OnDamage;
@@ -305,6 +307,7 @@ export function readEnvironment(given: Variables): Environment {
     backupSecretsFile: text('CONCLAVE_BACKUP_SECRETS_FILE', '') || undefined,
     webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
+    siteLinks: readSiteLinks(variables, list),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
     tracingVariables: tracingVariablesIn(variables),

@@ -55,12 +55,14 @@ import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts'
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
+import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
 import { noteRefusal, openDisk, type Rejoin, removeRefusal } from './runtime/store/quarantine.ts';
 import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
+import { sitePortRefused } from './site-settings.ts';
 import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
 import { loadStrategies } from './strategy-modules.ts';
 import { WaitLog } from './wait-log.ts';
@@ -97,6 +99,7 @@ let lastMoment: NodeJS.Timeout | undefined;
 let goneByMs: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
+let links: LinksOnDemand;
 let discovery: Discovery | undefined;
 let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
@@ -330,7 +333,7 @@ function createHost(
 ): LiveHost {
   const { transport, store, keys, records, rejoin } = parts;
   const { name, announce, site, machine, adminUrl: admin, agentsMax, join: addresses, expect } = environment;
-  const { offer } = environment;
+  const { offer, siteLinks } = environment;
   const capabilities = capabilitiesOf(environment);
   const host: LiveHost = new LiveHost({
     transport,
@@ -357,6 +360,7 @@ function createHost(
           offer,
           program: ownProgram(),
           ...(environment.isPlainExposed && { plainApi: true }),
+          ...(siteLinks.announce.length > 0 && { sitePort: { addresses: siteLinks.announce } }),
         },
         records,
         batch: store.batch,
@@ -381,6 +385,7 @@ function createHost(
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
     serveCall: (call, ttlMs) => serveCall(server, call, ttlMs),
+    runLinkEffect: (effect) => links.run(effect),
     spans: tracing?.spans,
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
@@ -400,6 +405,25 @@ function createRegistrantCalls(environment: Environment, { transport }: Parts, h
     ask: (operation) => host().ask(operation),
     dispatch: (event) => host().dispatch(event),
   });
+}
+
+function createLinks({ siteLinks, dnsServers }: Environment, host: () => LiveHost, log: Logger): LinksOnDemand {
+  return new LinksOnDemand({
+    load: () => import(new URL('./links.mjs', import.meta.url).href),
+    host,
+    proxyVariables: siteLinks.proxyVariables,
+    isInContainer: siteLinks.isInContainer,
+    lookup: dnsServers.length > 0 ? namesAt(dnsServers).lookup : undefined,
+    log: (level, text) => log[level](text),
+  });
+}
+
+/** Listens on the port of the API, and on that for sites. */
+async function listen({ adminHost, adminPort, siteLinks }: Environment): Promise<void> {
+  links.shareWith(server.server);
+  await server.listen({ host: adminHost, port: adminPort });
+  if (siteLinks.listen === undefined) return;
+  await links.listen(siteLinks.listen).catch((error: Error) => Promise.reject(sitePortRefused(error)));
 }
 
 function createDiscovery({ discovery: settings }: Environment, host: LiveHost): Discovery | undefined {
@@ -453,7 +477,7 @@ function warnOfEvenVoters({ voters }: Environment, log: Logger): void {
   );
 }
 
-/** Measures each second what the node uses, for the node itself and for V8. The same timer serves the log of waits. */
+/** Measures each second what the node uses, for the node itself and for V8. The same timer serves the log of waits, and links. */
 function watchLoad(host: LiveHost): void {
   const probe = new LoadProbe();
   const memory = new MemoryReturn();
@@ -461,6 +485,7 @@ function watchLoad(host: LiveHost): void {
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
     memory.sample(probe.ownCpu);
+    void links.follow();
     waitLog.look(performance.now(), host.node?.waitsFor());
   }, loadSampleMs);
 }
@@ -496,6 +521,7 @@ function openServer(
     nodeName: name,
     backups: backups.service,
     discovery,
+    siteTransport: links,
     callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
     reports,
@@ -551,9 +577,10 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     }, endWithinMs).unref();
     const over = [host.stop(), server.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
-    void Promise.allSettled(over).then(() => process.exit(code));
+    void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(code));
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
+  links = createLinks(environment, () => host, log);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
@@ -575,7 +602,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
       exit(0, 'not waiting longer');
     }, leaveWithinMs + extraStopMs(environment.stopTimeoutS)).unref();
   };
-  await server.listen({ host: environment.adminHost, port: environment.adminPort });
+  await listen(environment);
   await host.start();
   registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);

@@ -124,6 +124,15 @@ function bundles() {
       outfile: 'dist/backup.mjs',
       minifyWhitespace: true,
     },
+    ...['links', 'relay'].map((name) => ({
+      ...program,
+      entryPoints: [`node/runtime/sites/${name}.ts`],
+      outfile: `dist/${name}.mjs`,
+      // The proxy's client loads it only for a kind of login that is not used.
+      external: ['kerberos'],
+      plugins: [lightHttp],
+      minifyWhitespace: true,
+    })),
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', minifyWhitespace: true },
     {
@@ -197,6 +206,7 @@ const notForNodes = new Set([
   'testing.mjs',
   'sim.mjs',
   'survey.mjs',
+  'relay.mjs',
   'recover.mjs',
   'restore.mjs',
   'report-viewer.js',

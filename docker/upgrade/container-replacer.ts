@@ -17,6 +17,7 @@ import {
 } from '../node-settings.ts';
 import { inParallel } from '../parallel.ts';
 import { buildOf } from '../program.ts';
+import { siteAddressName } from '../site-port.ts';
 import { KeptPrograms } from './kept-programs.ts';
 import type { ContainerSetup, GivenSettings, NodeSetup, Replacer, UserSecret } from './node-setup.ts';
 
@@ -29,6 +30,7 @@ const secretVariables: Record<UserSecret, { inNode: string; ofUser: string }> = 
   otlpHeaders: { inNode: 'CONCLAVE_OTLP_HEADERS_FILE', ofUser: otlpHeadersNames[0] ?? '' },
   webhookSecret: { inNode: webhookSecretName, ofUser: webhookSecretName },
   backupSecrets: { inNode: backupSecretsName, ofUser: backupSecretsName },
+  siteProxy: { inNode: 'CONCLAVE_SITE_PROXY_FILE', ofUser: 'HTTPS_PROXY' },
 };
 const userSecrets = Object.keys(secretVariables) as UserSecret[];
 
@@ -182,10 +184,16 @@ export class ContainerReplacer implements Replacer {
     const { engine, options } = this.#host;
     const source = { ...options, distDirectory: this.#kept.directoryOf(build), base: container.base };
     const image = await ensureImage(engine, source, onProgress, signal);
-    const [agentVariables, otlpHeaders, webhookSecret, backupSecrets] = userSecrets.map((key) =>
+    const [agentVariables, otlpHeaders, webhookSecret, backupSecrets, siteProxy] = userSecrets.map((key) =>
       bytesOf(container.secrets[key]),
     );
-    const secrets = { agentVariables, otlpHeaders: otlpHeaders?.toString('utf8'), webhookSecret, backupSecrets };
+    const secrets = {
+      agentVariables,
+      otlpHeaders: otlpHeaders?.toString('utf8'),
+      webhookSecret,
+      backupSecrets,
+      siteProxy,
+    };
     return this.#host.plan({ ...setup, container, image, secrets });
   }
 }
@@ -215,6 +223,7 @@ function programsIn(variables: Variables): AgentPrograms {
     interpreters: listOf('CONCLAVE_INTERPRETERS'),
     containers: listOf('CONCLAVE_CONTAINER_IMAGES'),
     discover: listOf('CONCLAVE_DISCOVERY_NETWORKS'),
+    siteAddress: variables[siteAddressName],
     earlierApi: variables['CONCLAVE_EARLIER_API'] === 'on' || undefined,
     // Inside its container a node always listens on all addresses, so the published port decides who reaches it.
     expose: variables['CONCLAVE_ADMIN_PUBLISHED_ON'] === allAddresses || undefined,

@@ -44,6 +44,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   pageDirectory?: URL;
   /** Undefined unless this node looks for containers. */
   discovery?: Api['discovery'] | undefined;
+  siteTransport: Api['siteTransport'];
   /** Undefined for plain HTTP. */
   credentials?: Credentials | undefined;
   /** Undefined while tracing is off. */
@@ -151,6 +152,7 @@ function servicesOf(init: ServerInit): Api {
     taskStreams,
     tickets,
     discovery,
+    siteTransport: init.siteTransport,
     keys: init.keys,
     backups: init.backups,
     headers,

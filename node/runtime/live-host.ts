@@ -14,6 +14,7 @@ import type { KeyStore } from './keys/key-store.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
 import type { Runner, RunnerEvents, Store, Transport, TransportEvents } from './runner/ports.ts';
+import type { LinkEffect } from './sites/link-node.ts';
 import type { NodeSpans } from './tracing/node-spans.ts';
 
 export interface LiveHostInit {
@@ -29,6 +30,8 @@ export interface LiveHostInit {
   probeRegistrant?(registrant: Registrant): Promise<ReachFailure | undefined>;
   /** Answers another node's request from this node's HTTP API, within the time; never rejects. */
   serveCall?(call: CallRequest, ttlMs: number): Promise<Outcome<'nodeCall'>>;
+  /** Carries out an effect on a link between home and a site. */
+  runLinkEffect?(effect: LinkEffect): void;
   /** Records the spans of traced work; undefined while tracing is off. */
   spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
   /** The node has ended or cannot go on. No other callback follows. */
@@ -370,6 +373,10 @@ export class LiveHost {
         return void this.#probe(effect.registrant);
       case 'serveCall':
         return void this.#serve(effect);
+      case 'dialHome':
+      case 'sendFrame':
+      case 'closeLink':
+        return this.#init.runLinkEffect?.(effect);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
       case 'persist':

@@ -28,7 +28,7 @@ import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 import { cutOf } from '../backup/cut.ts';
 import { registrantView } from './registrants/registrant-view.ts';
-import { siteAnswers } from './sites/site-answers.ts';
+import { fakeTransport, siteAnswers } from './sites/site-answers.ts';
 
 const invitationView: InvitationView = {
   id: 'i1',
@@ -482,6 +482,7 @@ export class FakeNode {
         return this.#answer(operation);
       },
       callContainer: async () => ({ status: 200, headers: {}, body: new Uint8Array(0) }),
+      siteTransport: fakeTransport,
       isRevoked: (id) => id === 'revoked',
       backups: async () =>
         createNodeBackups({

@@ -28,6 +28,7 @@ import { discoveryRoutes } from './registrants/discovery-routes.ts';
 import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
 import { homeRoutes } from './sites/home-routes.ts';
+import { siteJoinRoutes } from './sites/join-routes.ts';
 import { siteRoutes } from './sites/site-routes.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
@@ -56,6 +57,7 @@ export const allRoutes: readonly Route[] = [
   ...typeRoutes,
   ...groupRoutes,
   ...siteRoutes,
+  ...siteJoinRoutes,
   ...homeRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,

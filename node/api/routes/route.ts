@@ -3,6 +3,7 @@ import type { BackupService } from '../../backup/service.ts';
 import type { DiscoverySource } from '../../core/interface/discovery.ts';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
+import type { SiteTransport } from '../../core/interface/site-transport.ts';
 import { tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
 import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
@@ -43,6 +44,7 @@ export interface Api {
   nodeName: string;
   reports: ReportSource;
   discovery: DiscoverySource;
+  siteTransport: SiteTransport;
   events: EventStream;
   taskStreams: TaskStreams;
   tickets: EventTickets;

@@ -59,6 +59,8 @@ export interface UpOptions extends ClusterOptions {
   allowPause?: boolean | undefined;
   /** For `rolling` on a host without the key that signs tokens. */
   token?: string | undefined;
+  /** Where remote sites reach the first node, as `[host:]port`. */
+  siteAddress?: string | undefined;
   /** Time limit for the cluster to form, ms. */
   timeoutMs?: number | undefined;
 }
@@ -160,6 +162,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
       discover: options.discover,
       earlierApi: options.earlierApi,
       expose: options.expose,
+      siteAddress: options.siteAddress,
     },
   });
   if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);

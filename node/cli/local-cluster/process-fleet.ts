@@ -40,10 +40,12 @@ import {
   given,
   otlpFileNames,
   otlpHeadersNames,
+  proxyNames,
   settingNames,
   webhookSecretName,
 } from '../../../docker/node-settings.ts';
 import { buildOf, readProgram } from '../../../docker/program.ts';
+import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import { definedIn, keptNodeOf, type NodeSetup, type Replacer } from '../../../docker/upgrade/node-setup.ts';
@@ -79,7 +81,10 @@ const readAtStartNames = [agentVariablesName, webhookSecretName, ...otlpFileName
 function settingsNow(): Record<string, string> {
   const paths = Object.entries(given(['CONCLAVE_STRATEGIES', backupSecretsName, ...readAtStartNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
-  return { ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames]), ...Object.fromEntries(whole) };
+  return {
+    ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames, ...proxyNames]),
+    ...Object.fromEntries(whole),
+  };
 }
 
 /**
@@ -187,6 +192,7 @@ class ProcessFleet implements Fleet {
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((number) => !known.has(number));
     await checkPorts(portFirst, missing, present.length > 0);
     await this.#checkPeerPorts(missing);
+    await checkSitePorts(this.#options.programs?.siteAddress, missing);
     const keptText = await this.#describeKept(missing.length, buildOf((await readProgram(distDirectory)).hash));
     const hadSecrets = (await home.secrets()) !== undefined;
     if (!hadSecrets && present.length > 0) throw secretsLost(this.name, home.directory);
@@ -415,6 +421,7 @@ class ProcessFleet implements Fleet {
       ...given(['PATH', 'HOME', 'LANG', 'TZ', 'TMPDIR']),
       CONCLAVE_ADMIN_HOST: '127.0.0.1',
       ...settingsOf(record),
+      ...siteVariables(sitePortOf(record.programs?.siteAddress, record.number), 'process'),
       ...imageVariables,
       ...compileCache(),
       CONCLAVE_DATA: join(directory, 'data'),

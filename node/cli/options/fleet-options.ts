@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { JoinAddress } from '../../../docker/fleet.ts';
-import { joinPortDefault } from '../../../docker/join-address.ts';
+import { joinAddressText, joinPortDefault } from '../../../docker/join-address.ts';
 import { withNetworks } from './networks.ts';
 
 /** Default time limit of `up` and `join`. */
@@ -38,6 +38,13 @@ export const allowPauseOption = (): Option =>
 export const pullOption = (): Option =>
   new Option('--pull <when>', 'in Docker: whether to pull images that the engine lacks').choices(['missing', 'never']);
 
+/** Checks `port` or `host:port`. */
+function siteAddressOf(text: string): string {
+  if (/:\d+$/.test(text)) return joinAddressText(joinAddressOf(text));
+  if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= 65_535) return String(Number(text));
+  throw new InvalidArgumentError('Give a port, or a host and a port, such as 7100 or host-1.example:7100.');
+}
+
 /** Adds the options that say what nodes run in, which `up` and `join` share. */
 export function withFleetOptions(command: Command): Command {
   return command
@@ -63,6 +70,11 @@ export function withFleetOptions(command: Command): Command {
     .option(
       '--discover <network...>',
       'Docker networks whose labelled containers may run agents; gives the nodes access to the engine',
+    )
+    .option(
+      '--site-address <[host:]port>',
+      'open a port that takes only the links of remote sites; further nodes get the next ports',
+      siteAddressOf,
     )
     .option('--earlier-api', "also serve the earlier system's API, for its clients")
     .option('--no-earlier-api', 'no longer serve it')

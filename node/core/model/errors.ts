@@ -270,6 +270,48 @@ const definitions = {
     'a living member has the name under which a node wants to join',
     (d) => `A member has the name "${d.name}" already. The invitation was not used. Join under another name.`,
   ),
+  homeIsSelf: define<{ site: string }>(
+    409,
+    'a cluster cannot be a site of itself',
+    (d) =>
+      'This cluster has made the invitation itself. Nothing was changed. Type the line at the site; for a site on this ' +
+      `machine, add "--name ${d.site}" and "--port" with a free port.`,
+  ),
+  homeRefuses: define<{ site: string; cause: string; reason: string }>(
+    410,
+    "home does not accept a site's invitation: it is expired, used or withdrawn",
+    (d) =>
+      `Home does not accept the invitation: ${d.reason}. Nothing was changed. "conclave site invite ${d.site}" at home ` +
+      'makes a new one.',
+  ),
+  homeForeign: define<{ reason: string }>(
+    424,
+    'the cluster at the addresses of an invitation is not the home that made it',
+    (d) =>
+      `The home that made the invitation is not at its addresses (${d.reason}). The secret was not sent, and nothing was ` +
+      'changed. Get a new invitation, with "--address" if home is known by another address here.',
+  ),
+  homeUnreachable: define<{ reason: string }>(
+    424,
+    'no node of home answers at the addresses of an invitation',
+    (d) =>
+      `Home cannot be reached (${d.reason}). Nothing was changed. Let this cluster connect to one of these addresses, or ` +
+      'set HTTPS_PROXY for its nodes. Home opens a port with "conclave up --site-address", or invites with "--relay".',
+  ),
+  tunnelRefused: define<{ reason: string }>(
+    424,
+    'the proxy opens no tunnel to home',
+    (d) =>
+      `The proxy opens no tunnel to home (${d.reason}). Nothing was changed. Check the address, the user and the password ` +
+      'in CONCLAVE_SITE_PROXY or HTTPS_PROXY, and that the proxy allows CONNECT to this port; NO_PROXY lists exceptions.',
+  ),
+  relayUnreachable: define<{ reason: string }>(
+    424,
+    'this node cannot wait at the relay',
+    (d) =>
+      `The relay cannot be used (${d.reason}). No invitation was made. Start it with "conclave site relay", and give its ` +
+      'secret and an address at which the nodes of both clusters reach it.',
+  ),
   invitationUnknown: define<{ id: string; command?: string }>(
     404,
     'the cluster has no such invitation, or its secret is another one',

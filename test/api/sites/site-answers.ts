@@ -1,5 +1,6 @@
 import type { OperationOf } from '../../../node/core/interface/operation.ts';
 import type { SiteResults } from '../../../node/core/interface/site-operations.ts';
+import type { SiteTransport } from '../../../node/core/interface/site-transport.ts';
 import { allowanceDefault, changedAllowance } from '../../../node/core/model/sites/allowance.ts';
 import type { HomeView } from '../../../node/core/model/sites/home.ts';
 import { type IntentView, orderText } from '../../../node/core/model/sites/intent.ts';
@@ -73,4 +74,11 @@ export const siteAnswers: { [T in keyof SiteResults]: (operation: OperationOf<T>
   home: () => homeView(),
   homeAllow: ({ allow }) => homeView({ allow: changedAllowance(allowanceDefault, allow) }),
   homeLeave: () => ({ site: 'eu-1', agents: ['worker-1'] }),
+};
+
+/** A transport with which every call succeeds. */
+export const fakeTransport: SiteTransport = {
+  addresses: () => ['ws://127.0.0.1:1'],
+  tryRelay: async () => undefined,
+  redeem: async ({ addresses }) => ({ credentials: 'keys', addresses }),
 };

@@ -72,7 +72,6 @@ export const HomeAnswer = Type.Object(
 );
 export type HomeAnswer = Static<typeof HomeAnswer>;
 
-/** The addresses are left out: that of a relay has a secret. */
 export const homeJson = (view: HomeView): HomeAnswer => ({
   ...homeLineJson(view),
   allow: allowanceJson(view.allow),

@@ -5,6 +5,9 @@ import { Unconfirmed } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { type AllowOptions, allowBodyOf, withAllowOptions } from './allow-options.ts';
 import { pathOfSite } from './intents.ts';
+import { registerSiteInvite } from './invite.ts';
+import { registerSiteJoin } from './join.ts';
+import { registerSiteRelay } from './relay.ts';
 import { homeText, sitesTable, siteText } from './site-text.ts';
 
 const allowHelp = `
@@ -40,9 +43,12 @@ export function registerSites(program: Command, session: Session): void {
   const site = program
     .command('site')
     .description("connect another owner's cluster to this one, or this one to a home");
+  registerSiteInvite(site, session);
+  registerSiteJoin(site, session);
   registerShow(site, session);
   registerForOwner(site, session);
   registerRemove(site, session);
+  registerSiteRelay(site, session);
 }
 
 function registerShow(site: Command, session: Session): void {
