@@ -99,7 +99,7 @@ describe('intents', () => {
     for (const order of [deploy('web', 2), scale(17), scale(3)]) pair.submit(order);
     pair.run(7_000).isCut = false;
     expect(pair.run(reconnectMs).outcomes).toEqual([
-      '1 deploy 2 of type worker as web: applied',
+      '1 deploy 2 of type trading as web: applied',
       '2 scale web to 17: refused',
       '3 scale web to 3: applied',
     ]);

@@ -24,7 +24,7 @@ export const deploy = (group: string, replicas = 1, changes: Partial<OrderOf<'de
   kind: 'deploy',
   group,
   replicas,
-  agentType: 'worker',
+  agentType: 'trading',
   ...needs,
   ...changes,
 });
@@ -71,7 +71,7 @@ export class Side {
       views: { agent },
       preview: undecided,
       ask: (operation, done) => this.#ask(operation, done),
-      builtinTypes: new Map([['worker', 'the worker of the site']]),
+      builtinTypes: new Map([['trading', 'of the site']]),
     });
   }
 

@@ -76,12 +76,19 @@ describe("a site's log", () => {
     expect([offer(2), offer(1, 's0'), offer(1), offer(1), offer(2)]).toEqual([false, false, true, false, true]);
   });
 
-  it("runs by default only the site's own worker", () => {
+  it("runs by default only the site's own code of its built-in type", () => {
     const pair = new Pair();
     expect(pair.order(deploy('web', 1, { source: 'of home' }))).toMatch(/does not allow code from home/);
     expect(pair.order(deploy('web', 1, { ...own, isFallback: true }))).toMatch(/does not allow the type own/);
     expect(pair.order(deploy('web', 1, { source: 'of home', isFallback: true }))).toBe('applied');
-    expect(pair.site.state.types.get('worker')?.source).toBe('the worker of the site');
+    expect(pair.site.state.types.get('trading')?.source).toBe('of the site');
+  });
+
+  it('runs no more agents with code of home once the owner has withdrawn that, also under a listed name', () => {
+    const pair = new Pair({ code: true });
+    expect(pair.order(deploy('web', 1, { source: 'of home' }))).toBe('applied');
+    pair.site.apply({ kind: 'homeAllow', allow: { code: false } });
+    expect(pair.order({ kind: 'scale', group: 'web', replicas: 2 })).toMatch(/does not allow code from home/);
   });
 
   it.each([
@@ -148,8 +155,8 @@ describe("a site's log", () => {
     expect(pair.order({ kind: 'delete', name: 'a' })).toBe('applied');
     site.apply({ kind: 'agentDelete', agent: 'a-1', surplusOf: 'a' });
     site.apply({ kind: 'agentGone', agent: 'a-1', index: site.state.index });
-    deployOfOwner(pair, 'a-1', 'worker');
-    site.apply({ kind: 'groupSet', ...needs, agentType: 'worker', group: 'b', replicas: 1, versioned: true });
+    deployOfOwner(pair, 'a-1', 'trading');
+    site.apply({ kind: 'groupSet', ...needs, agentType: 'trading', group: 'b', replicas: 1, versioned: true });
     expect([site.state.agents.size, site.state.home.agents.size, site.state.home.groups.size]).toEqual([2, 0, 0]);
     const events = pair.run().home.eventsOf('siteEvent');
     expect(events.map(({ details }) => details.event).slice(2)).toEqual(['agentDeleted', 'agentGone', 'groupSet']);
@@ -159,7 +166,7 @@ describe("a site's log", () => {
     const pair = new Pair();
     pair.order(deploy('web'));
     pair.fill('web');
-    deployOfOwner(pair, 'mine', 'worker');
+    deployOfOwner(pair, 'mine', 'trading');
     const to = new Addressing(
       pair.site.context,
       pair.site.state,
@@ -169,6 +176,6 @@ describe("a site's log", () => {
     expect([to.resolve('mine', undefined, 'web-1'), to.resolve('web-1', undefined, 'mine')]).toEqual([[], ['web-1']]);
     for (const key of ['a', 'b', 'c', 'd'])
       for (const from of ['web-1', 'mine'])
-        expect(to.resolve({ type: 'worker', key }, undefined, from)).toEqual([from]);
+        expect(to.resolve({ type: 'trading', key }, undefined, from)).toEqual([from]);
   });
 });

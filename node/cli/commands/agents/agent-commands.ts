@@ -71,7 +71,7 @@ function registerDeploy(program: Command, session: Session): void {
     .option(...atOption)
     .addHelpText(
       'after',
-      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy worker --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
+      '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
     .action((argument: string, options: DeployOptions & { at?: string }) =>
       session.withClient(async (client, { json }) => {

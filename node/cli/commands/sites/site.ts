@@ -17,7 +17,7 @@ user can, unless "--runtimes container" is the only runtime.
 
 Examples:
   conclave site allow --code yes --agents 50
-  conclave site allow --types worker,counter --state-reads no`;
+  conclave site allow --types trading,counter --state-reads no`;
 
 const removeHelp = `
 This cluster's agents go on at the site, as its owner's. To end them, delete

@@ -20,10 +20,10 @@ export interface Allowance {
   movesOut: boolean;
 }
 
-/** Threads and processes are no sandbox, so no code of home runs before the owner says so. */
+/** Threads and processes are no sandbox, so no code of home runs before the owner says so. `trading` is built in. */
 export const allowanceDefault: Allowance = {
   code: false,
-  types: ['worker'],
+  types: ['trading'],
   runtimes: ['worker'],
   agentsMax: 16,
   resources: { cpu: 2_000, memory: 2_048 },

@@ -73,8 +73,7 @@ function whyTooMuch({ resources }: Allowance, demands: Demand[], runtimeOfType: 
 
 /** Why home may not run a type with the code that the site has of it; undefined when it may. */
 export function whyNotType({ home }: ClusterState, { allow }: Home, type: string): string | undefined {
-  if (allow.types.includes(type)) return undefined;
-  if (!home.types.has(type)) return notAllowed(`the type ${type}`, '--types');
+  if (!home.types.has(type)) return allow.types.includes(type) ? undefined : notAllowed(`the type ${type}`, '--types');
   return allow.code ? undefined : notAllowed('code from home', '--code');
 }
 
