@@ -1,0 +1,29 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { backupFormat } from '../node/backup/frames.ts';
+import { wireVersion } from '../node/core/interface/codec.ts';
+import { logVersion } from '../node/core/model/settings.ts';
+import { siteFrameVersion } from '../node/core/sites/frames.ts';
+import { protocolVersion } from '../node/runtime/json-rpc/process-protocol.ts';
+import { joinPreamble } from '../node/runtime/network/join-preamble.ts';
+import { linkProtocol } from '../node/runtime/sites/protocol.ts';
+import { recordVersion } from '../node/store/record.ts';
+
+const page = readFileSync(new URL('../docs/operations.md', import.meta.url), 'utf8');
+const rows = page.slice(page.indexOf('### Formats')).split('\n\n')[1]?.split('\n') ?? [];
+
+const numberIn = (name: string | Buffer): number => Number(/\d+$/.exec(String(name))?.[0]);
+
+test.each([
+  ['disk', recordVersion],
+  ['wire', wireVersion],
+  ['log version', logVersion],
+  ['JSON-RPC', protocolVersion],
+  ['join exchange', numberIn(joinPreamble)],
+  ['backup', backupFormat],
+  ["site's link", numberIn(linkProtocol)],
+  ['its frames', siteFrameVersion],
+])('the table of formats has the present number of: %s', (format, number) => {
+  const cells = rows.map((row) => row.split(' | ')).findLast(([name]) => name?.includes(format));
+  expect(Number(cells?.[1])).toBe(number);
+});
