@@ -527,6 +527,7 @@ function openServer(
     reports,
     isRevoked: (id) => host.node?.isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
+    isStopping: () => goneByMs !== undefined,
     metrics: () => [
       ...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
       ...(webhookSender?.metrics() ?? []),

@@ -45,6 +45,8 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   /** Undefined unless this node looks for containers. */
   discovery?: Api['discovery'] | undefined;
   siteTransport: Api['siteTransport'];
+  /** Whether the node was asked to stop. */
+  isStopping?: () => boolean;
   /** Undefined for plain HTTP. */
   credentials?: Credentials | undefined;
   /** Undefined while tracing is off. */
@@ -95,6 +97,8 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
   server.setReplySerializer(toSafeJson);
   server.addHook('onSend', (_request, reply, _payload, done) => {
     reply.headers(headers());
+    // Behind a load balancer, the client's next connection leads to a node that stays.
+    if (init.isStopping?.()) reply.header('connection', 'close');
     done();
   });
   server.addHook('preClose', async () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { nodeView } from './fake-node.ts';
+import { FakeNode, nodeView } from './fake-node.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -27,4 +27,13 @@ it('a node has settled when the leader says so, and from then on whenever it is 
   expect(await settled()).toEqual([503, 'it was asked to stop']);
   node.readiness = { ready: true, reason: '' };
   expect([await settled(), node.asked]).toEqual([[200, ''], []]);
+});
+
+it('a node that stops closes each connection after its answer', async () => {
+  let isStopping = false;
+  const server = await new FakeNode().serve({ isStopping: () => isStopping });
+  expect((await server.inject('/health/live')).headers.connection).not.toBe('close');
+  isStopping = true;
+  expect((await server.inject('/health/live')).headers.connection).toBe('close');
+  await server.close();
 });
