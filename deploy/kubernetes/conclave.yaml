@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (ec0b1571334b8587).
+# Rendered from the chart by scripts/manifests.ts (603571bb76da656b).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.
@@ -78,7 +78,7 @@ spec:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: "conclave"
     spec:
-      terminationGracePeriodSeconds: 305
+      terminationGracePeriodSeconds: 310
       automountServiceAccountToken: false
       # The variables for a service named conclave-admin would replace CONCLAVE_ADMIN_PORT.
       enableServiceLinks: false
@@ -121,7 +121,7 @@ spec:
             - { name: CONCLAVE_ADMIN_URL, value: "http://$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.cluster.local:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
-            # SIGTERM starts the drain, so no preStop hook and no token is needed.
+            # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: "300" }
           # A node verifies its whole store before it listens.
           startupProbe:
@@ -141,6 +141,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          # A drain may be over before the service has stopped sending new connections to the pod.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             limits:

@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (f2b8efd4eaf58426).
+# Rendered from the chart by scripts/manifests.ts (eaa33a9dcb8b0d88).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.
@@ -79,7 +79,7 @@ spec:
       annotations:
         team: trading
     spec:
-      terminationGracePeriodSeconds: 605
+      terminationGracePeriodSeconds: 610
       automountServiceAccountToken: false
       # The variables for a service named conclave-admin would replace CONCLAVE_ADMIN_PORT.
       enableServiceLinks: false
@@ -127,7 +127,7 @@ spec:
             - { name: CONCLAVE_ADMIN_URL, value: "https://$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.example.internal:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
-            # SIGTERM starts the drain, so no preStop hook and no token is needed.
+            # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: "600" }
             - { name: CONCLAVE_TLS_CERT_FILE, value: /tls/tls.crt }
             - { name: CONCLAVE_TLS_KEY_FILE, value: /tls/tls.key }
@@ -151,6 +151,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          # A drain may be over before the service has stopped sending new connections to the pod.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             limits:

@@ -68,11 +68,11 @@ describe('the files for Kubernetes', () => {
 
   it.each(renderings)('the probes need no token, and a node has ended before it is killed (%#)', ({ file }) => {
     const { containers, terminationGracePeriodSeconds } = statefulSetIn(file).spec.template.spec;
-    const { startupProbe, livenessProbe, readinessProbe } = containers[0];
+    const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0];
     const paths = [startupProbe, livenessProbe, readinessProbe].map(({ httpGet }) => httpGet.path);
     expect(allRoutes.filter(({ open }) => open).map(({ url }) => url)).toEqual(expect.arrayContaining(paths.slice(1)));
     expect(paths).toEqual(['/health/live', '/health/live', '/health/settled']);
-    expect(terminationGracePeriodSeconds).toBeGreaterThan(
+    expect(terminationGracePeriodSeconds - lifecycle.preStop.sleep.seconds).toBeGreaterThan(
       readEnvironment(variablesOf(file, 'conclave-0')).stopTimeoutS,
     );
   });

@@ -28,7 +28,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      terminationGracePeriodSeconds: {{ add .Values.stopTimeoutSeconds 5 }}
+      terminationGracePeriodSeconds: {{ add .Values.stopTimeoutSeconds 10 }}
       automountServiceAccountToken: false
       # The variables for a service named conclave-admin would replace CONCLAVE_ADMIN_PORT.
       enableServiceLinks: false
@@ -81,7 +81,7 @@ spec:
             - { name: CONCLAVE_ADMIN_URL, value: "{{ lower $scheme }}://$(CONCLAVE_NAME).{{ $peers }}:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
-            # SIGTERM starts the drain, so no preStop hook and no token is needed.
+            # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: {{ .Values.stopTimeoutSeconds | quote }} }
             {{- if .Values.tlsSecret }}
             - { name: CONCLAVE_TLS_CERT_FILE, value: /tls/tls.crt }
@@ -108,6 +108,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          # A drain may be over before the service has stopped sending new connections to the pod.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
