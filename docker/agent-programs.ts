@@ -1,5 +1,5 @@
 import { EndpointError, findEndpoint } from './endpoint.ts';
-import { connectEngine, EngineUnreachable } from './engine.ts';
+import { connectEngine, type Engine, EngineUnreachable } from './engine.ts';
 import { FleetError } from './fleet.ts';
 import { siteAddressName } from './site-port.ts';
 
@@ -62,12 +62,16 @@ export async function localEngineSocket(option: string): Promise<string> {
 }
 
 /** Throws `FleetError` unless an engine has these networks: nodes would watch a mistyped one without a word. */
-export async function checkWatchedNetworks(watched: readonly string[]): Promise<void> {
+export async function checkWatchedNetworks(watched: readonly string[], on?: Engine): Promise<void> {
   if (watched.length === 0) return;
-  const engine = await connectEngine().catch((error: Error) => {
-    if (!(error instanceof EngineUnreachable)) throw error;
-    throw new FleetError(`"--discover" needs a Docker engine (${error.reason}). Nothing was changed. Start one first.`);
-  });
+  const engine =
+    on ??
+    (await connectEngine().catch((error: Error) => {
+      if (!(error instanceof EngineUnreachable)) throw error;
+      throw new FleetError(
+        `"--discover" needs a Docker engine (${error.reason}). Nothing was changed. Start one first.`,
+      );
+    }));
   const names = (await engine.listNetworks()).map(({ Name }) => Name);
   const unknown = watched.find((name) => !names.includes(name));
   if (unknown === undefined) return;

@@ -2,6 +2,7 @@ import type { ContainerCreateOptions, ContainerInfo } from 'dockerode';
 import tar from 'tar-stream';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
+import type { Share } from './engines/layout.ts';
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
 import { agentVariablesName, backupSecretsName, webhookSecretName } from './node-settings.ts';
@@ -59,6 +60,7 @@ export interface NodePlan {
   peerBind?: string | undefined;
   /** Numbers of the nodes that this node dials first. */
   join: number[];
+  share?: Share | undefined;
   home: string;
   programs: AgentPrograms;
   /** Further settings of the node, as environment variables. */
@@ -104,6 +106,13 @@ function announcedBy({ cluster, number, hostSettings: { joinAddress, nodeName } 
   return joinAddress === undefined ? inner : [...inner, announcedOf(joinAddress, number)];
 }
 
+/** The addresses that a node dials first. Of the nodes on other engines, these are the founders and the earlier ones. */
+function joinedBy({ cluster, number, join, share }: NodePlan): string[] {
+  const near = join.filter((other) => share?.elsewhere.has(other) !== true).map((other) => addressOf(cluster, other));
+  const far = [...(share?.elsewhere ?? [])].filter(([other]) => other <= Math.max(share?.founders ?? 0, number));
+  return [...near, ...far.map(([, address]) => address)];
+}
+
 /** The ports of a node's container that are published, each with its place on the engine's machine. */
 function portBindings({ number, portFirst, address, hostSettings: { joinAddress } = {}, peerBind }: NodePlan) {
   const admin = { [`${adminPort}/tcp`]: [{ HostIp: address.bind, HostPort: String(portFirst + number - 1) }] };
@@ -115,7 +124,7 @@ function portBindings({ number, portFirst, address, hostSettings: { joinAddress 
  * Returns the options for creating a node's container, without secrets: `docker inspect` shows the options to anyone.
  */
 export function containerOptions(plan: NodePlan): ContainerCreateOptions & { name: string } {
-  const { cluster, number, image, expect, portFirst, address, join, home, programs, hostSettings = {} } = plan;
+  const { cluster, number, image, expect, portFirst, address, home, programs, hostSettings = {} } = plan;
   const sitePort = sitePortOf(programs.siteAddress, number, address);
   const PortBindings = { ...portBindings(plan), ...siteBinding(sitePort) };
   const access = engineAccess(plan.engine);
@@ -123,10 +132,11 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
   const hostPort = portFirst + number - 1;
   const shared = { [labels.cluster]: cluster, [labels.node]: nodeNameOf(number), [labels.home]: home };
   const environment = {
+    ...(plan.share && { CONCLAVE_MACHINE: plan.share.machine }),
     ...plan.settings,
     CONCLAVE_NAME: nodeNameOf(number),
     CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
-    CONCLAVE_JOIN: join.map((other) => addressOf(cluster, other)).join(','),
+    CONCLAVE_JOIN: joinedBy(plan).join(','),
     CONCLAVE_EXPECT: String(expect),
     CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,

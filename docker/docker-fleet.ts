@@ -18,6 +18,7 @@ import {
   volumeOf,
 } from './container.ts';
 import { connectEngine, type Engine, engineMessage, engineStatus, unlessStatus } from './engine.ts';
+import type { Share } from './engines/layout.ts';
 import {
   checkClusterName,
   checkCount,
@@ -62,7 +63,7 @@ import { keptNodeOf, type Replacer } from './upgrade/node-setup.ts';
 /** The host name at which agent containers of the earlier system look for their manager. */
 const earlierManagerName = 'app';
 const inFlightMax = 8;
-const portFirstDefault = 8_000;
+export const portFirstDefault = 8_000;
 /** Exit code of a node that rejected its settings. */
 const exitCodeSettings = 64;
 
@@ -85,6 +86,8 @@ export interface DockerFleetOptions extends Omit<ImageSource, 'name'> {
   /** Address range of the cluster's network, such as 10.77.0.0/24; the engine chooses when it is left out. */
   subnet?: string | undefined;
   engine?: Engine;
+  /** Only where the cluster has further engines. */
+  share?: Share;
   /** Existing nodes get the settings afterwards, so `up` neither refuses nor mentions those that they lack. */
   isRolling?: boolean | undefined;
 }
@@ -170,17 +173,20 @@ class ContainerFleet implements DockerFleet {
     const refused = present.filter((node) => node.exitCode === exitCodeSettings || isMoved(node));
     const kept = present.filter((node) => !refused.includes(node));
     const known = new Set(kept.map((node) => node.number));
-    const missing = Array.from({ length: count }, (_, index) => index + 1).filter((number) => !known.has(number));
+    const { share } = this.#options;
+    const wanted = share?.numbers ?? Array.from({ length: count }, (_, index) => index + 1);
+    const missing = wanted.filter((number) => !known.has(number));
+    const hasNodes = present.length > 0 || share?.hadNodes === true;
     const undo: Undo[] = [];
     const notices = new Set<string>();
     try {
-      const address = await findAdminAddress(this.engine);
+      const address = await this.#adminAddress();
       // The container of a held node runs, and has its ports.
       for (const { name } of refused) await this.stop(name);
-      await checkPorts(portFirst, missing, present.length > 0, address.isThisMachine);
+      await checkPorts(portFirst, missing, hasNodes, address.isThisMachine);
       await checkSitePorts(this.#options.programs?.siteAddress, missing, address);
       const peerBind = await findPeerBind(hostSettings, missing, address);
-      const keptText = await this.#describeKept(kept, missing.length);
+      const keptText = await this.#describeKept(kept, missing.length + (share?.added ?? 0));
       const turns = { founders: foundersMax, cores: await this.#cores(), signal };
       let start: Starts<number>['start'] = async () => {};
       if (missing.length > 0) {
@@ -208,7 +214,7 @@ class ContainerFleet implements DockerFleet {
         hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${missing.length} nodes started` }),
       });
-      const text = describeUp(count - kept.filter(isRemoved).length, missing.length, revived) + keptText;
+      const text = describeUp(wanted.length - kept.filter(isRemoved).length, missing.length, revived) + keptText;
       onProgress({ phase: 'nodes', text, done: true });
       return {
         nodes: await this.list(),
@@ -219,10 +225,14 @@ class ContainerFleet implements DockerFleet {
     } catch (error) {
       // After an interruption the new nodes are kept, and the next `up` continues with them.
       if (signal?.aborted && (await this.list().catch(() => undefined))?.length !== 0) throw error;
-      for (const step of present.length > 0 ? [] : undo.reverse()) await step().catch(() => {});
+      for (const step of hasNodes ? [] : undo.reverse()) await step().catch(() => {});
       if (signal?.aborted || error instanceof FleetError) throw error;
-      throw explainRefusal(error, portFirst, present.length > 0);
+      throw explainRefusal(error, portFirst, hasNodes);
     }
+  }
+
+  async #adminAddress(): Promise<AdminAddress> {
+    return this.#options.share?.admin ?? findAdminAddress(this.engine);
   }
 
   /** The number of processor cores that the nodes share. */
@@ -248,7 +258,8 @@ class ContainerFleet implements DockerFleet {
   async #survey() {
     const { infos, networks, ...others } = await this.#find();
     const present = await readNodes(this.engine, infos);
-    const founders = Math.max(0, ...infos.map((info) => Number(info.Labels[labels.expect] ?? 0)));
+    const expected = infos.map((info) => Number(info.Labels[labels.expect] ?? 0));
+    const founders = this.#options.share?.founders ?? Math.max(0, ...expected);
     const used = Number(infos[0]?.Labels[labels.portFirst] ?? 0);
     const { portFirst } = this.#options;
     if (used !== 0 && portFirst !== undefined && portFirst !== used) {
@@ -279,7 +290,7 @@ class ContainerFleet implements DockerFleet {
     const { number, image, programs, settings, container } = node;
     const { present, founders, volumes } = await this.#survey();
     const hostSettings = await this.#options.home.hostSettings();
-    const address = await findAdminAddress(this.engine);
+    const address = await this.#adminAddress();
     const { apiCertificate, ...keys } = await this.#secrets(present, []);
     const before = present.filter((one) => one.number === number);
     const moved = before.filter((one) => one.joinAddress === undefined).map((one) => one.number);
@@ -384,7 +395,7 @@ class ContainerFleet implements DockerFleet {
       (other) => other !== number && isThere(other),
     );
     const { programs } = plan;
-    const own = { cluster: this.name, number, join, home: this.#options.home.directory };
+    const own = { cluster: this.name, number, join, home: this.#options.home.directory, share: this.#options.share };
     const founds = { expect: number <= expect ? expect : 0 };
     const hasAgentVariables = secrets.agentVariables !== undefined;
     const hasOtlpHeaders = secrets.otlpHeaders !== undefined;

@@ -51,12 +51,13 @@ export async function readDockerConfig(env: Variables = process.env): Promise<Re
 
 /**
  * Finds the engine that `docker ps` would use: DOCKER_HOST, else the context that DOCKER_CONTEXT names, else the
- * current context of the Docker command line, else the engine of this machine. Throws `EndpointError`.
+ * current context of the Docker command line, else the engine of this machine. Throws `EndpointError`. `source`: where
+ * the value of DOCKER_HOST came from, for messages.
  */
-export async function findEndpoint(env: Variables = process.env): Promise<Endpoint> {
-  if (env['DOCKER_HOST']) return fromVariables(env, env['DOCKER_HOST']);
+export async function findEndpoint(env: Variables = process.env, source = 'DOCKER_HOST'): Promise<Endpoint> {
+  if (env['DOCKER_HOST']) return fromVariables(env, env['DOCKER_HOST'], source);
   const context = env['DOCKER_CONTEXT'] || (await currentContext(env));
-  return context === defaultContext ? fromVariables(env, undefined) : fromContext(context, env);
+  return context === defaultContext ? fromVariables(env, undefined, 'default') : fromContext(context, env);
 }
 
 /** Returns the context that `docker context use` has chosen. */
@@ -75,9 +76,8 @@ export async function findEngineChoice(env: Variables = process.env): Promise<En
   return (await currentContext(env)) === defaultContext ? undefined : 'docker context use';
 }
 
-async function fromVariables(env: Variables, given: string | undefined): Promise<Endpoint> {
+async function fromVariables(env: Variables, given: string | undefined, source: string): Promise<Endpoint> {
   const verify = Boolean(env['DOCKER_TLS_VERIFY']);
-  const source = given === undefined ? 'default' : 'DOCKER_HOST';
   const wantsTls = verify || Boolean(env['DOCKER_TLS']);
   const host = given === undefined ? machineHost(wantsTls) : readHost(given, source);
   const endpoint = { host, source, setting: `DOCKER_HOST=${host}` };

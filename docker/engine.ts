@@ -75,15 +75,16 @@ export class EngineUnreachable extends FleetError {
 
 /**
  * Connects to the engine that the Docker command line would use (`findEndpoint`), with an API version that both
- * support. Throws `EngineUnreachable`, after `withinMs` at the latest.
+ * support. Throws `EngineUnreachable`, after `withinMs` at the latest. `source`: see `findEndpoint`.
  */
 export async function connectEngine(
   env: Readonly<Record<string, string | undefined>> = process.env,
   withinMs?: number,
+  source?: string,
 ): Promise<Engine> {
   let endpoint: Endpoint | undefined;
   try {
-    endpoint = await findEndpoint(env);
+    endpoint = await findEndpoint(env, source);
     const connection = connectionTo(endpoint);
     const scheme = endpoint.host.slice(0, endpoint.host.indexOf(':')) as keyof typeof answerWithinMs;
     return new Engine(endpoint, connection, await negotiate(connection, withinMs ?? answerWithinMs[scheme]));

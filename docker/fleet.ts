@@ -13,7 +13,8 @@ export type OnProgress = (progress: Progress) => void;
 /** Whether the node with this admin address passes one of its health checks. */
 export type HealthCheck = (admin: string, check: 'live' | 'ready') => Promise<boolean>;
 
-export type NodeState = 'created' | 'running' | 'paused' | 'exited';
+/** `unknown`: the node's engine, one of several, cannot be reached. */
+export type NodeState = 'created' | 'running' | 'paused' | 'exited' | 'unknown';
 
 /**
  * Largest number of nodes that found a cluster, which needs all of them at the same moment; other nodes join one by

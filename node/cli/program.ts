@@ -43,7 +43,14 @@ import { registerNodesWait } from './commands/upgrade/nodes-wait.ts';
 import { registerUpgradeNodes } from './commands/upgrade/upgrade-nodes.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
-import { allowPauseOption, joinAddressOf, upTimeoutS, withFleetOptions } from './options/fleet-options.ts';
+import {
+  allowPauseOption,
+  forgetHostOption,
+  joinAddressOf,
+  upTimeoutS,
+  withEngine,
+  withFleetOptions,
+} from './options/fleet-options.ts';
 import { addTrustOptions } from './options/trust-options.ts';
 import { whole } from './options/whole-number.ts';
 import { onInterrupt } from './output/interrupt.ts';
@@ -70,6 +77,7 @@ const upExamples = `
 Examples:
   conclave up 5
   conclave up 3 --join-address host-1.example:7000
+  conclave up 5 --host ssh://ops@host-1 --host tcp://host-2:2376 --https
   CONCLAVE_LOG_LEVEL=debug conclave up 5 --rolling
   conclave up 5 --docker --interpreters node=/usr/local/bin/node
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1
@@ -187,7 +195,9 @@ function registerFleetCommands(program: Command, session: Session): void {
       '--join-address <host:port>',
       'where other hosts reach the first node; the others get the next ports',
       joinAddressOf,
-    );
+    )
+    .option('--host <engine>', 'a Docker engine for the nodes, as ssh://… or tcp://…; repeat it for each', withEngine)
+    .addOption(forgetHostOption());
   withFleetOptions(upCommand)
     .option('--rolling', 'give running nodes these settings too, by restarting one after the other')
     .addOption(allowPauseOption())
@@ -200,9 +210,10 @@ function registerFleetCommands(program: Command, session: Session): void {
   program
     .command('down')
     .description('remove a cluster that "up" started, with all its data')
-    .action(async () => {
+    .addOption(forgetHostOption())
+    .action(async ({ forgetHost }: Pick<UpOptions, 'forgetHost'>) => {
       const { name, json } = session.globals;
-      session.exitCode = await down({ name, json }, console);
+      session.exitCode = await down({ name, json, forgetHost }, console);
     });
   program
     .command('kill')

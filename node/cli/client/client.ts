@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
+import { adminUrlsIn, readLayout } from '../../../docker/engines/layout.ts';
 import type { ErrorBody } from '../../core/model/errors.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { openFleet } from '../local-cluster/fleet.ts';
@@ -132,8 +133,11 @@ export class Client {
     const givenToken = token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
     const bearer = givenToken === undefined ? await signer(openHome(homeDirectory(name))) : readToken(givenToken);
     const times = timeout === undefined ? {} : { giveUpAfterMs: timeout * 1_000 };
-    await trustHome(homeDirectory(name));
+    const isHttps = (await trustHome(homeDirectory(name))) !== undefined;
     if (addresses !== undefined) return new Client(addresses, bearer, times, checkAddresses);
+    // A connection to each of several engines would slow every command, most of all while one of them is down.
+    const remembered = adminUrlsIn(await readLayout(homeDirectory(name)), isHttps);
+    if (remembered.length > 0) return new Client(remembered, bearer, times);
     const { fleet } = await openFleet({ name });
     const nodes = await fleet.list();
     const running = nodes.filter(({ state }) => state === 'running');

@@ -1,5 +1,6 @@
 import { checkWatchedNetworks } from '../../../docker/agent-programs.ts';
 import type { PullPolicy } from '../../../docker/base-image.ts';
+import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import { FleetError, type FleetNode, type JoinAddress, type OnProgress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
 import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
@@ -23,6 +24,8 @@ export interface ClusterOptions {
   processes?: boolean | undefined;
   /** Force Docker. */
   docker?: boolean | undefined;
+  /** Engines of the cluster that are gone for good. */
+  forgetHost?: string[] | undefined;
   /** Print the result as one JSON object. */
   json?: boolean | undefined;
   /** State directory in place of the one in the working directory, for programs. */
@@ -32,6 +35,8 @@ export interface ClusterOptions {
 }
 
 export interface UpOptions extends ClusterOptions {
+  /** Docker engines over which the nodes are spread. */
+  host?: GivenEngine[] | undefined;
   /** Admin port of the first node. */
   port?: number | undefined;
   /** Where other hosts reach the first node; the other nodes get the ports that follow. */
@@ -69,11 +74,11 @@ export const clusterNameDefault = 'conclave';
 
 /** Converts the options to those of `openFleet`. Throws `FleetError` when both kinds are forced. */
 export function fleetOptions(options: ClusterOptions): FleetOptions {
-  const { name = clusterNameDefault, processes, docker, home, distDirectory } = options;
+  const { name = clusterNameDefault, processes, docker, home, distDirectory, forgetHost } = options;
   if (processes && docker) {
     throw new FleetError('"--docker" and "--processes" exclude each other. Nothing was changed. Give one of them.');
   }
-  return { name, kind: processes ? 'processes' : docker ? 'docker' : undefined, home, distDirectory };
+  return { name, kind: processes ? 'processes' : docker ? 'docker' : undefined, home, distDirectory, forgetHost };
 }
 
 /** `conclave up <count>`: starts a cluster of `count` nodes on this machine. Returns the exit code. */
@@ -148,9 +153,9 @@ async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: 
 }
 
 async function chooseFleet(options: UpOptions, console: Console): Promise<ChosenFleet> {
-  await checkWatchedNetworks(options.discover ?? []);
   const chosen = await openFleet({
     ...fleetOptions(options),
+    hosts: options.host,
     portFirst: options.port,
     base: options.base,
     pull: options.pull,
@@ -165,6 +170,13 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
       siteAddress: options.siteAddress,
     },
   });
+  if (!('adminHosts' in chosen.fleet)) await checkWatchedNetworks(options.discover ?? []);
+  else if (options.joinAddress !== undefined) {
+    throw new FleetError(
+      'Each engine of "--host" has a join address of its own. Nothing was changed. Leave "--join-address" out, or give it ' +
+        'as in "--host ssh://host-1,address=10.0.0.5:7000".',
+    );
+  }
   if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);
   return chosen;
 }

@@ -79,6 +79,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     const status = await waitForMembers(options);
     founded = true;
     const nodes = await fleet.list();
+    checkAllKnown(fleet, nodes);
     notices.push(...nodes.filter(isRemoved).map(({ name }) => removedText(fleet, name, nodes.length)));
     return {
       nodes: nodes.filter((node) => !isRemoved(node)),
@@ -95,6 +96,18 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     }
     await release();
   }
+}
+
+/** Throws `FleetError` when an engine of the cluster is away: `up` has done what it could, but not all that was asked. */
+function checkAllKnown(fleet: Fleet, nodes: readonly FleetNode[]): void {
+  const unknown = nodes.filter(({ state }) => state === 'unknown').map(({ name }) => name);
+  if (unknown.length === 0) return;
+  throw new FleetError(
+    `The engine of ${unknown.join(', ')} cannot be reached. All other nodes run, and are members. Start that engine. If it ` +
+      `is gone for good, remove its nodes with "conclave nodes remove <node> --name ${fleet.name}", and run this again with ` +
+      '"--forget-host".',
+    69,
+  );
 }
 
 const removedText = (fleet: Fleet, name: string, count: number): string =>
@@ -157,7 +170,9 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { 
   const deadline = performance.now() + timeoutMs;
   // A node that was off when it was removed learns that only now, and ends.
   const staying = async (): Promise<FleetNode[]> =>
-    (await fleet.list()).filter((node) => !isRemoved(node) && (options.only ?? node.name) === node.name);
+    (await fleet.list()).filter(
+      (node) => !isRemoved(node) && node.state !== 'unknown' && (options.only ?? node.name) === node.name,
+    );
   let nodes = await staying();
   let checkFleetAt = performance.now() + fleetPollMs;
   let lastText = '';

@@ -5,9 +5,12 @@ import type { PullPolicy } from '../../../docker/base-image.ts';
 import { createDockerFleet, type DockerFleet } from '../../../docker/docker-fleet.ts';
 import { type EngineChoice, findEngineChoice } from '../../../docker/endpoint.ts';
 import { connectEngine, EngineUnreachable } from '../../../docker/engine.ts';
+import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
+import { type Layout, readLayout } from '../../../docker/engines/layout.ts';
+import { openSpreadFleet, type SpreadFleet } from '../../../docker/engines/spread-fleet.ts';
 import { type Fleet, FleetError } from '../../../docker/fleet.ts';
 import { type Home, type HomeNote, homeDirectory, openHome } from './home.ts';
-import { trustHome } from './home-certificate.ts';
+import { hasCertificate, trustHome } from './home-certificate.ts';
 import { packageDirectory } from './package-directory.ts';
 import { createProcessFleet } from './process-fleet.ts';
 
@@ -38,10 +41,14 @@ export interface FleetOptions {
   programs?: AgentPrograms;
   /** Whether existing nodes get the settings afterwards, one after the other. */
   isRolling?: boolean | undefined;
+  /** Docker engines in place of the one that `docker` uses, or beside those that the cluster has. */
+  hosts?: readonly GivenEngine[] | undefined;
+  /** Engines of the cluster that are gone for good. */
+  forgetHost?: readonly string[] | undefined;
 }
 
 export interface ChosenFleet {
-  fleet: Fleet | DockerFleet;
+  fleet: Fleet | DockerFleet | SpreadFleet;
   home: Home;
   /** Line for the user when the choice may be unexpected. */
   notice: string | undefined;
@@ -74,6 +81,13 @@ export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
         `Leave "--${kind}" out, or choose another cluster name with "--name".`,
     );
   }
+  const layout = await readLayout(home.directory);
+  if (layout !== undefined || options.hosts !== undefined || options.forgetHost !== undefined) {
+    checkMaySpread(options, layout, used !== undefined);
+    const isHttps = hasCertificate(home.directory);
+    const fleet = await openSpreadFleet({ ...options, home, distDirectory, dockerfile, isHttps }, layout);
+    return { fleet, home, notice: fleet.awayText };
+  }
   const processes = (): Fleet => {
     if (base === undefined) return createProcessFleet({ name, home, distDirectory, portFirst, programs, isRolling });
     throw new FleetError(
@@ -95,6 +109,17 @@ export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
     const notice = `No Docker engine in reach: the nodes run as processes of this machine (${error.reason}).`;
     return { fleet: processes(), home, notice };
   }
+}
+
+/** Throws `FleetError` unless the cluster is new, or was started with `--host`. */
+function checkMaySpread({ name, kind, hosts }: FleetOptions, layout: Layout | undefined, exists: boolean): void {
+  if (kind === 'processes')
+    throw new FleetError('"--host" and "--processes" exclude each other. Nothing was changed. Give one of them.');
+  if (layout !== undefined || (hosts !== undefined && !exists)) return;
+  throw new FleetError(
+    `Cluster "${name}" was not started with "--host", so its engines cannot be changed. Nothing was changed. Choose another ` +
+      'cluster name with "--name", or add machines with "conclave invite".',
+  );
 }
 
 /**

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import type { JoinAddress } from '../../../docker/fleet.ts';
 import { joinAddressText, joinPortDefault } from '../../../docker/join-address.ts';
 import { withNetworks } from './networks.ts';
@@ -44,6 +45,18 @@ function siteAddressOf(text: string): string {
   if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= 65_535) return String(Number(text));
   throw new InvalidArgumentError('Give a port, or a host and a port, such as 7100 or host-1.example:7100.');
 }
+
+/** Adds an engine, written as `<address of the engine>[,address=<host[:port]>]`, to those before it. */
+export function withEngine(text: string, before: readonly GivenEngine[] = []): GivenEngine[] {
+  const [, host, address] = /^((?:ssh|tcp|unix):\/\/[^,\s]*)(?:,address=(.*))?$/.exec(text) ?? [];
+  if (host === undefined)
+    throw new InvalidArgumentError('Give an engine such as ssh://user@host-1, or tcp://host-2:2376,address=10.0.0.12.');
+  if (before.some((other) => other.host === host)) throw new InvalidArgumentError('Give each engine once.');
+  return [...before, { host, address: address === undefined ? undefined : joinAddressOf(address) }];
+}
+
+export const forgetHostOption = (): Option =>
+  new Option('--forget-host <engine...>', 'go on without an engine of "--host" that is gone for good');
 
 /** Adds the options that say what nodes run in, which `up` and `join` share. */
 export function withFleetOptions(command: Command): Command {

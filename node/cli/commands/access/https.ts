@@ -39,7 +39,8 @@ export async function withHttps<T>(
   }
   if (hasCertificate(home.directory)) return start();
   const { makeSelfSigned } = await loadBundle<typeof SelfSigned>('self-signed.mjs');
-  const published = 'engine' in fleet ? [(await findAdminAddress(fleet.engine)).host] : [];
+  const spread = 'adminHosts' in fleet ? fleet.adminHosts : [];
+  const published = 'engine' in fleet ? [(await findAdminAddress(fleet.engine)).host] : spread;
   await writeCertificate(
     home.directory,
     await makeSelfSigned([hostname(), ...(joinAddress ? [joinAddress.host] : []), ...published]),

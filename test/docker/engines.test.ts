@@ -1,0 +1,146 @@
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { isPortTaken } from '../../docker/host-port.ts';
+import { KeptPrograms } from '../../docker/upgrade/kept-programs.ts';
+import { type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
+import { openHome } from '../../node/cli/local-cluster/home.ts';
+import { withEngine } from '../../node/cli/options/fleet-options.ts';
+import { EngineImitation } from './engine-imitation.ts';
+import { freePortRange, makeStandIn, type StandIn } from './stand-in.ts';
+
+let standIn: StandIn;
+let engines: [EngineImitation, EngineImitation];
+let hosts: NonNullable<FleetOptions['hosts']>;
+let portFirst: number;
+
+const homeOf = (): string => join(standIn.directory, 'home');
+const open = (options: Partial<FleetOptions> = {}) =>
+  openFleet({ ...standIn, name: 'c', home: homeOf(), portFirst, base: 'any:1', pull: 'never', ...options });
+const up = async (count: number, options: Partial<FleetOptions> = {}) => (await open(options)).fleet.up(count);
+const nodesOn = (engine: EngineImitation): string[] =>
+  [...engine.containers.values()].map(({ config }) => config.Labels?.['conclave.node'] ?? '').sort();
+
+function variablesOf(node: string): Record<string, string> {
+  const all = engines.flatMap(({ containers }) => [...containers.values()]);
+  const lines = all.find(({ name }) => name.endsWith(node))?.config['Env'] as string[];
+  return Object.fromEntries(lines.map((line) => line.split(/=(.*)/s).slice(0, 2)));
+}
+
+beforeEach(async () => {
+  standIn = await makeStandIn();
+  portFirst = await freePortRange(5, isPortTaken);
+  const port = await freePortRange(5, isPortTaken);
+  engines = [new EngineImitation({ info: { ID: 'a' } }), new EngineImitation({ info: { ID: 'b' } })];
+  hosts = await Promise.all(
+    engines.map(async (engine, at) => {
+      engine.addImage('any:1');
+      const host = await engine.listen(join(standIn.directory, `${at}.sock`));
+      return { host, address: { host: `machine-${at}.test`, port } };
+    }),
+  );
+});
+afterEach(async () => {
+  await Promise.all(engines.map((engine) => engine.close()));
+  await standIn.remove();
+});
+
+describe('a cluster on several engines', () => {
+  it('nodes are spread, and find those of the other engine at its published ports', async () => {
+    expect((await up(3, { hosts })).created).toEqual(['node-1', 'node-2', 'node-3']);
+    expect(engines.map(nodesOn)).toEqual([['node-1', 'node-3'], ['node-2']]);
+    const port = hosts[0]?.address?.port ?? 0;
+    expect(variablesOf('node-3')).toMatchObject({
+      CONCLAVE_EXPECT: '3',
+      CONCLAVE_MACHINE: 'machine-0.test',
+      CONCLAVE_ANNOUNCE: `/dns4/node-3.c/tcp/7000,/dns4/machine-0.test/tcp/${port + 2}`,
+      CONCLAVE_JOIN: `/dns4/node-1.c/tcp/7000,/dns4/machine-1.test/tcp/${port + 1}`,
+    });
+    expect((await up(4)).created).toEqual(['node-4']);
+    expect(variablesOf('node-4')).toMatchObject({ CONCLAVE_EXPECT: '0', CONCLAVE_MACHINE: 'machine-1.test' });
+    await (await open()).fleet.down();
+    expect([engines.flatMap(({ names }) => names), existsSync(homeOf())]).toEqual([[], false]);
+  });
+
+  it('an engine that is away is named, gets no node, and keeps the state directory from being removed', async () => {
+    await up(2, { hosts });
+    await engines[1].close();
+    const { fleet, notice } = await open();
+    const named = /engine of node-2 cannot be reached: .*1\.sock/;
+    expect(notice).toMatch(named);
+    expect((await fleet.up(3)).nodes.map(({ state }) => state)).toEqual(['running', 'unknown', 'running']);
+    for (const refused of [() => fleet.kill('node-2'), () => fleet.replacer.setups(), () => fleet.down()])
+      await expect(refused()).rejects.toMatchObject({ exitCode: 69, message: expect.stringMatching(named) });
+    expect([engines[0].names, existsSync(join(homeOf(), 'secrets'))]).toEqual([[], true]);
+    await expect(open({ forgetHost: [hosts[0]?.host ?? ''] })).rejects.toThrow(/is none\. Nothing was changed/);
+    await (await open({ forgetHost: [hosts[1]?.host ?? ''] })).fleet.down();
+    expect(existsSync(homeOf())).toBe(false);
+  });
+
+  it('a failure on one engine leaves nothing of a new cluster, and no trace of a further node', async () => {
+    const refuse = ({ path }: { path: string }) =>
+      path.endsWith('/start') ? { status: 500, message: 'no' } : undefined;
+    engines[1].settings.refuse = refuse;
+    await expect(up(3, { hosts })).rejects.toThrow(/On unix:.*1\.sock: Docker refused/);
+    expect([engines.flatMap(({ names }) => names), existsSync(homeOf())]).toEqual([[], false]);
+    engines[1].settings.refuse = undefined;
+    await up(3, { hosts });
+    engines[1].settings.refuse = refuse;
+    await expect(up(4)).rejects.toThrow(/The nodes that run were left alone/);
+    expect((await up(3)).nodes).toHaveLength(3);
+  });
+
+  it('engines that cannot make one cluster are refused before anything is changed', async () => {
+    const [first, second] = hosts as [(typeof hosts)[0], (typeof hosts)[0]];
+    await expect(open({ hosts: [first, { ...second, host: 'unix:///none.sock' }] })).rejects.toThrow(
+      /none\.sock \(--host\)/,
+    );
+    await expect(open({ hosts: [{ host: first.host }] })).rejects.toThrow(/,address=10/);
+    await expect(open({ hosts: [first, { ...second, address: first.address }] })).rejects.toThrow(/same machine/);
+    await expect(open({ hosts, kind: 'processes' })).rejects.toThrow(/exclude each other/);
+    await up(2, { hosts, home: join(standIn.directory, 'other') });
+    await expect(up(2, { hosts })).rejects.toThrow(/nodes of another cluster "c"/);
+    expect([engines.flatMap(nodesOn), existsSync(homeOf())]).toEqual([['node-1', 'node-2'], false]);
+    await openHome(homeOf()).writeNote({ kind: 'docker', name: 'c' });
+    await expect(open({ hosts })).rejects.toThrow(/was not started with "--host"/);
+    await writeFile(join(homeOf(), 'engines.json'), '{"version":2}');
+    await expect(open()).rejects.toThrow(/it has version 2/);
+  });
+
+  it.each(['host-1', 'ssh://host-1,port=1', 'tcp://host-1,address=0.0.0.0'])('"--host %s" is wrong usage', (text) => {
+    expect(() => withEngine(text)).toThrow(/^Give /);
+  });
+});
+
+describe('"--pull never"', () => {
+  const expectNoPull = (): void =>
+    expect(
+      engines.flatMap(({ asked }) => asked).filter(({ query }) => query.has('fromImage') || query.has('pull')),
+    ).toEqual([]);
+
+  it('no engine of several pulls a base that it lacks, and no node starts', async () => {
+    engines[1].images.clear();
+    await expect(up(2, { hosts })).rejects.toThrow(/1\.sock.*"--pull never" keeps it from being pulled/);
+    expect(engines.flatMap(nodesOn)).toEqual([]);
+    expectNoPull();
+  });
+
+  it('an upgrade does not pull another base', async () => {
+    await up(2, { hosts });
+    const container = { base: 'other:1', secrets: {}, expect: 2, portFirst };
+    const setup = {
+      name: 'node-2',
+      number: 2,
+      build: 'a'.repeat(12),
+      programs: {},
+      settings: {},
+      https: false,
+      lacking: [],
+      container,
+    };
+    await new KeptPrograms(homeOf()).add(setup.build, async (placeOf) => writeFile(await placeOf('node.mjs'), ''));
+    await expect((await open()).fleet.replacer.prepare(setup, () => {})).rejects.toThrow(/"--pull never" keeps it/);
+    expectNoPull();
+  });
+});
