@@ -9,7 +9,7 @@ const words = (...numbers: number[]): Buffer => Buffer.from(numbers.flatMap((one
 const nameBytes = (name: string): Buffer =>
   Buffer.concat([...name.split('.'), ''].map((label) => Buffer.from([label.length, ...Buffer.from(label)])));
 
-/** A DNS server on the loopback interface with A and SRV records (RFC 1035, RFC 2782), until the end of the test. */
+/** A DNS server, by default on loopback, with A and SRV records (RFC 1035, RFC 2782), until the end of the test. */
 export class DnsServer {
   readonly addresses = new Map<string, string[]>();
   readonly services = new Map<string, { name: string; port: number }[]>();
@@ -18,12 +18,12 @@ export class DnsServer {
   /** `ip:port` */
   address = '';
 
-  static async start(): Promise<DnsServer> {
+  static async start(host = '127.0.0.1', port = 0): Promise<DnsServer> {
     const server = new DnsServer();
     const socket = createSocket('udp4', (query, from) => socket.send(server.#answer(query), from.port, from.address));
-    await new Promise<void>((bound) => socket.bind(0, '127.0.0.1', bound));
+    await new Promise<void>((bound) => socket.bind(port, host, bound));
     onTestFinished(() => void socket.close());
-    server.address = `127.0.0.1:${socket.address().port}`;
+    server.address = `${host}:${socket.address().port}`;
     return server;
   }
 

@@ -84,6 +84,10 @@ export class Machine {
     return ['nsenter', `--net=/run/netns/${this.namespace}`];
   }
 
+  get isOn(): boolean {
+    return this.#daemon?.exitCode === null && this.#daemon.signalCode === null;
+  }
+
   async boot(): Promise<void> {
     const at = (file: string): string => join(this.directory, file);
     const settings = {

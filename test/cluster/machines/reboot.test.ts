@@ -7,8 +7,10 @@ test.skipIf(!canHaveLab())(
     const [machine] = (await openLab(1)).machines as [Machine];
     await machine.boot();
     const conclave = (words: string) => outputOf(machine.conclave(`${words} --timeout 240`));
-    const inspect = async (number: number) => (await machine.engine()).getContainer(`conclave-node-${number}`).inspect();
-    const count = async () => JSON.parse(await conclave(`task trading-1 '{"symbol":"A","price":1}' --json`)).result.count;
+    const inspect = async (number: number) =>
+      (await machine.engine()).getContainer(`conclave-node-${number}`).inspect();
+    const count = async () =>
+      JSON.parse(await conclave(`task trading-1 '{"symbol":"A","price":1}' --json`)).result.count;
     const active = async (): Promise<string[]> => {
       const { nodes } = JSON.parse(await conclave('nodes --json')) as { nodes: { name: string; status: string }[] };
       return nodes.flatMap(({ name, status }) => (status === 'active' ? [name] : []));
@@ -39,8 +41,10 @@ test.skipIf(!canHaveLab())(
       expect((await inspect(4)).State).toMatchObject({ Running: false, ExitCode: 137 });
     }
     await expect.poll(async () => (await inspect(2)).State.Health?.Status, patience).toBe('healthy');
-    const held = await inspect(5);
-    expect([held.RestartCount, held.State.Health?.Status]).toEqual([1, expect.not.stringMatching(/^healthy/)]);
+    await expect.poll(() => conclave('logs node-5 --lines 3'), patience).toMatch(/stays down with exit code 67.*\n$/);
+    expect((await inspect(5)).RestartCount).toBeLessThanOrEqual(1);
+    const hasFailedCheck = async () => (await inspect(5)).State.Health?.FailingStreak;
+    await expect.poll(hasFailedCheck, patience).toBeGreaterThan(0);
 
     await conclave('down');
     const engine = await machine.engine();
