@@ -70,10 +70,10 @@ test.skipIf(!canHaveLab('sshd', 'ssh'))(
       ['node-5'],
     ]);
     await conclave('deploy examples/trading --count 5');
-    const { nodes, agents } = await status();
+    const { nodes } = await status();
     const machineOf = (node: string) => nodes.find(({ id }) => id === node)?.machine;
-    for (const { holders } of agents)
-      expect(holders.map(machineOf).sort()).toEqual(machines.map(({ address }) => address));
+    const spread = async () => (await status()).agents.map(({ holders }) => holders.map(machineOf).sort());
+    await expect.poll(spread, patience).toEqual(Array(5).fill(machines.map(({ address }) => address)));
 
     const endLoad = startLoad(`http://${third.address}:8004`, (await conclave('token')).trim(), [
       'trading-1',
