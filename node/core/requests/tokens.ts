@@ -2,6 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Done, OperationOf } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { logVersionFor } from '../model/settings.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import type { Operator } from './operator.ts';
 
@@ -25,6 +26,8 @@ export function revokeToken(
   by: Serial,
   done: Done<'revokeToken'>,
 ): void {
+  // Such a cluster lists no tokens, and its older nodes would not understand the command.
+  if (decisions.state.logVersion < logVersionFor.tokens) return done(refusal(errors.tokenUnknown({ token })));
   decisions.propose({ kind: 'tokenRevoke', token, revokedBy, by }, (result) =>
     done(result.ok ? { ok: true, result: tokensIn(decisions.state, token) } : result),
   );

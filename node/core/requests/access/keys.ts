@@ -5,7 +5,8 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { KeyRotation } from '../../membership/key-rotation.ts';
 import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
 import { type ErrorBody, errors, refusal } from '../../model/errors.ts';
-import { holdersBelow, withFileKeys } from '../../state-machine/access/key-apply.ts';
+import { logVersionFor } from '../../model/settings.ts';
+import { holdersBelow, neverRotatedText, withFileKeys } from '../../state-machine/access/key-apply.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import type { Operator } from '../operator.ts';
 
@@ -72,5 +73,8 @@ export function retireKeys(
   by: Serial,
   done: Done<'retireKeys'>,
 ): void {
+  // Such a cluster has never rotated a key, and its older nodes would not understand the command.
+  if (at.decisions.state.logVersion < logVersionFor.access)
+    return done(refusal(errors.commandInvalid({ reason: neverRotatedText(kind) })));
   propose(at, { kind: 'keysRetire', keys: kind, inUse: at.keys.inUse.verifying }, by, done);
 }

@@ -143,7 +143,7 @@ export const keyAppliers = {
   keysRetire(state: ClusterState, { keys: kind, inUse }: Of<'keysRetire'>): Applied {
     const { keys } = state;
     const newest = keys[kind].at(-1);
-    if (newest === undefined) return refuse(`the ${kind} key was never rotated. Run "conclave keys rotate ${kind}"`);
+    if (newest === undefined) return refuse(neverRotatedText(kind));
     const { generation } = newest;
     const revision = keys.revision + 1;
     if (kind === 'network') {
@@ -174,3 +174,6 @@ export const keyAppliers = {
     return accepted('keysConfirmed', text, { behind });
   },
 };
+
+export const neverRotatedText = (kind: string): string =>
+  `the ${kind} key was never rotated. Run "conclave keys rotate ${kind}"`;
