@@ -9,6 +9,7 @@ import { checkPublicKeys } from './api/bearer.ts';
 import type { earlierApi } from './api/earlier/earlier-api.ts';
 import type { Extension } from './api/earlier/extension.ts';
 import { reportJson } from './api/json/views.ts';
+import { answerLastRequests } from './api/last-requests.ts';
 import { serveCall } from './api/routes/hub/serve-call.ts';
 import type { makeSelfSigned } from './api/self-signed.ts';
 import { createServer } from './api/server.ts';
@@ -380,6 +381,7 @@ function createHost(
       if (report.kind === 'stopUndone') {
         clearTimeout(lastMoment);
         goneByMs = undefined;
+        if (!server.server.listening) server.server.listen(environment.adminPort, environment.adminHost);
       }
       logReport(report, log);
     },
@@ -545,6 +547,13 @@ function openServer(
   });
 }
 
+/** A node that is drained already leaves at once, so it first answers the requests that it has passed on to others. */
+function dispatchStop(host: LiveHost): void {
+  const stop = (): void => host.dispatch({ type: 'stop' });
+  if (host.node?.isDrained() !== true || !server.server.listening) return stop();
+  void answerLastRequests(server.server, () => host.openRequestCount).then(stop);
+}
+
 async function run(environment: Environment, log: Logger): Promise<void> {
   let leave = (): void => {
     log.info({ code: 0 }, 'asked to stop before it had started: ending');
@@ -596,7 +605,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   server = await openServer(environment, parts, host, reports, log);
   leave = () => {
     goneByMs ??= performance.now() + goneWithinMs + extraStopMs(environment.stopTimeoutS);
-    host.dispatch({ type: 'stop' });
+    dispatchStop(host);
     clearTimeout(lastMoment);
     lastMoment = setTimeout(() => {
       host.announceEnd(0, 'it was asked to stop, and its drain was not done in time');

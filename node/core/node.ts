@@ -289,6 +289,11 @@ export class Node {
     return { ready: reason === '', reason };
   }
 
+  /** Whether nothing is left on this node that others need or could take. */
+  isDrained(): boolean {
+    return this.#decisions.state.members.get(this.#context.self)?.drain?.done === true;
+  }
+
   /** What this node waits for before it can serve users; undefined when it waits for nothing. */
   waitsFor(): string | undefined {
     return this.#cluster === '' ? this.#founding.waitsFor() : this.#membership.awaited();

@@ -238,6 +238,11 @@ export class LiveHost {
     }
   }
 
+  /** Number of operations that wait for their outcome. */
+  get openRequestCount(): number {
+    return this.#openRequests.size;
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#wakeTimer);
