@@ -1,4 +1,6 @@
 import { type Fleet, FleetError, type FleetNode, isRemoved, type OnProgress } from '../../../docker/fleet.ts';
+import { readProgram } from '../../../docker/program.ts';
+import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import type { planJson } from '../../api/json/plan-json.ts';
 import { readToken } from '../client/access.ts';
@@ -11,10 +13,10 @@ import { forgetUnusedPrograms, noteInJournal, readJournal, type Step } from '../
 import { CallRefused } from '../output/command-error.ts';
 import { namesText } from '../output/program-text.ts';
 import { type Watch, watch } from './watch.ts';
-import { isOut, memberOf, type Status, whyNotThere, whyUnwell } from './wellness.ts';
+import { isOut, memberOf, type Status, wellnessCheck, whyNotThere } from './wellness.ts';
 
 /** A cluster that is not well within this time is not only between two reports. */
-const checkWithinMs = 10_000;
+const checkWithinMs = 20_000;
 /** With `allowPause`, a drain that moves nothing for this long has moved all that it can. */
 const stallMs = 3_000;
 const votersMin = 3;
@@ -53,6 +55,12 @@ export interface Goal {
 /** Thrown when a rolling change has stopped on its way. The message has the state of the cluster. */
 export class RollStopped extends FleetError {}
 
+/** Whether a node runs a build from before nodes told theirs. Its program has to be kept, if that is possible. */
+export async function isEarly(home: Home, { build }: NodeSetup): Promise<boolean> {
+  if (build === undefined) return true;
+  return (await readProgram(new KeptPrograms(home.directory).directoryOf(build))).formats === undefined;
+}
+
 /** Replaces the nodes of a fleet one after the other. The caller has the claim of the home. */
 export class Roll {
   readonly #options: RollOptions;
@@ -62,6 +70,7 @@ export class Roll {
   #step: Step | undefined;
   /** Agents that did not run before the first step. */
   #excused: ReadonlySet<string> | undefined;
+  #whyUnwell = this.#newCheck();
   #position = '';
 
   private constructor(options: RollOptions, token: string | (() => Promise<string>), setups: NodeSetup[], step?: Step) {
@@ -103,6 +112,10 @@ export class Roll {
     });
   }
 
+  #newCheck(): (status: Status) => string[] {
+    return wellnessCheck(({ id }) => this.#excused?.has(id) ?? true);
+  }
+
   #isResumed({ name }: NodeSetup): boolean {
     return this.#step?.before.name === name;
   }
@@ -121,8 +134,7 @@ export class Roll {
           `"conclave up ${Math.max(...this.setups.map(({ number }) => number))} --name ${fleet.name}" starts them.`,
       );
     }
-    const missing = (status: Status | undefined) =>
-      status && this.#step === undefined ? whyUnwell(status, isOut) : [];
+    const missing = (status: Status | undefined) => (status && this.#step === undefined ? this.#whyUnwell(status) : []);
     const seen = await this.#watch({ withinMs: Math.min(checkWithinMs, timeoutMs), missing });
     if (!seen.ok && this.#step !== undefined) return this.#inOrder(changes, undefined);
     if (!seen.ok) {
@@ -209,28 +221,35 @@ export class Roll {
   async #takeStep({ before, after }: Change, goal: Goal): Promise<Status> {
     const { fleet, home, allowPause } = this.#options;
     const { name } = before;
-    const isUp = await this.#isReady(name);
+    // The node of an interrupted step may be down, or may not have its container yet.
+    const isRunning = (await this.#nodeOf(name))?.state === 'running';
+    const isUp = this.#step === undefined || (isRunning && (await this.#whyNotBack(name)) === undefined);
     if (this.#step === undefined) {
       const status = await this.#untilWell('before its drain');
       this.#step = { before, wasDrained: Boolean(memberOf(status, name)?.drain) };
       await noteInJournal(home, { step: this.#step });
     }
     if (after !== before || !isUp) {
-      if (isUp) await this.#drain(name, goal);
+      const isDrained = isUp && (await this.#drain(name, goal));
       this.#tell('being replaced');
+      // Asked to stop, an early build answers the requests that it has passed on with an error. It has nothing else left,
+      // and clients whose connection closes ask another node, as they must while the port is closed.
+      if (isDrained && (await isEarly(home, before))) await fleet.kill(name);
       const failure = await fleet.replacer.replace(after).then(
         () => this.#whyNotBack(name),
         (error: Error) => `${name} could not be started: ${error.message}`,
       );
       if (failure !== undefined) throw await this.#putBack(failure);
     }
+    this.#whyUnwell = this.#newCheck();
     // Agents that only this node can take run again only when its drain is undone.
     if (!allowPause) await this.#untilWell('after its start');
     await this.#endStep();
     return this.#untilWell('after its start');
   }
 
-  async #drain(name: string, goal: Goal): Promise<void> {
+  /** Returns whether the drain is complete, which it need not be with `allowPause`. */
+  async #drain(name: string, goal: Goal): Promise<boolean> {
     const { allowPause, timeoutMs = timeoutMsDefault } = this.#options;
     await (await this.client()).post(`/nodes/${name}/drain`, {});
     this.#tell('being drained');
@@ -250,6 +269,7 @@ export class Roll {
       // Another node may have failed meanwhile, or the log may have got a new version.
       const status = await this.#untilWell('after its drain');
       await goal.check?.(status);
+      return drained.ok;
     } catch (error) {
       await this.#endStep().catch(() => {});
       throw error;
@@ -311,10 +331,9 @@ export class Roll {
 
   async #untilWell(when: string): Promise<Status> {
     const { timeoutMs = timeoutMsDefault } = this.#options;
-    const isExcused = ({ id }: { id: string }): boolean => this.#excused?.has(id) ?? true;
     const seen = await this.#watch({
       withinMs: timeoutMs,
-      missing: (status) => (status ? whyUnwell(status, isExcused) : []),
+      missing: (status) => (status ? this.#whyUnwell(status) : []),
     });
     if (seen.ok) return seen.status;
     throw new FleetError(

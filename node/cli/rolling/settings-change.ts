@@ -1,10 +1,8 @@
 import { FleetError } from '../../../docker/fleet.ts';
 import { hasOtherSettings } from '../../../docker/join-address.ts';
-import { readProgram } from '../../../docker/program.ts';
-import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import { lackedBy, type NodeSetup, withGiven } from '../../../docker/upgrade/node-setup.ts';
 import { claimHome } from '../local-cluster/home-claim.ts';
-import { type Change, type Goal, Roll, type RollOptions } from './roll.ts';
+import { type Change, type Goal, isEarly, Roll, type RollOptions } from './roll.ts';
 
 /** Gives all nodes the settings that the fleet was opened with, one after the other. Their programs stay. */
 export async function rollSettings(options: RollOptions & { https?: boolean | undefined }): Promise<void> {
@@ -36,10 +34,9 @@ export async function rollSettings(options: RollOptions & { https?: boolean | un
 /** Throws `FleetError` for a node of an early build, which would ignore the settings that came after it. */
 async function checkKnowsSettings({ before, after }: Change, { fleet, home }: RollOptions): Promise<void> {
   if (after === before) return;
-  const { name, build } = before;
-  const kept = new KeptPrograms(home.directory);
-  if (build !== undefined && !kept.has(build)) await fleet.replacer.keepProgram(name);
-  if (build !== undefined && (await readProgram(kept.directoryOf(build))).formats !== undefined) return;
+  const { name } = before;
+  if ((await fleet.list()).some((node) => node.name === name)) await fleet.replacer.keepProgram(name);
+  if (!(await isEarly(home, before))) return;
   throw new FleetError(
     `${name} runs an early build, which may not know these settings. No node was restarted. Run ` +
       `"conclave upgrade-nodes --name ${fleet.name}" first.`,

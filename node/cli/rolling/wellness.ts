@@ -30,8 +30,8 @@ export function whyNotThere(status: Status, node: string, build?: string): strin
 export const isOut = ({ status, stuck }: Agent): boolean =>
   status === 'pending' || status === 'crash_looping' || stuck !== null;
 
-function troubleOf(agent: Agent): string | undefined {
-  const { status, stuck, migration, failures } = agent;
+function troubleOf(agent: Agent, caughtUp: Set<string>): string | undefined {
+  const { id, epoch, status, stuck, migration, failures } = agent;
   if (stuck !== null) return 'most holders are missing for';
   if (status === 'crash_looping') return 'the code keeps failing in';
   if (status === 'pending') return 'no node takes';
@@ -39,19 +39,29 @@ function troubleOf(agent: Agent): string | undefined {
   if (migration !== null) return undefined;
   if (status === 'recovering') return 'the recovery is not over for';
   if (failures === null) return 'the leader has no report of the holders of';
-  return failures.caught_up < failures.holders ? 'a holder is away or behind for' : undefined;
+  if (failures.reachable < failures.holders) return 'a holder is away for';
+  if (failures.caught_up === failures.holders) caughtUp.add(`${id}/${epoch}`);
+  return caughtUp.has(`${id}/${epoch}`) ? undefined : 'a holder is behind for';
 }
 
 /**
- * Says why the cluster cannot bear the loss of a node now, by the leader's status; empty when it can. `isExcused`: agents
- * that may be out, because they were before.
+ * Returns the check for one wait. It says why the cluster cannot bear the loss of a node, by the leader's status; empty when
+ * it can. The holders of an agent have to catch up once during the wait: under load, those of some agent always lag for a
+ * moment. `isExcused`: agents that may be out, because they were before.
  */
-export function whyUnwell(status: Status, isExcused: (agent: Agent) => boolean): string[] {
+export function wellnessCheck(isExcused: (agent: Agent) => boolean): (status: Status) => string[] {
+  const caughtUp = new Set<string>();
+  return (status) => whyUnwell(status, isExcused, caughtUp);
+}
+
+function whyUnwell(status: Status, isExcused: (agent: Agent) => boolean, caughtUp: Set<string>): string[] {
   if (status.mode !== 'quorum' || status.leader === null) return ['there is no leader with a majority'];
   // A dead member without a vote matters only through the states that it held.
   const away = status.nodes.filter((node) => !isThere(node) && (node.voter || node.membership === 'alive'));
   const agents = status.agents.filter((agent) => !(isOut(agent) && isExcused(agent)));
-  const troubles = [...Map.groupBy(agents, troubleOf)].filter(([trouble]) => trouble !== undefined);
+  const troubles = [...Map.groupBy(agents, (agent) => troubleOf(agent, caughtUp))].filter(
+    ([trouble]) => trouble !== undefined,
+  );
   return [
     ...(away.length > 0 ? [`no answer comes from ${namesText(away.map(({ name }) => name))}`] : []),
     ...troubles.map(([trouble, own]) => `${trouble} ${namesText(own.map(({ id }) => id))}`),

@@ -14,7 +14,7 @@ import { FirstReleaseCluster, type Place } from './first-release-cluster.ts';
 const isSkipped = process.env['CI'] !== undefined || !(await hasFirstRelease());
 const title = 'fifty agents under load go from the first release to this one and back, and no task is refused or lost';
 
-/** Each node was empty before it stopped, so agents were away only for planned moves, and never for a recovery. */
+/** Each node was empty before its process ended, so agents were away only for planned moves, and never for a recovery. */
 async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: number): Promise<number> {
   const { events } = await cluster.conclave<{ events: ReportJson[] }>('events', '--since', `${since}`);
   const logged = events.filter(({ index }) => index > since);
@@ -22,7 +22,7 @@ async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: numbe
   const byNode = Map.groupBy(told, ({ details }) => details['node']);
   expect(byNode.size).toBe(5);
   for (const own of byNode.values())
-    expect(own.map(({ kind }) => kind).join(' ')).toMatch(/^(drainDone )+memberLeft( drainDone)?$/);
+    expect(own.map(({ kind }) => kind).join(' ')).toMatch(/^(drainDone )+member(Left|Dead)( drainDone)*$/);
   expect(logged.filter(({ text }) => /its host .*(died|left|started again|is gone)/.test(text))).toEqual([]);
   return Math.max(...logged.map(({ index }) => index));
 }

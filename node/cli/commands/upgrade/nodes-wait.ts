@@ -7,7 +7,7 @@ import { UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { printableLines } from '../../output/printable.ts';
 import { watch } from '../../rolling/watch.ts';
-import { memberOf, type Status, whyNotThere, whyUnwell } from '../../rolling/wellness.ts';
+import { memberOf, type Status, wellnessCheck, whyNotThere } from '../../rolling/wellness.ts';
 
 interface WaitOptions {
   build?: string;
@@ -44,13 +44,12 @@ export function registerNodesWait(nodes: Command, session: Session): void {
       session.withClient(async (client, { json, timeout = upTimeoutS }) => {
         if (build !== undefined && node === undefined)
           throw new UsageError('"--build" needs a node. Nothing was changed. Name the node that is to run it.');
+        const whyUnwell = wellnessCheck(({ status }) => ignoreFailing || status === 'pending');
         const missing = async (seen: Status | undefined): Promise<string[]> => {
           if (seen === undefined) return [];
           const status = build === undefined ? seen : await withPrograms(client, seen);
           const away = node === undefined ? undefined : whyNotThere(status, node, build);
-          return away === undefined
-            ? whyUnwell(status, (agent) => ignoreFailing || agent.status === 'pending')
-            : [away];
+          return away === undefined ? whyUnwell(status) : [away];
         };
         const onWaiting = (reasons: string): void => void session.console.err.write(`${printableLines(reasons)}\n`);
         const seen = await watch({ client: async () => client, withinMs: timeout * 1_000, missing, onWaiting });

@@ -1,0 +1,161 @@
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
+import { noteInJournal, restoreInterrupted } from '../../../node/cli/local-cluster/upgrade-journal.ts';
+import { type UpgradeOptions, upgradeNodes } from '../../../node/cli/rolling/program-change.ts';
+import { rollSettings } from '../../../node/cli/rolling/settings-change.ts';
+import { type Status, wellnessCheck } from '../../../node/cli/rolling/wellness.ts';
+import { ImitatedCluster } from './imitated-cluster.ts';
+
+let cluster: ImitatedCluster;
+let to: string;
+
+beforeEach(async () => {
+  cluster = await ImitatedCluster.open();
+  to = await cluster.program('b');
+});
+afterEach(() => cluster.close());
+
+const upgrade = (options: Partial<UpgradeOptions> = {}) =>
+  upgradeNodes({ fleet: cluster.fleet, home: cluster.home, to, ...options });
+/** For waits that are meant to run out. */
+const impatient = { timeoutMs: 1 };
+const stepsOf = (...numbers: number[]): string[] =>
+  numbers.flatMap((number) => ['drain', 'replace', 'undo'].map((what) => `${what} node-${number}`));
+const agent = (changes: object = {}) => {
+  const failures = { holders: 3, reachable: 3, caught_up: 3 };
+  return { id: 'a-1', epoch: 1, status: 'active', stuck: null, migration: null, failures, ...changes };
+};
+
+describe('an upgrade of the nodes', () => {
+  test('takes one node after the other, the leader last, and goes back the same way', async () => {
+    await upgrade();
+    expect([cluster.builds, cluster.done]).toEqual(['bbb', stepsOf(2, 3, 1)]);
+    expect((await upgrade()).nodes).toEqual([]);
+    for (const _twice of [1, 2]) await upgrade({ back: true });
+    expect([cluster.builds, cluster.done]).toEqual(['aaa', stepsOf(2, 3, 1, 2, 3, 1)]);
+  });
+
+  test('keeps only the present and the previous program, and finds a kept one by its build', async () => {
+    await upgrade();
+    await upgrade({ to: await cluster.program('c') });
+    expect((await new KeptPrograms(cluster.home.directory).builds()).map(([digit]) => digit)).toEqual(['b', 'c']);
+    await expect(upgrade({ to: 'aaaa' })).rejects.toThrow(
+      'neither a directory with a built program nor one kept build',
+    );
+    expect((await upgrade({ to: 'bbbb' })).previous).toBe('c'.repeat(12));
+  });
+
+  test('changes nothing in a dry run, and names the order', async () => {
+    expect((await upgrade({ dryRun: true })).nodes.map(({ name }) => name)).toEqual(['node-2', 'node-3', 'node-1']);
+    expect(cluster.done).toEqual([]);
+    await expect(upgrade({ back: true })).rejects.toThrow('has no previous program');
+  });
+
+  test('does not begin while a node is down, an agent recovers, or an agent has no other node', async () => {
+    cluster.down.add('node-3');
+    await expect(upgrade()).rejects.toThrow('Not all nodes run (node-3)');
+    cluster.down.clear();
+    cluster.agents = [agent({ status: 'recovering' })];
+    await expect(upgrade(impatient)).rejects.toThrow('not well: the recovery is not over for a-1. Nothing was changed');
+    cluster.agents = [agent()];
+    cluster.unplaced = [{ agent: 'a-1', reason: 'it needs a gpu' }];
+    await expect(upgrade()).rejects.toThrow(/a-1 cannot leave node-\d \(it needs a gpu\).*--allow-pause/);
+    expect(cluster.done).toEqual([]);
+    await upgrade({ allowPause: true });
+    expect(cluster.builds).toBe('bbb');
+  });
+
+  test.each([
+    [{ wire: 2, disk: 2, log: 2 }, 'it reads the log up to version 2, and the log has version 3'],
+    [null, 'it reads the log up to version 1'],
+    [{ wire: 3, disk: 2, log: 4 }, 'it speaks wire version 3'],
+    [{ wire: 2, disk: 1, log: 4 }, 'it reads stores up to version 1'],
+  ])('refuses a program with the formats %j', async (formats, reason) => {
+    cluster.logVersion = 3;
+    await expect(upgrade({ to: await cluster.program('c', formats) })).rejects.toThrow(reason);
+    expect(cluster.done).toEqual([]);
+  });
+
+  test('stops no further node when the log gets a version that the program cannot read', async () => {
+    cluster.onReplace = () => Boolean(cluster.logVersion++);
+    await expect(upgrade({ to: await cluster.program('c', null) })).rejects.toThrow('the log has version 2');
+    expect(cluster.done).toEqual([...stepsOf(2), 'drain node-3', 'undo node-3']);
+  });
+
+  test('undoes a drain that does not end', async () => {
+    cluster.drainWaitsFor = ['agent a-1: it moves next'];
+    await expect(upgrade(impatient)).rejects.toMatchObject({
+      exitCode: 124,
+      message: expect.stringContaining('waits for agent a-1'),
+    });
+    expect(cluster.done).toEqual(['drain node-2', 'undo node-2']);
+  });
+
+  test('puts a node back that ends, and says where the cluster stands', async () => {
+    cluster.onReplace = ({ name, build }) => name !== 'node-3' || build === 'a'.repeat(12);
+    await expect(upgrade()).rejects.toThrow(
+      /node-3 ended.*does not like this\nnode-3 was put back.*With \S+b{12}: node-2\. Not yet: node-1, node-3\..*--back/s,
+    );
+    expect([cluster.builds, cluster.down.size, cluster.drained.size]).toEqual(['aba', 0, 0]);
+  });
+
+  test('stops for an agent that fails since it began, and not for one that failed before', async () => {
+    cluster.agents = [agent({ id: 'old', status: 'crash_looping' }), agent()];
+    cluster.onReplace = () => Boolean(cluster.agents.splice(1, 1, agent({ status: 'crash_looping' })));
+    await expect(upgrade(impatient)).rejects.toThrow(/keeps failing in a-1\.\n.*Still drained: node-2/);
+    await upgrade({ back: true });
+    expect([cluster.builds, cluster.drained.size]).toEqual(['aaa', 0]);
+  });
+
+  test('leaves a node drained that an operator had drained', async () => {
+    cluster.drained.add('node-3');
+    await upgrade({ allowPause: true });
+    expect([cluster.done[0], [...cluster.drained]]).toEqual(['drain node-3', ['node-3']]);
+  });
+
+  test.each(['upgrade-nodes', 'up'])('leaves a removed container to the next %s, with its settings', async (next) => {
+    const before = { ...cluster.setups.get('node-3'), settings: { CONCLAVE_LABELS: 'disk=ssd' } } as never;
+    await noteInJournal(cluster.home, { step: { before, wasDrained: false } });
+    cluster.setups.delete('node-3');
+    cluster.drained.add('node-3');
+    if (next === 'up') await restoreInterrupted(cluster.fleet, cluster.home);
+    await upgrade();
+    expect([cluster.done[0], cluster.builds, cluster.drained.size]).toEqual(['replace node-3', 'bbb', 0]);
+    expect(cluster.setups.get('node-3')?.settings).toEqual({ CONCLAVE_LABELS: 'disk=ssd' });
+  });
+});
+
+describe('a rolling change of settings', () => {
+  const roll = () => rollSettings({ fleet: cluster.fleet, home: cluster.home });
+
+  test('replaces only the nodes that differ, which keep their program and their other settings', async () => {
+    Object.assign(cluster.setups.get('node-1') ?? {}, { settings: { CONCLAVE_CAPABILITIES: 'gpu' } });
+    Object.assign(cluster.setups.get('node-2') ?? {}, { programs: { interpreters: ['sh=/bin/sh'] } });
+    cluster.given = { programs: { interpreters: ['sh=/bin/sh'] }, settings: {} };
+    for (const _twice of [1, 2]) await roll();
+    expect([cluster.builds, cluster.done]).toEqual(['aaa', stepsOf(3, 1)]);
+    expect(cluster.setups.get('node-1')).toMatchObject({
+      ...cluster.given,
+      settings: { CONCLAVE_CAPABILITIES: 'gpu' },
+    });
+  });
+
+  test('is refused for an early build, which would ignore newer settings', async () => {
+    await upgrade({ to: await cluster.program('c', null) });
+    cluster.given = { programs: {}, settings: { CONCLAVE_WEBHOOK_LEVEL: 'warn' } };
+    await expect(roll()).rejects.toThrow('runs an early build');
+  });
+});
+
+test('the holders of each agent have to catch up once during a wait, and to answer at its end', () => {
+  const check = wellnessCheck(() => false);
+  const look = (...counts: [number, number][]): string[] => {
+    const agents = counts.map(([reachable, caught], at) =>
+      agent({ id: `a-${at}`, failures: { holders: 3, reachable, caught_up: caught } }),
+    );
+    return check({ mode: 'quorum', leader: {}, nodes: [], agents } as unknown as Status);
+  };
+  expect(look([3, 3], [3, 2])).toEqual(['a holder is behind for a-1']);
+  expect(look([3, 2], [3, 3])).toEqual([]);
+  expect(look([2, 2], [3, 3])).toEqual(['a holder is away for a-0']);
+});
