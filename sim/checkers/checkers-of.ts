@@ -42,6 +42,7 @@ import { SoundPlacement } from './anytime/sound-placement.ts';
 import { Startable } from './anytime/startable.ts';
 import { TaskInTime } from './anytime/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
+import { ReadableLog } from './anytime/upgrade/readable-log.ts';
 import { WholeState } from './anytime/whole-state.ts';
 
 interface Judged {
@@ -125,6 +126,7 @@ export function checkersOf({
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     ...(plan.registrants ? [new Leased({ nowMs: () => world.nowMs, proposedMs: (index) => proposals.of(index) })] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
+    ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
     linearizable,
   ];
 }

@@ -9,6 +9,7 @@ import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
+import { drawUpgrades, type UpgradeSettings } from '../clients/upgrade/rolling-upgrades.ts';
 import type { WorkloadSettings } from '../clients/workload.ts';
 import type { DiskSettings } from '../engine/disk.ts';
 import type { NetworkSettings } from '../engine/network.ts';
@@ -91,6 +92,8 @@ export interface Plan {
   keyChanges?: KeyChangeSettings;
   /** An operator who takes backups and restores them; none when omitted. */
   backups?: BackupSettings;
+  /** An operator who upgrades the nodes and takes them back; all run the newest program when omitted. */
+  upgrades?: UpgradeSettings;
   strikes: Strike[];
 }
 
@@ -203,6 +206,8 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
   const keyChanges = wishes.faults === undefined && drawKeyChanges(random.fork('key changes'));
+  // Registrants need the log version that they came with from the start.
+  const upgrades = wishes.faults === undefined && registrants === undefined && drawUpgrades(random.fork('upgrades'));
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -241,6 +246,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(registrants && { registrants }),
     ...(keyChanges && { keyChanges }),
     ...(wishes.faults === undefined && wishes.guests === undefined && drawBackups(random.fork('backups'))),
+    ...(upgrades && { upgrades }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,

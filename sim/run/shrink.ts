@@ -101,6 +101,7 @@ const simpler: readonly Candidate[] = [
   ({ registrants, ...plan }) => registrants && plan,
   ({ admissions, ...plan }) => admissions && plan,
   ({ backups, ...plan }) => backups && plan,
+  ({ upgrades, ...plan }) => upgrades && plan,
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),
   (plan) => fewer(plan, 'agents', 1),

@@ -29,6 +29,7 @@ import { crewName, Operators } from '../clients/operators.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { Tallies } from '../clients/tallies.ts';
+import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';
 import type { Checker, Observer } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
@@ -81,6 +82,7 @@ export class Simulation {
   remoteCounters: RemoteCounters | undefined;
   readonly operators: Operators;
   readonly admissions: Admissions | undefined;
+  readonly upgrades: RollingUpgrades | undefined;
   readonly notes: Notes;
   readonly restored = new Restored();
   /** Undefined unless the plan has backups. */
@@ -142,6 +144,7 @@ export class Simulation {
     );
     this.guests = plan.guests && new Guests(world, plan.guests);
     this.admissions = plan.admissions && new Admissions(world, this.losses, plan.admissions);
+    this.upgrades = plan.upgrades && new RollingUpgrades(world, plan.upgrades);
     const branches = new BranchAcknowledged((node) => world.clockMs(node), this.losses);
     this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
@@ -158,7 +161,9 @@ export class Simulation {
     for (const observer of watching) world.watch(observer);
   }
 
-  #createNode(init: NodeInit): Node {
+  #createNode(given: NodeInit): Node {
+    const logVersionMax = this.upgrades?.start(given.id);
+    const init = logVersionMax === undefined ? given : { ...given, settings: { ...given.settings, logVersionMax } };
     if (this.plan.admissions?.areStolen !== true) return new Node(init);
     const { workload, ledger } = this;
     return new StolenNode(init, (node) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node));
@@ -197,6 +202,7 @@ export class Simulation {
     world.act('phase', 'world', 'faults begin');
     director.begin(plan.strikes);
     this.admissions?.begin(world.nowMs + plan.faultsMs);
+    this.upgrades?.begin(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
@@ -403,6 +409,7 @@ export class Simulation {
     const { world, operators, losses } = this;
     world.act('phase', 'world', 'everything heals');
     this.admissions?.heal();
+    this.upgrades?.finish();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
     this.#healing.heal(world.nodes);

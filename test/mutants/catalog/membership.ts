@@ -149,4 +149,19 @@ export const membership: readonly Mutant[] = [
     ],
     foundAfter: 6,
   },
+  {
+    name: 'log-version-follows-the-leader',
+    area,
+    what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
+    file: 'node/core/membership/log-upgrade.ts',
+    edits: [{ from: 'const reason = this.whoIsTooOld(feature, leaving);', to: 'const reason = undefined;' }],
+    foundAfter: 4,
+  },
+  {
+    name: 'token-listed-in-an-old-log',
+    area,
+    what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
+    file: 'node/core/requests/tokens.ts',
+    edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
+  },
 ];

@@ -1,0 +1,185 @@
+import type { Report } from '../../../node/core/interface/effect.ts';
+import type { Operation } from '../../../node/core/interface/operation.ts';
+import { logVersion } from '../../../node/core/model/settings.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Observer } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
+
+export interface UpgradeSettings {
+  /** The newest log version that the program knows with which all nodes start. */
+  from: number;
+  /** Longest wait for a drain, and for a node to come back, ms. An impatient operator goes on regardless. */
+  patienceMs: number;
+  /** Probability that the operator turns round after a node, and gives the nodes their former program again. */
+  turnChance: number;
+  /** Longest pause between two requests for features that need a newer log, ms. */
+  featureEveryMsMax: number;
+}
+
+/** A quarter of the runs upgrade nodes. */
+export function drawUpgrades(random: Random): UpgradeSettings | undefined {
+  if (!random.chance(0.25)) return undefined;
+  return {
+    from: 1 + random.below(logVersion - 1),
+    patienceMs: random.pick([500, 2_000, 5_000]),
+    turnChance: random.pick([0, 0.1, 0.3]),
+    featureEveryMsMax: random.pick([200, 1_000, 8_000]),
+  };
+}
+
+const lookEveryMs = 50;
+/** Time until the operator notices that a node's program is too old for the log, ms. */
+const noticeMs = 400;
+
+/**
+ * Takes the steps of `conclave upgrade-nodes`: drain, stop, start with another program, undo the drain. Unlike that command,
+ * it does not wait until the cluster is well, so its steps meet all other faults. Meanwhile users ask for features that raise
+ * the version of the log.
+ */
+export class RollingUpgrades implements Observer {
+  /** Number of nodes that came back with a newer program, and with an older one. */
+  readonly counts = { upgraded: 0, takenBack: 0 };
+  readonly #world: World;
+  readonly #settings: UpgradeSettings;
+  readonly #random: Random;
+  /** The program that each machine starts next, where it is not the first one; and the one that its process runs. */
+  readonly #installed = new Map<NodeId, number>();
+  readonly #running = new Map<NodeId, number>();
+  /** The last event about each node's drain or membership, with the log index up to which they are known. */
+  readonly #lastEvents = new Map<NodeId, string>();
+  #index = 0;
+  #logVersion = 1;
+  #target = logVersion;
+  #untilMs = 0;
+  #featureCount = 0;
+  #isFinished = false;
+
+  constructor(world: World, settings: UpgradeSettings) {
+    this.#world = world;
+    this.#settings = settings;
+    this.#random = world.random.fork('upgrades');
+    world.watch(this);
+  }
+
+  /** Returns the log version of the program with which a node starts now. */
+  start(node: NodeId): number {
+    const version = this.#programOf(node);
+    this.#running.set(node, version);
+    return version;
+  }
+
+  #programOf(node: NodeId): number {
+    const installed = this.#installed.get(node) ?? this.#settings.from;
+    return this.#isFinished || installed < this.#logVersion ? logVersion : installed;
+  }
+
+  /** Acts until `untilMs`. */
+  begin(untilMs: number): void {
+    this.#untilMs = untilMs;
+    this.#nextStep();
+    this.#askForFeatures();
+  }
+
+  /** Ends the processes of all older programs. Whatever starts them next starts the newest one. */
+  finish(): void {
+    this.#isFinished = true;
+    this.#endBelow(logVersion);
+  }
+
+  reported(_node: NodeId, { index, kind, details }: Report): void {
+    if (index <= this.#index) return;
+    this.#index = index;
+    if (kind === 'drainDone' || kind === 'memberJoined') this.#lastEvents.set(String(details['node']), kind);
+    if (kind !== 'logVersionRaised') return;
+    this.#logVersion = Number(details['version']);
+    // A node may have been taken back just before. It is not admitted, and gets the newest program again.
+    this.#world.timeline.after(noticeMs, () => {
+      const ended = this.#endBelow(this.#logVersion);
+      if (this.#world.nowMs < this.#untilMs) for (const node of ended) this.#world.restart(node);
+    });
+  }
+
+  #endBelow(version: number): NodeId[] {
+    const world = this.#world;
+    const isOlder = (node: NodeId): boolean => (this.#running.get(node) ?? version) < version;
+    const older = world.nodes.filter((node) => world.host(node).state !== 'off' && isOlder(node));
+    for (const node of older) world.crash(node);
+    return older;
+  }
+
+  #nextStep(): void {
+    const { from, turnChance } = this.#settings;
+    const world = this.#world;
+    const pending = (): NodeId[] => world.running.filter((node) => this.#programOf(node) !== this.#target);
+    if (pending().length === 0 || this.#random.chance(turnChance))
+      this.#target = this.#target === from ? logVersion : from;
+    // Like the command, the operator refuses a program that cannot read the log.
+    if (this.#target < this.#logVersion) this.#target = logVersion;
+    if (pending().length === 0)
+      return this.#when(
+        () => false,
+        () => this.#nextStep(),
+      );
+    const node = this.#random.pick(pending());
+    this.#lastEvents.delete(node);
+    this.#ask({ type: 'drain', node });
+    this.#when(
+      () => this.#lastEvents.get(node) === 'drainDone',
+      () => this.#replace(node),
+    );
+  }
+
+  #replace(node: NodeId): void {
+    const world = this.#world;
+    const before = this.#programOf(node);
+    const restart = (): void => {
+      world.crash(node);
+      this.#installed.set(node, this.#target);
+      this.#lastEvents.delete(node);
+      world.act('mend', node, `gets a program of log version ${this.#programOf(node)}`);
+      world.restart(node);
+      this.#when(() => this.#lastEvents.has(node), goOn);
+    };
+    const goOn = (): void => {
+      const now = this.#programOf(node);
+      if (this.#lastEvents.has(node) && now !== before) this.counts[now > before ? 'upgraded' : 'takenBack'] += 1;
+      this.#ask({ type: 'undrain', node });
+      this.#nextStep();
+    };
+    if (world.host(node).state === 'running') world.stop(node);
+    this.#when(() => world.host(node).state === 'off', restart);
+  }
+
+  /** Goes on when the condition holds or the operator's patience is over; not at all once the faults are over. */
+  #when(condition: () => boolean, then: () => void, untilMs = this.#world.nowMs + this.#settings.patienceMs): void {
+    this.#world.timeline.after(lookEveryMs, () => {
+      const { nowMs } = this.#world;
+      if (nowMs >= this.#untilMs) return;
+      if (condition() || nowMs >= untilMs) then();
+      else this.#when(condition, then, untilMs);
+    });
+  }
+
+  #askForFeatures(): void {
+    this.#world.timeline.after(this.#random.between(0, this.#settings.featureEveryMsMax), () => {
+      if (this.#world.nowMs >= this.#untilMs) return;
+      const id = `feature-${++this.#featureCount}`;
+      const token = { id, name: id, role: 'read', expiresMs: 1, listedBy: 'operator' } as const;
+      const invitation = { id, site: 'far', secretHash: '0'.repeat(64), homeKey: id, invitedBy: 'operator' };
+      const features: Operation[] = [
+        { type: 'listToken', token },
+        { type: 'revokeToken', token: id, revokedBy: 'operator' },
+        { type: 'rotateKey', kind: 'network' },
+        { type: 'siteInvite', invitation, validMs: 1_000 },
+      ];
+      this.#ask(this.#random.pick(features));
+      this.#askForFeatures();
+    });
+  }
+
+  #ask(operation: Operation): void {
+    const { running } = this.#world;
+    if (running.length > 0) this.#world.request(this.#random.pick(running), operation);
+  }
+}
