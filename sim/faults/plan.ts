@@ -206,8 +206,9 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
   const keyChanges = wishes.faults === undefined && drawKeyChanges(random.fork('key changes'));
-  // Registrants need the log version that they came with from the start.
-  const upgrades = wishes.faults === undefined && registrants === undefined && drawUpgrades(random.fork('upgrades'));
+  const backups = wishes.faults === undefined && wishes.guests === undefined && drawBackups(random.fork('backups'));
+  // Registrants and restores need a newer log, which a member that is lost with an older program would keep from them.
+  const upgrades = wishes.faults === undefined && !registrants && !backups && drawUpgrades(random.fork('upgrades'));
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -245,7 +246,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...(keyChanges && { keyChanges }),
-    ...(wishes.faults === undefined && wishes.guests === undefined && drawBackups(random.fork('backups'))),
+    ...backups,
     ...(upgrades && { upgrades }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
