@@ -378,11 +378,7 @@ function createHost(
       reports.append(report);
       webhookSender?.onReport(report);
       backups.look();
-      if (report.kind === 'stopUndone') {
-        clearTimeout(lastMoment);
-        goneByMs = undefined;
-        if (!server.server.listening) server.server.listen(environment.adminPort, environment.adminHost);
-      }
+      if (report.kind === 'stopUndone') undoStop(environment);
       logReport(report, log);
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
@@ -552,6 +548,12 @@ function dispatchStop(host: LiveHost): void {
   const stop = (): void => host.dispatch({ type: 'stop' });
   if (host.node?.isDrained() !== true || !server.server.listening) return stop();
   void answerLastRequests(server.server, () => host.openRequestCount).then(stop);
+}
+
+function undoStop({ adminPort, adminHost }: Environment): void {
+  clearTimeout(lastMoment);
+  goneByMs = undefined;
+  if (!server.server.listening) server.server.listen(adminPort, adminHost);
 }
 
 async function run(environment: Environment, log: Logger): Promise<void> {

@@ -58,16 +58,8 @@ interface Judged {
 }
 
 /** Returns the checkers that judge every run, after every step. */
-export function checkersOf({
-  world,
-  ledger,
-  operators,
-  acceptedLosses,
-  plan,
-  leaders,
-  acknowledgements,
-  linearizable,
-}: Judged): Checker[] {
+export function checkersOf(judged: Judged): Checker[] {
+  const { world, ledger, operators, acceptedLosses, plan, leaders, acknowledgements, linearizable } = judged;
   const clockMs = (node: NodeId): number => world.clockMs(node);
   const read = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
   const isOlder = (node: NodeId): boolean => world.host(node).disk.isOlder;

@@ -206,9 +206,6 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
   const keyChanges = wishes.faults === undefined && drawKeyChanges(random.fork('key changes'));
-  const backups = wishes.faults === undefined && wishes.guests === undefined && drawBackups(random.fork('backups'));
-  // Registrants and restores need a newer log, which a member that is lost with an older program would keep from them.
-  const upgrades = wishes.faults === undefined && !registrants && !backups && drawUpgrades(random.fork('upgrades'));
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -246,14 +243,23 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...(keyChanges && { keyChanges }),
-    ...backups,
-    ...(upgrades && { upgrades }),
+    ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,
       plot,
     }),
   };
+}
+
+/**
+ * Draws backups or upgrades. Restores and registrants need a newer log, which a member that is lost with an older program
+ * would keep from them.
+ */
+function drawUpkeep(random: Random, { guests }: Wishes, registrants?: RegistrantSettings): Partial<Plan> {
+  const backups = guests === undefined ? drawBackups(random.fork('backups')) : undefined;
+  const upgrades = registrants === undefined ? drawUpgrades(random.fork('upgrades')) : undefined;
+  return backups ?? (upgrades === undefined ? {} : { upgrades });
 }
 
 /** Numbers of nodes with which a run that focuses on this kind makes sense. */
