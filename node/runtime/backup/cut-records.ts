@@ -27,6 +27,10 @@ async function perform<O extends Operation>(ask: Ask, operation: O): Promise<Res
   throw Object.assign(new Error(outcome.error.message), { body: outcome.error });
 }
 
+/** The cause in a refusal `backupFailed`, without its advice. */
+export const reasonIn = ({ body }: { body?: ErrorBody }): string | undefined =>
+  body?.code === 'backupFailed' ? String(body.details['reason']) : undefined;
+
 /** Maps items in their order, with a few of the next ones under way. */
 async function* ahead<T, R>(items: Iterable<T>, fetch: (item: T) => Promise<R>): AsyncGenerator<R> {
   const pending: Promise<R>[] = [];
@@ -45,9 +49,8 @@ function* offsets(from: number, to: number): Generator<number> {
 
 async function* agentRecords(ask: Ask, { backup, agents }: Cut): AsyncGenerator<BackupRecord> {
   const read = ({ node, name: agent }: Cut['agents'][number], offset: number): Promise<Uint8Array> =>
-    perform(ask, { type: 'backupPiece', node, backup, agent, offset }).catch(({ body }: { body?: ErrorBody }) => {
-      const why = body?.code === 'backupFailed' ? body.details['reason'] : 'the node that has it does not answer';
-      throw new Error(`the state of "${agent}" cannot be read: ${why}`);
+    perform(ask, { type: 'backupPiece', node, backup, agent, offset }).catch((error) => {
+      throw new Error(`the state of "${agent}" cannot be read: ${reasonIn(error) ?? 'its node does not answer'}`);
     });
   for await (const [step, first] of ahead(agents, async (step) => [step, await read(step, 0)] as const)) {
     const { node: _, ...agent } = step;

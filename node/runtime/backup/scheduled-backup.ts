@@ -11,7 +11,7 @@ import {
   type StoredBackup,
   scheduleLimits,
 } from '../../core/model/backup/schedule.ts';
-import { beginCut, type CutSource, cutRecords, endCut } from './cut-records.ts';
+import { beginCut, type CutSource, cutRecords, endCut, reasonIn } from './cut-records.ts';
 import { dueMsOf } from './due-times.ts';
 
 export interface ScheduleHost extends CutSource {
@@ -84,7 +84,7 @@ async function take(
       signal.throwIfAborted();
       return await takeOnce(host, backups.schedule, dueMs, signal);
     } catch (error) {
-      const reason = (error as Error).message.slice(0, scheduleLimits.textLengthMax);
+      const reason = (reasonIn(error as object) ?? (error as Error).message).slice(0, scheduleLimits.textLengthMax);
       if (signal.aborted || tries === triesMax || host.nowMs() + retryMs >= followingMs) return { reason };
       host.warn(`the scheduled backup is tried again in ${retryMs / 1_000} s: ${reason}`);
       await host.pause(retryMs, signal);

@@ -87,7 +87,8 @@ is encrypted. Without one it has the secrets of the cluster in the clear.
 
 Examples:
   conclave backup > cluster.backup
-  conclave backup --out cluster.backup --passphrase-file passphrase.txt`;
+  conclave backup --out cluster.backup --passphrase-file passphrase.txt
+  conclave backup --partial > what-is-left.backup`;
 
 const listHelp = `
 Examples:
