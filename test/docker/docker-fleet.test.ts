@@ -123,6 +123,8 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     const secret = newSecret();
     await writeFile(`${file}.webhook`, secret);
     vi.stubEnv('CONCLAVE_WEBHOOK_SECRET_FILE', `${file}.webhook`);
+    await writeFile(`${file}.backup`, 'AWS_SECRET_ACCESS_KEY=very-secret-key\n');
+    vi.stubEnv('CONCLAVE_BACKUP_SECRETS_FILE', `${file}.backup`);
     vi.stubEnv('CONCLAVE_CAPABILITIES', 'gpu');
     vi.stubEnv('OTEL_SERVICE_NAME', 'shop');
     vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'key=very-secret-too');
@@ -144,6 +146,8 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       expect(seen.Config.Env).toContain('CONCLAVE_WEBHOOK_SECRET_FILE=/data/secrets/webhook.secret');
       expect(JSON.stringify(seen)).not.toContain(secret);
       expect(await text(await container.getArchive({ path: '/data/secrets/webhook.secret' }))).toContain(secret);
+      expect(seen.Config.Env).toContain('CONCLAVE_BACKUP_SECRETS_FILE=/data/secrets/backup.env');
+      expect(await text(await container.getArchive({ path: '/data/secrets/backup.env' }))).toContain('very-secret-key');
     } finally {
       vi.unstubAllEnvs();
       await told.fleet.down();
