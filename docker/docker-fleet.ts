@@ -34,6 +34,7 @@ import {
   isRemoved,
   type NodeSecrets,
   type OnProgress,
+  type Replacer,
   type UpResult,
 } from './fleet.ts';
 import { checkPorts, isAnswered } from './host-port.ts';
@@ -58,7 +59,7 @@ import { readNodes } from './restart-policy.ts';
 import { checkSitePorts } from './site-port.ts';
 import { type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
-import { keptNodeOf, type Replacer } from './upgrade/node-setup.ts';
+import { keptNodeOf } from './upgrade/given-settings.ts';
 
 /** The host name at which agent containers of the earlier system look for their manager. */
 const earlierManagerName = 'app';

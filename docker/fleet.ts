@@ -1,4 +1,4 @@
-import type { Replacer } from './upgrade/node-setup.ts';
+import type { GivenSettings, NodeSetup } from './upgrade/node-setup.ts';
 
 /** Current step of a fleet operation; `text` is one line for people. */
 export interface Progress {
@@ -67,6 +67,19 @@ export interface EnginePlace {
   id: string;
   /** Environment variable that makes a command use this engine, such as `DOCKER_CONTEXT=colima`. */
   setting: string;
+}
+
+/** Replaces the nodes of a fleet. Every method may throw `FleetError`. */
+export interface Replacer {
+  /** The setups of all nodes. Changes nothing. */
+  setups(): Promise<NodeSetup[]>;
+  given(): Promise<GivenSettings>;
+  /** Copies the program of a node to the kept ones, unless it is there. */
+  keepProgram(node: string): Promise<void>;
+  /** Does all that can be done while the node still runs, such as building its image. The program has to be kept. */
+  prepare(setup: NodeSetup, onProgress: OnProgress, signal?: AbortSignal): Promise<void>;
+  /** Stops the node if it runs, and starts it with the setup. Resolves when it is started, which is before it is ready. */
+  replace(setup: NodeSetup): Promise<void>;
 }
 
 /** The nodes of one cluster on this machine, as containers or processes. Every method may throw `FleetError`. */

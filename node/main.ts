@@ -27,7 +27,6 @@ import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
-import { ownProgram } from './program.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
@@ -50,6 +49,7 @@ import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-mess
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
+import { ownProgram } from './runtime/program.ts';
 import { RegistrantCalls } from './runtime/registrants/registrant-calls.ts';
 import { createRemoteRunner } from './runtime/remote/remote-runner.ts';
 import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts';

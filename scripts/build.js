@@ -242,7 +242,7 @@ function writeDist(files) {
 
 /** The formats that the program knows. "conclave upgrade-nodes" reads them before it starts the program. */
 async function readFormats() {
-  const { outputFiles } = await build({ ...shared, entryPoints: ['node/program.ts'] });
+  const { outputFiles } = await build({ ...shared, entryPoints: ['node/runtime/program.ts'] });
   return (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0].text)}`)).formats;
 }
 

@@ -11,10 +11,10 @@ import {
   findNode,
   type HealthCheck,
   type OnProgress,
+  type Replacer,
   type UpResult,
 } from '../fleet.ts';
 import { ensureImage } from '../image.ts';
-import type { Replacer } from '../upgrade/node-setup.ts';
 import { type Connections, connectAll, type GivenEngine } from './engine-records.ts';
 import {
   adminUrlOf,

@@ -5,7 +5,15 @@ import tar from 'tar-stream';
 import { type AgentPrograms, allAddresses } from '../agent-programs.ts';
 import { labels } from '../container.ts';
 import { type Engine, engineStatus } from '../engine.ts';
-import { FleetError, type FleetHome, type FleetNode, findNode, type NodeSecrets, type OnProgress } from '../fleet.ts';
+import {
+  FleetError,
+  type FleetHome,
+  type FleetNode,
+  findNode,
+  type NodeSecrets,
+  type OnProgress,
+  type Replacer,
+} from '../fleet.ts';
 import { ensureImage, type ImageSource } from '../image.ts';
 import {
   agentVariablesName,
@@ -19,7 +27,7 @@ import { inParallel } from '../parallel.ts';
 import { buildOf } from '../program.ts';
 import { siteAddressName } from '../site-port.ts';
 import { KeptPrograms } from './kept-programs.ts';
-import type { ContainerSetup, GivenSettings, NodeSetup, Replacer, UserSecret } from './node-setup.ts';
+import type { ContainerSetup, GivenSettings, NodeSetup, UserSecret } from './node-setup.ts';
 
 const programInImage = '/opt/conclave';
 const inFlightMax = 8;

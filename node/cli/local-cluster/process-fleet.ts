@@ -23,6 +23,7 @@ import {
   findNode,
   foundersMax,
   isRemoved,
+  type Replacer,
 } from '../../../docker/fleet.ts';
 import { checkPorts, freePort } from '../../../docker/host-port.ts';
 import {
@@ -47,8 +48,9 @@ import {
 import { buildOf, readProgram } from '../../../docker/program.ts';
 import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
 import { startInTurn } from '../../../docker/start-in-turn.ts';
+import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
-import { definedIn, keptNodeOf, type NodeSetup, type Replacer } from '../../../docker/upgrade/node-setup.ts';
+import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import { type Home, invitationFileOf } from './home.ts';
 import { accessHome } from './home-access.ts';
 import { certificateFiles, hasCertificate } from './home-certificate.ts';

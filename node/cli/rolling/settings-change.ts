@@ -1,6 +1,7 @@
 import { FleetError } from '../../../docker/fleet.ts';
 import { hasOtherSettings } from '../../../docker/join-address.ts';
-import { lackedBy, type NodeSetup, withGiven } from '../../../docker/upgrade/node-setup.ts';
+import { lackedBy, withGiven } from '../../../docker/upgrade/given-settings.ts';
+import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import { claimHome } from '../local-cluster/home-claim.ts';
 import { type Change, type Goal, isEarly, Roll, type RollOptions } from './roll.ts';
 

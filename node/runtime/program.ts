@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
-import { wireVersion } from './core/interface/codec.ts';
-import { logVersion } from './core/model/settings.ts';
-import type { Profile } from './core/wire/message.ts';
-import { recordVersion } from './store/record.ts';
+import { wireVersion } from '../core/interface/codec.ts';
+import { logVersion } from '../core/model/settings.ts';
+import type { Profile } from '../core/wire/message.ts';
+import { recordVersion } from '../store/record.ts';
 
 /** The newest formats that this program knows. The build writes them into `build.json`. */
 export const formats = { wire: wireVersion, disk: recordVersion, log: logVersion };
