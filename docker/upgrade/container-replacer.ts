@@ -153,12 +153,13 @@ export class ContainerReplacer implements Replacer {
   async #eachFile(container: string, path: string, use: (name: string, bytes: Buffer) => Promise<void>): Promise<void> {
     const archive = await this.#host.engine.getContainer(container).getArchive({ path });
     const files = tar.extract();
-    files.on('entry', ({ name, type }, content, next) => {
-      buffer(content)
-        .then((bytes) => (type === 'file' ? use(name, bytes) : undefined))
-        .then(() => next(), next);
-    });
-    await pipeline(archive, files as unknown as NodeJS.WritableStream);
+    const read = async (): Promise<void> => {
+      for await (const entry of files) {
+        const bytes = await buffer(entry);
+        if (entry.header.type === 'file') await use(entry.header.name, bytes);
+      }
+    };
+    await Promise.all([read(), pipeline(archive, files as unknown as NodeJS.WritableStream)]);
   }
 
   async keepProgram(node: string): Promise<void> {

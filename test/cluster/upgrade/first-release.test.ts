@@ -12,7 +12,6 @@ import { FirstReleaseCluster, type Place } from './first-release-cluster.ts';
 
 /** Two rolling upgrades of five nodes under load take too long for CI, where rolling.test.ts stands in. */
 const isSkipped = process.env['CI'] !== undefined || !(await hasFirstRelease());
-const title = 'fifty agents under load go from the first release to this one and back, and no task is refused or lost';
 
 /** Each node was empty before its process ended, so agents were away only for planned moves, and never for a recovery. */
 async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: number): Promise<number> {
@@ -54,9 +53,15 @@ async function thereAndBack(kind: Place['kind']): Promise<void> {
 }
 
 describe('as processes', () => {
-  test.skipIf(isSkipped)(title, () => thereAndBack('processes'));
+  test.skipIf(isSkipped)(
+    'fifty agents under load go from the first release to this one and back, and lose no task',
+    () => thereAndBack('processes'),
+  );
 });
 
 describeWithDocker('in containers', () => {
-  test.skipIf(isSkipped)(title, () => thereAndBack('docker'));
+  test.skipIf(isSkipped)(
+    'fifty agents under load go from the first release to this one and back, and lose no task',
+    () => thereAndBack('docker'),
+  );
 });
