@@ -148,6 +148,7 @@ const admin = [
   'DELETE /sites/:site',
   'POST /home',
   'PUT /home/allowance',
+  'PUT /home/addresses',
   'DELETE /home',
   'GET /audit',
   'GET /restore',

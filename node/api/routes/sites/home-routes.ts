@@ -1,6 +1,29 @@
+import type { FastifyRequest } from 'fastify';
+import { type Static, Type } from 'typebox';
+import { errors } from '../../../core/model/errors.ts';
+import { siteAddressesMax, toSiteAddress } from '../../../core/primitives/site-invitation-text.ts';
 import { ReadQuery } from '../../json/schemas.ts';
 import { base, consistencyIn, perform, type Route, read } from '../route.ts';
 import { AllowBody, allowanceOf, HomeAnswer, homeJson, PartedAnswer } from './site-json.ts';
+
+const AddressesBody = Type.Object(
+  {
+    addresses: Type.Array(Type.String(), {
+      minItems: 1,
+      maxItems: siteAddressesMax,
+      description: '`host:port` or `wss://host`',
+    }),
+  },
+  { additionalProperties: false },
+);
+
+function addressesIn(request: FastifyRequest): string[] {
+  return (request.body as Static<typeof AddressesBody>).addresses.map((text) => {
+    const address = toSiteAddress(text);
+    if (address !== undefined) return address;
+    throw errors.bodyMalformed({ reason: '"addresses" needs host:port, or a wss URL without a path' });
+  });
+}
 
 /** The routes for the owner of a site. */
 export const homeRoutes: readonly Route[] = [
@@ -25,6 +48,18 @@ export const homeRoutes: readonly Route[] = [
     body: AllowBody,
     handle: async (api, request) =>
       homeJson(await perform(api, { type: 'homeAllow', allow: allowanceOf(request.body as AllowBody) })),
+  },
+  {
+    method: 'PUT',
+    url: `${base}/home/addresses`,
+    role: 'admin',
+    summary: 'Replaces the addresses at which this site dials its home',
+    description: 'For a home that was restored elsewhere. It has to prove the same key as before.',
+    answer: HomeAnswer,
+    errors: ['homeUnknown'],
+    body: AddressesBody,
+    handle: async (api, request) =>
+      homeJson(await perform(api, { type: 'homeAddresses', addresses: addressesIn(request) })),
   },
   {
     method: 'DELETE',

@@ -84,6 +84,17 @@ function registerForOwner(site: Command, session: Session): void {
       }),
     );
   site
+    .command('address')
+    .argument('<host:port...>', 'where home is now; also wss://host')
+    .description('at a site: dial a home that has moved, as after a restore')
+    .addHelpText('after', '\nExample:\n  conclave site address host-4.example:7100')
+    .action((addresses: string[]) =>
+      session.withClient(async (client, { json }) => {
+        const home = await client.put<HomeAnswer>('/home/addresses', { addresses });
+        print(session.console, json, home, () => 'The next dial goes there. "conclave site show" has the result.');
+      }),
+    );
+  site
     .command('leave')
     .description("at a site: end the connection to its home; home's agents become the owner's")
     .addHelpText('after', '\nExample:\n  conclave site leave')

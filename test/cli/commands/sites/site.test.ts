@@ -63,6 +63,12 @@ describe('remote sites', () => {
     expect([(await here.conclave(...line.split(' '), '--yes')).code, asked(type).length]).toEqual([0, 1]);
   });
 
+  it('site address takes only addresses of links', async () => {
+    expect((await here.conclave('site', 'address', 'ftp://home.example')).err).toMatch(/needs host:port/);
+    await here.conclave('site', 'address', 'home.example:7100');
+    expect(asked('homeAddresses')).toMatchObject([{ addresses: ['ws://home.example:7100'] }]);
+  });
+
   it('site allow changes only what it names', async () => {
     const { out } = await here.conclave('site', 'allow', '--code', 'yes', '--types', 'none', '--resources', 'cpu=0.5');
     expect(asked('homeAllow')).toEqual([
