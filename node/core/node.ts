@@ -316,10 +316,9 @@ export class Node {
   }
 
   /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */
-  siteRelays(): string[] {
-    return [
-      ...new Set(this.#decisions.state.sites.values().flatMap(({ relay }) => (relay === undefined ? [] : [relay]))),
-    ];
+  siteRelays(): { relay: string; cluster: string }[] {
+    const sites = [...this.#decisions.state.sites.values()];
+    return sites.flatMap(({ relay, homeCluster }) => (relay === undefined ? [] : [{ relay, cluster: homeCluster }]));
   }
 
   /** The schedule of backups with its outcomes, if this node leads. Each change is a new object. */

@@ -114,7 +114,8 @@ export const isStatus = shape({
       type: isId,
       status: oneOf(siteAgentStatuses),
       node: optional(text(128)),
-      epoch: isNumber,
+      // A restore raises the epochs far above all counters.
+      epoch: (value) => isWhole(value, 0, Number.MAX_SAFE_INTEGER),
       version: isNumber,
       group: optional(isId),
       reason: optional(isReason),

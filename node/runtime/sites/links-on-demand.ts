@@ -24,7 +24,6 @@ export class LinksOnDemand implements SiteTransport {
   readonly #ask: Ask;
   #loading: Promise<Links> | undefined;
   #links: Links | undefined;
-  #cluster: string | undefined;
 
   constructor(init: LinksInit) {
     this.#init = init;
@@ -69,12 +68,8 @@ export class LinksOnDemand implements SiteTransport {
   /** Follows the relays and the members in the log. The node calls it from a timer that it has anyway. */
   async follow(): Promise<void> {
     const relays = this.#init.host().node?.siteRelays() ?? [];
-    if (relays.length === 0) return this.#links?.follow([], '');
-    if (this.#cluster === undefined) {
-      const counts = await this.#ask({ type: 'counts' });
-      if (counts.ok) this.#cluster = counts.result.cluster;
-    }
-    if (this.#cluster !== undefined) (await this.#load()).follow(relays, this.#cluster);
+    if (relays.length === 0) return this.#links?.follow([]);
+    (await this.#load()).follow(relays);
   }
 
   addresses(relay: string | undefined): string[] {

@@ -76,10 +76,12 @@ export class Links {
   }
 
   /** Follows the log: waits at exactly these relays, and tells the sites when the addresses of home have changed. */
-  follow(relays: readonly string[], cluster: string): void {
-    for (const [relay, waiting] of this.#relays)
-      if (!relays.includes(relay) && this.#relays.delete(relay)) waiting.abort();
-    for (const relay of relays) if (!this.#relays.has(relay)) this.#waitAt(relay, cluster);
+  follow(relays: readonly { relay: string; cluster: string }[]): void {
+    // A restored home waits under its former id, too, for the sites that were invited with that one.
+    const wanted = new Map(relays.map((wait) => [`${wait.cluster} ${wait.relay}`, wait]));
+    for (const [key, waiting] of this.#relays) if (!wanted.has(key) && this.#relays.delete(key)) waiting.abort();
+    for (const [key, { relay, cluster }] of wanted)
+      if (!this.#relays.has(key)) this.#relays.set(key, this.#waitAt(relay, cluster));
     for (const { channel, site } of this.#links.values()) {
       if (site === undefined) continue;
       const addresses = this.#node.addresses(site.relay);
@@ -105,7 +107,7 @@ export class Links {
     this.#stopped.abort();
     this.#answerer.stop();
     for (const link of this.#links.keys()) this.#forget(link);
-    this.follow([], '');
+    this.follow([]);
     await this.#port?.close();
   }
 
@@ -162,9 +164,8 @@ export class Links {
     }
   }
 
-  #waitAt(relay: string, cluster: string): void {
+  #waitAt(relay: string, cluster: string): AbortController {
     const waiting = new AbortController();
-    this.#relays.set(relay, waiting);
     const name = `the relay ${readRelay(relay)?.address}`;
     void waitAtRelay(
       { relay, cluster, network: this.#network },
@@ -177,5 +178,6 @@ export class Links {
       },
       waiting.signal,
     );
+    return waiting;
   }
 }

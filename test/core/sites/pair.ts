@@ -117,7 +117,7 @@ export class Pair {
   link = '';
 
   constructor(allow: Partial<Allowance> = {}) {
-    this.home.apply({ kind: 'siteInvite', invitation, validMs: 60_000 });
+    this.home.apply({ kind: 'siteInvite', homeCluster: 'home', invitation, validMs: 60_000 });
     this.home.apply({ kind: 'siteRedeem', id: 's1', secretHash, publicKey: 'site-key' });
     const home = { cluster: 'home', site: 'eu-1', siteId: 's1', credentials: 'keys', addresses: ['there'] };
     this.site.apply({ kind: 'homeJoin', home, allow: { ...allowanceDefault, ...allow } });

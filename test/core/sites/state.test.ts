@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { Addressing } from '../../../node/core/requests/addressing.ts';
+import { type SiteParts, siteKey } from '../../../node/core/requests/sites/site-requests.ts';
 import type { Result } from '../../../node/core/state-machine/applied.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
@@ -17,11 +18,13 @@ const deployOfOwner = ({ site }: Pair, name: string, agentType: string, source?:
 describe('the invitation of a site', () => {
   function invited() {
     const home = new Side('home');
-    home.apply({ kind: 'siteInvite', invitation, validMs: 1_000 });
+    home.apply({ kind: 'siteInvite', homeCluster: 'home', invitation, validMs: 1_000 });
     const redeem = (publicKey: string, hash = secretHash): string =>
       codeOf(home.apply({ kind: 'siteRedeem', id: 's1', secretHash: hash, publicKey }));
     const inviteAgain = () =>
-      codeOf(home.apply({ kind: 'siteInvite', invitation: { ...invitation, id: 's2' }, validMs: 1 }));
+      codeOf(
+        home.apply({ kind: 'siteInvite', homeCluster: 'home', invitation: { ...invitation, id: 's2' }, validMs: 1 }),
+      );
     return { home, redeem, inviteAgain };
   }
 
@@ -32,6 +35,13 @@ describe('the invitation of a site', () => {
     expect(home.state.sites.get('eu-1')?.publicKey).toBe('first');
     expect(home.eventsOf('siteJoined')).toHaveLength(1);
     expect(inviteAgain()).toBe('siteExists');
+  });
+
+  it('keeps the cluster id that its site calls, when home gets another one', () => {
+    const { home } = invited();
+    home.restart('restored', encodeState(home.state));
+    const at = { context: home.context, decisions: { state: home.state } } as SiteParts;
+    expect([siteKey(at, 's1').cluster, siteKey(at, 'other').cluster]).toEqual(['home', 'restored']);
   });
 
   it('expires, and is withdrawn by a new one for the same name', () => {

@@ -68,7 +68,7 @@ describe('a link', () => {
     site.links.run(dial);
     await first.home.next('linkAccepted');
     first.home.addresses = [first.address, second.address, 'file:///etc/passwd'];
-    first.home.links.follow([], 'home');
+    first.home.links.follow([]);
     await expect.poll(() => kept, patience).toEqual([[first.address, second.address]]);
     await first.home.links.stop();
     await site.next('linkClosed');
@@ -196,7 +196,7 @@ describe('a relay', () => {
   test('joins a site to a home that has no open port, also after its restart', async () => {
     const [log, relay] = [new HomeLog(), await open()];
     const home = new End(log.ask);
-    home.links.follow([`${secret}@${relay.host}`], 'home');
+    home.links.follow([{ relay: `${secret}@${relay.host}`, cluster: 'home' }]);
     const { site, join } = startSite();
     const dial = await join(log.invitation(`ws://${relay.host}`));
     await relay.close();
@@ -211,7 +211,7 @@ describe('a relay', () => {
 
   test("passes on home's refusal", async () => {
     const [log, relay] = [Object.assign(new HomeLog(), { homeKey: undefined }), await open()];
-    new End(log.ask).links.follow([`${secret}@${relay.host}`], 'home');
+    new End(log.ask).links.follow([{ relay: `${secret}@${relay.host}`, cluster: 'home' }]);
     const failure = await startSite().site.links.redeem(new HomeLog().invitation(`ws://${relay.host}`), newSeed());
     expect(failure).toEqual({ kind: 'refused', reason: 'invitationUnknown' });
   });

@@ -6,6 +6,8 @@ import type { NamedAgent } from './move.ts';
 
 /** The keys of a site's link, as home keeps them. The core does not read them, and no view has them. */
 export interface LinkKeys {
+  /** Home's cluster as the invitation names it. The site goes on calling that id when a restore gives home another one. */
+  homeCluster: string;
   /** The secret by which home proves itself to this site. */
   homeKey: string;
   /** Where the site and home meet when neither can reach the other. */
@@ -15,7 +17,7 @@ export interface LinkKeys {
 }
 
 /** An invitation as an operator asks for it. Home never stores the secret. */
-export interface SiteInvitation extends Omit<LinkKeys, 'publicKey'> {
+export interface SiteInvitation extends Pick<LinkKeys, 'homeKey' | 'relay'> {
   /** Becomes the id of the site. A later site of the same name has another id. */
   id: string;
   site: string;
@@ -78,7 +80,8 @@ export interface SiteView extends Pick<Site, 'name' | 'id' | 'cluster' | 'invite
 }
 
 /** What a node of home needs to answer a site that dials. All of the site is undefined when home does not know it. */
-export interface SiteKey extends Partial<LinkKeys> {
+export interface SiteKey extends Partial<Omit<LinkKeys, 'homeCluster'>> {
+  /** The cluster that this site calls, or the present one. */
   cluster: string;
   site?: string | undefined;
   /** The leader's clock, ms since 1970. */
@@ -100,7 +103,7 @@ export interface OfLink {
 
 /** Commands of home's log. Those that follow from an account take effect once by their numbers. */
 export type SiteCommand =
-  | { kind: 'siteInvite'; invitation: SiteInvitation; validMs: number }
+  | { kind: 'siteInvite'; invitation: SiteInvitation; validMs: number; homeCluster: string }
   | ({ kind: 'siteRedeem' } & SiteRedemption)
   | { kind: 'siteRemove'; site: string }
   | { kind: 'siteLeft'; siteId: string }

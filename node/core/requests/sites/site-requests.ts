@@ -57,14 +57,14 @@ export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey 
   const { sites } = decisions.state;
   const site = sites.withId(id) ?? sites.removedWithId(id);
   const keys = site && { site: site.name, homeKey: site.homeKey, relay: site.relay, publicKey: site.publicKey };
-  return { cluster: context.out.cluster, nowMs: context.wallMs, ...keys };
+  return { cluster: site?.homeCluster ?? context.out.cluster, nowMs: context.wallMs, ...keys };
 }
 
 export function inviteSite(at: SiteParts, operation: OperationOf<'siteInvite'>, by: Serial, done: Done<'siteInvite'>) {
   const { invitation, validMs } = operation;
   const reason = at.operator.raiseLogVersion('sites');
   if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
-  at.decisions.propose({ kind: 'siteInvite', invitation, validMs, by }, (result) =>
+  at.decisions.propose({ kind: 'siteInvite', invitation, validMs, homeCluster: at.context.out.cluster, by }, (result) =>
     done(result.ok ? readSite(at, invitation.site) : result),
   );
 }

@@ -10,7 +10,7 @@ export type SiteCommandOf<K extends SiteCommand['kind']> = Extract<SiteCommand, 
 
 /** Applies what operators decide about sites, at home. Deterministic, like `apply`. */
 export const siteAppliers = {
-  siteInvite(state: ClusterState, { invitation, validMs, atMs }: SiteCommandOf<'siteInvite'>): Applied {
+  siteInvite(state: ClusterState, { invitation, validMs, homeCluster, atMs }: SiteCommandOf<'siteInvite'>): Applied {
     const { sites } = state;
     const { site: name, id, secretHash, homeKey, relay, invitedBy } = invitation;
     const known = sites.get(name);
@@ -23,7 +23,7 @@ export const siteAppliers = {
     const sinceMs = Math.floor(atMs);
     const expiresMs = sinceMs + validMs;
     const unused = { settled: 0, pending: [], history: [], eventsSettled: 0 };
-    sites.set({ name, id, secretHash, homeKey, relay, invitedBy, expiresMs, sinceMs, ...unused });
+    sites.set({ name, id, secretHash, homeCluster, homeKey, relay, invitedBy, expiresMs, sinceMs, ...unused });
     return accepted('siteInvited', `${invitedBy} invited the site ${name}`, { site: name, id, expiresMs, invitedBy });
   },
 

@@ -66,8 +66,10 @@ export class SiteTable {
     this.noteRemoved(site);
   }
 
-  noteRemoved({ name, id, secretHash, homeKey, relay, publicKey }: RemovedSite): void {
-    this.#removed = [...this.#removed, { name, id, secretHash, homeKey, relay, publicKey }].slice(-siteLimits.sitesMax);
+  noteRemoved({ name, id, secretHash, homeCluster, homeKey, relay, publicKey }: RemovedSite): void {
+    this.#removed = [...this.#removed, { name, id, secretHash, homeCluster, homeKey, relay, publicKey }].slice(
+      -siteLimits.sitesMax,
+    );
   }
 
   /** Undefined in a cluster that never had a site, whose snapshots stay as they were. */
