@@ -8,7 +8,9 @@ import { CallRefused, CommandRefused } from '../../output/command-error.ts';
 
 const partBytes = 512 * 1024;
 /** Checkpoints on their way at a time, so that they share the syncs of the disks. A larger one goes alone. */
-const inFlight = { countMax: 32, bytesMax: 32 * 1024 * 1024 };
+const inFlight = { countFirst: 4, countMax: 32, bytesMax: 32 * 1024 * 1024 };
+/** Nodes send again what has no answer after about this time, ms. So more slow requests would only add to their load. */
+const promptMs = 500;
 /** A request whose outcome is unknown is repeated so often. Each try has the client's own time limit. */
 const triesMax = 4;
 /** A checkpoint that no majority of holders takes within this time is given up, ms. */
@@ -62,16 +64,23 @@ export class Restoring {
   async sendAll(id: string, all: AsyncIterable<AgentCheckpoint>, awaited: Set<string>, onStored: () => void) {
     const running = new Map<Promise<void>, number>();
     const failures: unknown[] = [];
+    let window = inFlight.countFirst;
     const hasRoom = (bytes: number): boolean =>
-      running.size < inFlight.countMax && running.values().reduce((sum, one) => sum + one, bytes) <= inFlight.bytesMax;
+      running.size < window && running.values().reduce((sum, one) => sum + one, bytes) <= inFlight.bytesMax;
     try {
       for await (const { name, encoded } of all) {
         if (!awaited.has(name)) continue;
         const checkpoint = encoded();
         while (running.size > 0 && !hasRoom(checkpoint.byteLength)) await Promise.race(running.keys());
         if (failures.length > 0) break;
+        const sentMs = performance.now();
         const sending: Promise<void> = this.send(id, name, checkpoint)
-          .then(() => void (awaited.delete(name) && onStored()))
+          .then(() => {
+            const isPrompt = performance.now() - sentMs < promptMs;
+            window = isPrompt ? Math.min(inFlight.countMax, window + 1) : Math.max(2, window - 1);
+            awaited.delete(name);
+            onStored();
+          })
           .catch((error) => void failures.push(error))
           .finally(() => running.delete(sending));
         running.set(sending, checkpoint.byteLength);

@@ -23,7 +23,8 @@ interface Upload {
   content: Uint8Array | Source;
   next: number;
   askedMs: number;
-  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number };
+  /** `retryMs`: when the holders that have not answered get the state again. */
+  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number };
   waiting?: Done<'restoreState'> | undefined;
 }
 
@@ -110,10 +111,15 @@ export class Uploads {
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
       return this.#decisions.proposeOnce('arrival', id, draft, () => this.#drop(upload));
     }
+    const { nowMs } = this.#context;
+    if (copy !== undefined && nowMs < copy.retryMs) return;
     const unfit = copy && this.#unfitHolders(copy);
-    if (copy !== undefined && unfit?.size === 0) return copy.replication.pump();
+    const holders = copy && unfit?.size === 0 ? copy.holders : this.#chooseHolders(agent, unfit ?? new Set());
+    if (copy !== undefined && holders.every((node) => copy.holders.includes(node))) {
+      copy.retryMs = this.#retryMsSince(copy.sinceMs);
+      return copy.replication.pump();
+    }
     copy?.replication.end();
-    const holders = this.#chooseHolders(agent, unfit ?? new Set());
     const replication = new Replication({
       context: this.#context,
       holder: this.#holder,
@@ -124,8 +130,14 @@ export class Uploads {
       onProgress: () => this.#advance(upload),
       onDeposed: () => this.#drop(upload),
     });
-    upload.copy = { replication, holders, sinceMs: this.#context.nowMs };
+    upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs) };
     replication.pump();
+  }
+
+  /** The pauses grow with the wait: whole states that are sent again would slow an overloaded holder down further. */
+  #retryMsSince(sinceMs: number): number {
+    const { nowMs, settings } = this.#context;
+    return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
   }
 
   /** The holders that have taken nothing for long. */
