@@ -140,8 +140,10 @@ export async function readBack(directory: string) {
   const reports: string[] = [];
   for (const entry of restored.log.entries) {
     if (entry.kind !== entryKinds.command) continue;
-    const applied = apply(state, decodeCommand(entry.data), entry.index);
-    if (applied.ok) reports.push(`${entry.index} ${applied.kind}: ${applied.text}`);
+    state.raftIndex = entry.index;
+    const { index } = state;
+    const applied = apply(state, decodeCommand(entry.data), index);
+    if (applied.ok) reports.push(`${index} ${applied.kind}: ${applied.text}`);
   }
   return { restored, raft, state, reports };
 }

@@ -84,6 +84,15 @@ describe('a recovery of the cluster', () => {
     expect((await readBack(best.directory)).raft.lastIndex).toBe(42);
   });
 
+  test('an epoch from the lost part of a log that skipped indexes is passed by one entry', async () => {
+    const epoch = 180_000_000_000_000;
+    const { best, other } = await remains({}, { epoch });
+    expect(await recoverFrom(best, [other])).toMatchObject({ index: epoch + 1, lastIndex: 12 });
+    const { raft, reports } = await readBack(best.directory);
+    expect(raft.lastIndex).toBe(15);
+    expect(reports.at(-1)).toMatch(`${epoch + 1} clusterRecovered`);
+  });
+
   test('a removed node is no survivor, and stays removed in the new cluster', async () => {
     const { all, best, other } = await remains();
     const voters = all.map(({ node }) => node).filter((node) => node !== other.node);
