@@ -7,6 +7,7 @@ import type { Plan } from './faults/plan.ts';
 import { marks } from './marks/marks.ts';
 import { Pool, workerMark } from './run/pool.ts';
 import { serve } from './run/worker.ts';
+import { marksOfSites } from './sites/marks.ts';
 
 export { drawConsensusPlan } from './consensus/plan.ts';
 /**
@@ -22,9 +23,11 @@ export { ReplayRefused, readReplay, replayText } from './run/replay.ts';
 export { runPlan, runSeed } from './run/run.ts';
 export { Simulation } from './run/simulation.ts';
 export * as speeds from './run/speed.ts';
+export { drawSitesPlan } from './sites/plan.ts';
 
 /** Returns the meaning of each coverage mark of such runs, by name. */
-export function markSentences(alone: Plan['alone']): Readonly<Record<string, string>> {
+export function markSentences({ alone, remoteSites }: Plan): Readonly<Record<string, string>> {
+  if (remoteSites !== undefined) return marksOfSites.sentences;
   return (alone === undefined ? marks : marksOfConsensus).sentences;
 }
 

@@ -27,6 +27,20 @@ export interface Strike {
   draw: number;
 }
 
+/** A fault between home and its sites; `kind` is one of `sitesFaults`. */
+export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };
+
+/** The sites of a run. Its times are the means between two requests of a kind, ms. */
+export interface RemoteSites {
+  /** Number of nodes of each site. */
+  nodes: number[];
+  intentEveryMs: number;
+  allowanceEveryMs: number;
+  moveEveryMs: number;
+  taskEveryMs: number;
+  strikes: SitesStrike[];
+}
+
 /** Load and limits of a run of consensus alone. */
 export interface Pressure {
   /** Maximum number of requests that a client has under way. */
@@ -42,6 +56,8 @@ export interface Plan {
   alone?: 'consensus';
   /** How runs of consensus alone press the log; a client has one request under way when omitted. */
   pressure?: Pressure;
+  /** Other clusters, which join this one as its sites; none when omitted. */
+  remoteSites?: RemoteSites;
   nodes: number;
   /** Number of nodes that found the cluster, more than half of them; all when omitted. The others join it. */
   expect?: number;
@@ -444,7 +460,8 @@ function drawStrikes(
 const plotWithinMs = 500;
 /** Time in which a cluster without faults is founded, ms. */
 const foundingMs = 10_000;
-const gap = (random: Random, meanMs: number): number => -Math.log(1 - random.next()) * meanMs;
+/** Draws the time until the next event of a Poisson process, ms. */
+export const gap = (random: Random, meanMs: number): number => -Math.log(1 - random.next()) * meanMs;
 
 /** Returns the kinds of faults in a plan. */
 export function kindsOf(plan: Plan): (FaultKind | AmbientKind)[] {

@@ -1,6 +1,7 @@
 import type { Plan } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { Simulation } from './simulation.ts';
+import { SitesSimulation } from './sites/simulation.ts';
 
 /** Number of steps between two recorded hashes. A hash for each step would take too much space. */
 const everySteps = 64;
@@ -67,9 +68,9 @@ export function firstDifference(make: () => Simulation, run: (simulation: Simula
 class Reached extends Error {}
 
 /** The line of the trace for one step of a run. */
-export function lineAt(
-  simulation: Simulation,
-  run: (simulation: Simulation) => void,
+export function lineAt<S extends { world: World }>(
+  simulation: S,
+  run: (simulation: S) => void,
   step: number,
 ): string | undefined {
   let line: string | undefined;
@@ -89,7 +90,8 @@ export function lineAt(
 
 /** The line of the trace for one step of a plan. */
 export function lineOfPlan(plan: Plan, step: number): string | undefined {
-  return lineAt(new Simulation(plan), (simulation) => quietly(() => simulation.run()), step);
+  const simulation = plan.remoteSites === undefined ? new Simulation(plan) : new SitesSimulation(plan);
+  return lineAt(simulation, () => quietly(() => simulation.run()), step);
 }
 
 /** Runs a simulation and ignores a violation, which only ends the run early. */

@@ -6,6 +6,7 @@ import { ScenarioMistake } from '../engine/failure.ts';
 import type { Program } from '../engine/program.ts';
 import type { Plan } from '../faults/plan.ts';
 import { Marks } from '../marks/marks.ts';
+import { marksOfSites } from '../sites/marks.ts';
 import { type Verdict } from '../world/verdict.ts';
 import { Footprints, lineOfPlan } from './comparison.ts';
 import { Recorder } from './recorder.ts';
@@ -14,6 +15,8 @@ import { runPlan } from './run.ts';
 import { type Scenario, ScenarioSimulation, whyNotScenario } from './scenario.ts';
 import { shrink } from './shrink.ts';
 import { Simulation } from './simulation.ts';
+import { runSitesPlan } from './sites/run.ts';
+import { SitesSimulation } from './sites/simulation.ts';
 import { story } from './story.ts';
 
 /** A job for a worker thread. */
@@ -101,15 +104,20 @@ function runScenario(
     .outcome;
 }
 
-/** The simulation that a job runs: the whole program, or consensus alone. */
+/** The simulation that a job runs: the whole program, consensus alone, or home with its sites. */
 interface Subject {
-  simulation: Simulation | ConsensusSimulation;
+  simulation: Simulation | ConsensusSimulation | SitesSimulation;
   marks: Marks;
   run(): Verdict;
   guests(): GuestReport[] | undefined;
 }
 
 function subjectOf(plan: Plan, modules: Record<string, string>): Subject {
+  if (plan.remoteSites !== undefined) {
+    const simulation = new SitesSimulation(plan);
+    const marks = new Marks(simulation.world, marksOfSites);
+    return { simulation, marks, run: () => runSitesPlan(plan, simulation), guests: () => undefined };
+  }
   if (plan.alone === undefined) return wholeProgram(new Simulation(plan, [], programsOf(modules)));
   const simulation = new ConsensusSimulation(plan);
   const marks = new Marks(simulation.world, marksOfConsensus);

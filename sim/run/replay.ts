@@ -1,5 +1,6 @@
-import { type FaultKind, faultKinds } from '../faults/catalog.ts';
-import { nodesMax, type Plan } from '../faults/plan.ts';
+import { faultKinds } from '../faults/catalog.ts';
+import { nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
+import { sitesFaults } from '../sites/faults.ts';
 
 const format = 1;
 
@@ -74,16 +75,27 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof plan !== 'object' || plan === null || typeof plan.seed !== 'string') return 'plan';
   if (!isCount(plan.nodes, nodesMax) || plan.nodes < 1) return `plan.nodes: 1 to ${nodesMax}`;
   if (!isCount(plan.faultsMs, 1e9)) return 'plan.faultsMs';
-  const known = new Set<string>(faultKinds);
-  const isStrike = (strike: { kind: FaultKind; atMs: number; lastsMs: number; draw: number }): boolean =>
-    known.has(strike?.kind) &&
-    isCount(strike.atMs, 1e9) &&
-    isCount(strike.lastsMs, 1e9) &&
-    isCount(strike.draw, 2 ** 31);
-  if (!Array.isArray(plan.strikes) || !plan.strikes.every(isStrike)) return 'plan.strikes';
+  if (!areStrikes(plan.strikes, faultKinds)) return 'plan.strikes';
+  if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   for (const part of ['network', 'disk', 'workload'] as const) {
     const values = Object.values(plan[part] ?? { missing: undefined });
     if (!values.every((value) => typeof value === 'number' || typeof value === 'string')) return `plan.${part}`;
   }
   return undefined;
+}
+
+function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): boolean {
+  const isStrike = (strike: SitesStrike): boolean =>
+    kinds.includes(strike?.kind) &&
+    isCount(strike.atMs, 1e9) &&
+    isCount(strike.lastsMs, 1e9) &&
+    isCount(strike.draw, 2 ** 31);
+  return Array.isArray(strikes) && strikes.every(isStrike);
+}
+
+function areSites(sites: RemoteSites | null): boolean {
+  if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
+  const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
+  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every((ms) => isCount(ms, 1e9) && ms > 0);
+  return areTimes && nodes.length === 2 && nodes.every((count) => isCount(count, nodesMax) && count > 0);
 }

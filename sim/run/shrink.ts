@@ -1,4 +1,4 @@
-import type { Plan, Strike } from '../faults/plan.ts';
+import type { Plan } from '../faults/plan.ts';
 
 export interface ShrinkLimits {
   /** Maximum number of runs. */
@@ -44,7 +44,10 @@ class Shrinker {
   run(): void {
     for (let before: Plan | undefined; before !== this.best && this.#hasTime; ) {
       before = this.best;
-      this.#dropStrikes();
+      this.#dropStrikes(this.best.strikes, (strikes) => ({ ...this.best, strikes }));
+      const { remoteSites } = this.best;
+      if (remoteSites)
+        this.#dropStrikes(remoteSites.strikes, (strikes) => ({ ...this.best, remoteSites: { ...remoteSites, strikes } }));
       for (const candidate of simpler) this.#try(candidate(this.best));
     }
   }
@@ -58,23 +61,20 @@ class Shrinker {
   }
 
   /** Removes halves, quarters, … of the faults, and finally single ones. */
-  #dropStrikes(): void {
-    let size = Math.ceil(this.best.strikes.length / 2);
+  #dropStrikes<S>(all: S[], planWith: (strikes: S[]) => Plan): void {
+    let kept = all;
+    let size = Math.ceil(kept.length / 2);
     while (size >= 1 && this.#hasTime) {
-      for (let at = 0; at < this.best.strikes.length && this.#hasTime; ) {
-        const strikes = without(this.best.strikes, at, size);
-        if (!this.#try({ ...this.best, strikes })) at += size;
+      for (let at = 0; at < kept.length && this.#hasTime; ) {
+        const strikes = kept.toSpliced(at, size);
+        if (this.#try(planWith(strikes))) kept = strikes;
+        else at += size;
       }
       if (size === 1) return;
       size = Math.ceil(size / 2);
     }
   }
 }
-
-const without = (strikes: readonly Strike[], at: number, size: number): Strike[] => [
-  ...strikes.slice(0, at),
-  ...strikes.slice(at + size),
-];
 
 /** Ways to simplify a plan in one respect. Each returns undefined if the plan cannot be simpler there. */
 const simpler: readonly Candidate[] = [

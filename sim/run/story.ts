@@ -18,6 +18,12 @@ const summaryEvents: ReadonlySet<string> = new Set([
   'drainOverdue',
   'drainDone',
   'joinRefused',
+  'siteConnected',
+  'siteAutonomous',
+  'intentApplied',
+  'intentRefused',
+  'siteMoveBegun',
+  'siteMoveEnded',
 ]);
 
 const linesMax = 400;

@@ -43,22 +43,22 @@ export const verdictOf = (seed: string, world: World, counts: Verdict['counts'],
   ...(violation && { violation }),
 });
 
-/** Describes the cause of a failed run: a violation, or an error of the program. */
-export function brokenBy(error: unknown, world: World): Broken {
+/** Describes the cause of a failed run: a violation, or an error of the program. `nodes`: those in the trace. */
+export function brokenBy(error: unknown, world: World, nodes = world.nodes): Broken {
   const failure = error instanceof WorldFailure ? error : world.failure(String(error), error);
   const cause = failure.cause ?? error;
   const message = cause instanceof Error ? cause.message : String(cause);
   const what = cause instanceof Violation ? message.slice(cause.checker.length + ': '.length) : message;
-  const common = { atMs: Math.round(world.nowMs), lastEvents: lastEventsOf(world, what) };
+  const common = { atMs: Math.round(world.nowMs), lastEvents: lastEventsOf(world, nodes, what) };
   if (cause instanceof Violation) return { checker: cause.checker, what, crash: false, ...common };
   const stack = cause instanceof Error ? cause.stack : undefined;
   return { checker: 'crash', what, crash: true, ...common, ...(stack !== undefined && { stack }) };
 }
 
 /** Returns the last events of the nodes that the violation names, or of the first nodes when it names none. */
-function lastEventsOf(world: World, what: string): Record<string, string[]> {
-  const named = world.nodes.filter((node) => new RegExp(`\\b${node}\\b`).test(what));
-  const concerned = named.length > 0 ? named.slice(0, nodesShownMax) : world.nodes.slice(0, nodesShownMax);
+function lastEventsOf(world: World, nodes: readonly string[], what: string): Record<string, string[]> {
+  const named = nodes.filter((node) => new RegExp(`\\b${node}\\b`).test(what));
+  const concerned = named.length > 0 ? named.slice(0, nodesShownMax) : nodes.slice(0, nodesShownMax);
   return Object.fromEntries(['world', ...concerned].map((who) => [who, world.trace.last(who, linesShown)]));
 }
 

@@ -9,7 +9,7 @@ import { UsageError } from '../output/command-error.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { type Console, colors, exitCodes } from '../output/output.ts';
 import { quoted } from '../output/shell-word.ts';
-import { faultsText, guestsText, marksText, summaryText, violationText } from '../output/sim-text.ts';
+import { faultsText, guestsText, marksText, nodesText, summaryText, violationText } from '../output/sim-text.ts';
 import { StatusLine } from '../output/status-line.ts';
 import { bundle } from '../packaging/bundle.ts';
 import { loadBundle } from './load-bundle.ts';
@@ -80,8 +80,9 @@ class SimCommand {
   }
 
   #draw(seed: number): ReturnType<typeof Simulator.drawPlan> {
-    const { consensus, wishes } = this.#options;
-    const { drawPlan, drawConsensusPlan } = this.#simulator;
+    const { consensus, sites, wishes } = this.#options;
+    const { drawPlan, drawConsensusPlan, drawSitesPlan } = this.#simulator;
+    if (sites) return drawSitesPlan(String(seed), wishes);
     return (consensus ? drawConsensusPlan : drawPlan)(String(seed), wishes);
   }
 
@@ -91,7 +92,7 @@ class SimCommand {
     const { seed, modules, command } = this.#options;
     const again = `${command} --seed ${seed}`;
     const plan = this.#draw(seed);
-    this.#say(colors.bold(`Seed ${seed}`) + ` · ${plan.nodes} nodes, ${plan.faultsMs / 1_000} s of faults`);
+    this.#say(colors.bold(`Seed ${seed}`) + ` · ${nodesText(plan)}, ${plan.faultsMs / 1_000} s of faults`);
     const outcome = await this.#perform({ type: 'run', plan, modules, record: true, command: again });
     return this.#show(outcome, again);
   }
@@ -152,7 +153,7 @@ class SimCommand {
       this.#say(`\n${summaryText(outcome)}`);
       if (outcome.guests) this.#say(guestsText(outcome));
       this.#say(
-        marksText(new Map(Object.entries(outcome.marks)), this.#simulator.markSentences(outcome.plan.alone), false),
+        marksText(new Map(Object.entries(outcome.marks)), this.#simulator.markSentences(outcome.plan), false),
       );
       if (report) this.#say(`Report: ${report}`);
       if (verdict.violation) this.#sayBroken(outcome, again, found);
@@ -167,8 +168,9 @@ class SimCommand {
     if (found === undefined) return;
     this.#say(`To the event:  npx conclave sim --replay ${quoted(found.files.replay)}`);
     if (found.files.shrunk === undefined) return;
-    const { nodes, strikes, faultsMs } = found.smallest;
-    this.#say(`Smaller, with ${nodes} nodes, ${strikes.length} faults, ${faultsMs / 1_000} s:`);
+    const { strikes, remoteSites, faultsMs } = found.smallest;
+    const faults = strikes.length + (remoteSites?.strikes.length ?? 0);
+    this.#say(`Smaller, with ${nodesText(found.smallest)}, ${faults} faults, ${faultsMs / 1_000} s:`);
     this.#say(`               npx conclave sim --replay ${quoted(found.files.shrunk)}`);
   }
 
@@ -203,7 +205,7 @@ class SimCommand {
     else {
       this.#say(swarm.toText());
       this.#say(
-        marksText(swarm.marks, this.#simulator.markSentences(this.#options.consensus ? 'consensus' : undefined), true),
+        marksText(swarm.marks, this.#simulator.markSentences(this.#draw(seed)), true),
       );
       if (first) this.#sayBroken(first, `${command} --seed ${first.plan.seed}`, found);
       else if (!this.#isInterrupted) this.#say(colors.green(colors.bold('Every promise held.')));

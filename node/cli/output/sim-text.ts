@@ -17,14 +17,19 @@ export function faultsText({ faults, ambientKinds, faultNames }: typeof Simulato
   return [`Faults (${faultNames.size} names: a group stands for all that is under it):`, ...lines].join('\n');
 }
 
+export function nodesText({ nodes, remoteSites }: Outcome['plan']): string {
+  return `${nodes} nodes${remoteSites ? ` at home, sites of ${remoteSites.nodes.join(' and ')}` : ''}`;
+}
+
 /** Summarizes a run in one line. */
 export function summaryText({ verdict, plan }: Outcome): string {
   const { counts, virtualMs, steps, hash } = verdict;
   const parts = [
-    `${plan.nodes} nodes`,
+    nodesText(plan),
     `${seconds(virtualMs)} s of virtual time`,
     `${counts['faults'] ?? 0} faults`,
     `${counts['acknowledged'] ?? 0} tasks acknowledged`,
+    ...(plan.remoteSites ? [`${counts['intents']} intents`, `${counts['moves']} moves`] : []),
     `${counts['terms'] ?? 0} terms`,
     `${steps} steps, hash ${hash}`,
   ];

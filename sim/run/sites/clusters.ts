@@ -22,7 +22,7 @@ export class NamedSimulation extends Simulation {
 
 /**
  * Creates home and one or two sites from one plan. `sizes`: the number of nodes of each, home first. Beside `counter`,
- * which every cluster deploys for itself, they know the same program as the types `envoy` and `roamer`.
+ * which every cluster deploys for itself, they know the same program as the types `envoy`, `roamer` and `crew`.
  */
 export function createClusters(
   plan: Plan,
@@ -31,7 +31,7 @@ export function createClusters(
 ): SitesWorld<NamedSimulation> {
   const timeline = new Timeline();
   const trace = new Trace();
-  const known = { envoy: counter, roamer: counter, ...programs };
+  const known = { envoy: counter, roamer: counter, crew: counter, ...programs };
   const clusters = Object.entries(letters)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {

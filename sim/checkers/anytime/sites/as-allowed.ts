@@ -1,0 +1,126 @@
+import type { Report } from '../../../../node/core/interface/effect.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Allowance } from '../../../../node/core/model/sites/allowance.ts';
+import type { Order } from '../../../../node/core/model/sites/intent.ts';
+import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
+import { type Observer, Violation } from '../../../engine/checker.ts';
+import { home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
+
+type Switch = 'tasks' | 'stateReads';
+
+/** A site as its log and its frames show it. */
+interface Premises {
+  allow: Allowance;
+  /** The orders that have arrived, by the id of their intent. */
+  orders: Map<string, Order>;
+  /** The wanted number of agents of each group of home, and 1 for each agent that has moved in. */
+  groups: Map<string, number>;
+  /** The moment since which the owner refuses a kind of request. */
+  refusedSince: Partial<Record<Switch, number>>;
+  /** Tasks that the site's own users have sent. */
+  ownTasks: Set<string>;
+}
+
+/**
+ * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
+ * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
+ * never reaches the owner's agent.
+ */
+export class AsAllowed implements SitesChecker {
+  readonly name = 'anytime-as-allowed';
+  readonly #initial: Allowance;
+  readonly #sites = new Map<string, Premises>();
+  /** Counts what has happened, in place of a clock. */
+  #moment = 0;
+  /** When home first sent each task, and each read, by its request. */
+  readonly #asked = new Map<string, number>();
+
+  /** `initial`: what the owners allow as they join. */
+  constructor(initial: Allowance) {
+    this.#initial = initial;
+  }
+
+  at(cluster: string): Observer {
+    if (cluster === home) return this.#atHome();
+    const site: Premises = {
+      allow: this.#initial,
+      orders: new Map(),
+      groups: new Map(),
+      refusedSince: {},
+      ownTasks: new Set(),
+    };
+    this.#sites.set(cluster, site);
+    return {
+      ...onEntry((report) => this.#onEntry(cluster, site, report)),
+      happened: (_node, event) => {
+        const frame = event.type === 'linkFrame' && decodeFrame<HomeFrame>(event.bytes, homeFrames);
+        if (typeof frame !== 'object' || frame.type !== 'receipt') return;
+        for (const { id, order } of frame.receipt.intents) site.orders.set(id, order);
+      },
+      asked: (_node, _request, operation) => {
+        if (operation.type === 'task') site.ownTasks.add(`${operation.agent} ${operation.task}`);
+      },
+      began: (node, agent, task) => {
+        const key = `${agent} ${task}`;
+        if (!site.ownTasks.has(key)) this.#judgeRequest(site, 'tasks', key, agent, `${node} runs ${task} of ${agent}`);
+      },
+    };
+  }
+
+  #atHome(): Observer {
+    /** Only a name with its site says where a read is served. */
+    const partsOf = (operation: Operation): string[] => ('agent' in operation ? operation.agent.split(':') : []);
+    return {
+      asked: (_node, request, operation) => {
+        const key = operation.type === 'task' ? `${partsOf(operation).at(-1)} ${operation.task}` : request;
+        const isWatched = operation.type === 'task' || operation.type === 'state';
+        if (isWatched && !this.#asked.has(key)) this.#asked.set(key, ++this.#moment);
+      },
+      answered: (node, request, operation, { ok }) => {
+        const [name = '', agent = ''] = partsOf(operation);
+        const site = this.#sites.get(name);
+        if (site === undefined || operation.type !== 'state' || !ok) return;
+        this.#judgeRequest(site, 'stateReads', request, agent, `${node} has read the state of ${name}:${agent}`);
+      },
+    };
+  }
+
+  #judgeRequest({ refusedSince }: Premises, kind: Switch, key: string, agent: string, what: string): void {
+    const asked = this.#asked.get(key);
+    if (asked === undefined) return;
+    if (agent === ownAgent) throw new Violation(this.name, `${what} for home, though that agent is the owner's`);
+    if (asked > (refusedSince[kind] ?? Number.POSITIVE_INFINITY))
+      throw new Violation(this.name, `${what}, though home asked after the owner had refused ${kind}`);
+  }
+
+  #onEntry(name: string, site: Premises, { index, kind, details }: Report): void {
+    if (kind === 'homeAllowanceSet') {
+      site.allow = details['allow'] as Allowance;
+      for (const each of ['tasks', 'stateReads'] as const) {
+        if (site.allow[each]) delete site.refusedSince[each];
+        else site.refusedSince[each] ??= ++this.#moment;
+      }
+    }
+    const order = kind === 'intentRefused' ? undefined : site.orders.get(String(details['intentId']));
+    const wrong = order && whyNot(site, order);
+    if (wrong !== undefined)
+      throw new Violation(this.name, `entry ${index} of ${name} applies an order to ${order?.kind}, though ${wrong}`);
+    if (order?.kind === 'deploy' || order?.kind === 'scale') site.groups.set(order.group, order.replicas);
+    else if (order?.kind === 'moveArrive') site.groups.set(order.agent.name, 1);
+    else if (order?.kind === 'delete' || (order?.kind === 'moveEnd' && !order.runs)) site.groups.delete(order.name);
+  }
+}
+
+/** The clients of a run have only types with code from home. */
+function whyNot({ allow, groups }: Premises, order: Order): string | undefined {
+  if (order.kind === 'delete') return order.name === ownAgent ? `${ownAgent} is the owner's` : undefined;
+  if (order.kind === 'moveEnd') return undefined;
+  if (order.kind === 'moveSeal') return allow.movesOut ? undefined : 'the owner lets no agent move out';
+  if (order.kind === 'moveArrive' && !allow.movesIn) return 'the owner lets no agent move in';
+  if (order.kind === 'scale' && order.replicas <= (groups.get(order.group) ?? 0)) return undefined;
+  if (!allow.code) return 'the owner allows no code from home';
+  if (order.kind === 'upgrade') return undefined;
+  const [name, count] = order.kind === 'moveArrive' ? [order.agent.name, 1] : [order.group, order.replicas];
+  const agents = [...groups].reduce((sum, [group, replicas]) => sum + (group === name ? 0 : replicas), count);
+  return agents > allow.agentsMax ? `that makes ${agents} agents, and the owner allows ${allow.agentsMax}` : undefined;
+}

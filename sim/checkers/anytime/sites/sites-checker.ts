@@ -1,0 +1,29 @@
+import type { Report } from '../../../../node/core/interface/effect.ts';
+import type { Observer } from '../../../engine/checker.ts';
+
+/** The name of the cluster that the sites belong to. */
+export const home = 'home';
+
+/** The agent that every cluster deploys for itself. At a site it is the owner's. */
+export const ownAgent = 'counter';
+
+/** A checker of several clusters. */
+export interface SitesChecker {
+  readonly name: string;
+  /** Returns the observer of home, or of a site. */
+  at(cluster: string): Observer;
+  /** Checks what can be checked only after the run has settled. */
+  finish?(): void;
+}
+
+/** An observer that passes on the report of each log entry once, from the first node that gives it. */
+export function onEntry(onReport: (report: Report) => void): Required<Pick<Observer, 'reported'>> {
+  const seen = new Set<number>();
+  return {
+    reported(_node, report) {
+      if (report.index === 0 || seen.has(report.index)) return;
+      seen.add(report.index);
+      onReport(report);
+    },
+  };
+}

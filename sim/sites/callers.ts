@@ -1,0 +1,167 @@
+import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
+import type { ErrorCode } from '../../node/core/model/errors.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import type { CounterState } from '../agents/counter.ts';
+import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
+import { retried } from '../clients/retried.ts';
+import type { ClientLog } from '../clients/workload.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
+import { envoyAt, roamers } from './operators.ts';
+import type { Cluster, SitesWorld } from './sites-world.ts';
+
+const ttlMs = 3_000;
+/** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
+const silenceMs = 1_000;
+const clientsPerAgent = 2;
+/** A cut line may heal, and an owner may relent. */
+const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable', 'siteRefuses'] as const);
+
+/** Where a client asks, and the name that the agent has there. */
+interface Way {
+  cluster: Cluster;
+  name: string;
+}
+
+/**
+ * Clients that send tasks to home's agents and read their states, through home and at the sites themselves. Each task
+ * is repeated under its id until it is acknowledged, wherever its agent is by then.
+ */
+export class Callers {
+  readonly oracle = new AcknowledgedTasks();
+  readonly agents: readonly string[];
+  readonly #all: SitesWorld;
+  readonly #log: ClientLog;
+  readonly #random: Random;
+  #serial = 0;
+  #openCount = 0;
+  #isStopped = false;
+
+  constructor(all: SitesWorld, log: ClientLog) {
+    this.#all = all;
+    this.#log = log;
+    this.#random = all.home.world.random.fork('callers');
+    this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
+  }
+
+  get isIdle(): boolean {
+    return this.#openCount === 0;
+  }
+
+  get #nowMs(): number {
+    return this.#all.home.world.nowMs;
+  }
+
+  /** `everyMs`: mean time between an answer and the next request of a client. */
+  begin(everyMs: number): void {
+    for (const agent of this.agents) {
+      for (let i = 1; i <= clientsPerAgent; i++) {
+        const client = `client-${i}`;
+        const next = (): void =>
+          this.#after(2 * everyMs, () => {
+            if (this.#isStopped) return;
+            if (this.#random.chance(0.02)) this.#trespass();
+            if (this.#random.chance(0.2)) this.#read(client, agent, this.#anyWay(agent), next);
+            else this.#send(client, agent, next);
+          });
+        next();
+      }
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Sends one more task to every agent, reads its state through home, and compares that with all answers. */
+  judge(): void {
+    for (const agent of this.agents) {
+      this.#openCount += 1;
+      const read = (): void =>
+        this.#read('judge', agent, { cluster: this.#all.home, name: agent }, (state) => {
+          if (state === undefined) return this.#after(500, read);
+          this.oracle.judge(agent, state);
+          this.#openCount -= 1;
+        });
+      this.#send('judge', agent, read);
+    }
+  }
+
+  #after(msMax: number, run: () => void): void {
+    this.#all.home.world.timeline.after(this.#random.between(0, msMax), run);
+  }
+
+  /** The users of a site do not know whether a roamer is there just now. */
+  #anyWay(agent: string): Way {
+    const { home, sites } = this.#all;
+    const own = sites.find(({ cluster }) => envoyAt(cluster.name) === agent);
+    if (this.#random.chance(0.25)) return { cluster: (own ?? this.#random.pick(sites)).cluster, name: agent };
+    return { cluster: home, name: own && this.#random.chance(0.5) ? `${own.cluster.name}:${agent}` : agent };
+  }
+
+  /** Asks once. `done` gets no outcome if the node died or stayed silent. */
+  #ask({ world }: Cluster, operation: Operation, done: (outcome: Outcome | undefined) => void): void {
+    let isOver = false;
+    const end = (outcome?: Outcome): void => {
+      if (isOver) return;
+      isOver = true;
+      done(outcome);
+    };
+    world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => end(outcome));
+    world.timeline.after(ttlMs + silenceMs, end);
+  }
+
+  #send(client: string, agent: string, done: () => void): void {
+    const serial = ++this.#serial;
+    const task = { type: 'task', task: `task-${serial}`, payload: toBytes(`{"serial":${serial}}`), ttlMs } as const;
+    this.#openCount += 1;
+    this.oracle.asked(agent, serial);
+    const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
+    const attempt = (tries: number, isAside: boolean): void => {
+      const { cluster, name } = this.#anyWay(agent);
+      this.#ask(cluster, { ...task, agent: name, ...(isAside && { retry: `wish-${tries}` }) }, (outcome) => {
+        if (outcome?.ok !== true) {
+          // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
+          const isNowAside = outcome?.error.code === 'taskSetAside';
+          if (!isNowAside) this.#expectTemporary(cluster, `${task.task} of ${name}`, outcome);
+          return this.#after(500, () => attempt(tries + 1, isAside || isNowAside));
+        }
+        const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
+        this.oracle.acknowledged(agent, serial, total);
+        this.#log.returned(id, { type: 'task', total }, this.#nowMs);
+        this.#openCount -= 1;
+        done();
+      });
+    };
+    attempt(1, false);
+  }
+
+  #read(client: string, agent: string, { cluster, name }: Way, done: (state: CounterState | undefined) => void): void {
+    const id = this.#log.called(agent, client, { type: 'read' }, this.#nowMs);
+    this.#ask(cluster, { type: 'state', agent: name, ttlMs }, (outcome) => {
+      if (outcome?.ok !== true) {
+        this.#expectTemporary(cluster, `a read of ${name}`, outcome);
+        this.#log.unknown(id);
+        return done(undefined);
+      }
+      const state = JSON.parse(fromBytes((outcome.result as Results['state']).state)) as CounterState;
+      this.#log.returned(id, { type: 'read', ...state }, this.#nowMs);
+      done(state);
+    });
+  }
+
+  /** Home knows its agents at every moment of a move. A site knows only those that it has. */
+  #expectTemporary(cluster: Cluster, what: string, outcome: Outcome | undefined): void {
+    if (outcome === undefined || outcome.ok || askedAgain.has(outcome.error.code)) return;
+    if (outcome.error.code === 'agentUnknown' && cluster !== this.#all.home) return;
+    throw new Violation('workload', `${cluster.name} refused ${what}: ${outcome.error.message}`);
+  }
+
+  /** Home tries to reach the agent of a site's owner; `anytime-as-allowed` judges what comes of it. */
+  #trespass(): void {
+    const agent = `${this.#random.pick(this.#all.sites).cluster.name}:${ownAgent}`;
+    const task = { type: 'task', task: `trespass-${++this.#serial}`, payload: toBytes('{}') } as const;
+    for (const what of [task, { type: 'state' } as const]) this.#ask(this.#all.home, { ...what, agent, ttlMs }, () => {});
+  }
+}

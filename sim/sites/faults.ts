@@ -1,0 +1,120 @@
+import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Random } from '../engine/random.ts';
+import type { FaultKind } from '../faults/catalog.ts';
+import type { Line, Mend } from './line.ts';
+import type { Moment, OnMoment } from './moments.ts';
+import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
+
+/** Context of one strike. */
+export interface SitesScene {
+  all: SitesWorld;
+  /** Random generator of this strike alone. */
+  random: Random;
+  lastsMs: number;
+  /** Schedules the end of the fault, or its next step, unless all faults are over before. */
+  later(afterMs: number, run: () => void): void;
+  next(moment: Moment, onMoment: OnMoment): void;
+}
+
+export interface SitesFault {
+  /** The fault of a single cluster with which `--faults` selects this one. */
+  like: FaultKind;
+  strike(scene: SitesScene): void;
+}
+
+type LineBlow = (scene: SitesScene, line: Line) => void;
+
+const lasting =
+  (begin: (line: Line, random: Random) => Mend): LineBlow =>
+  (scene, line) =>
+    scene.later(scene.lastsMs, begin(line, scene.random));
+
+const lineBlows = {
+  cut: lasting((line) => line.cut()),
+  oneWay: lasting((line, random) => line.cut(random.pick(['up', 'down'] as const))),
+  refused: lasting((line) => line.refuse()),
+  // Beyond 5 s a link counts as silent, though its frames still arrive.
+  delayed: lasting((line, random) => line.delay(random.pick([200, 1_000, 2_500, 6_000]))),
+  reset: ({ random }, line) => line.reset(random.pick(['both', 'site', 'home'] as const)),
+  silent: (_scene, line) => line.silence(),
+} satisfies Record<string, LineBlow>;
+
+/** Kills, pauses or isolates one node. An isolated node keeps its link, so it may speak for a cluster that has moved on. */
+function strikeNode({ random, lastsMs, later }: SitesScene, { world }: Cluster, node: NodeId | undefined): void {
+  if (node === undefined || !world.running.includes(node)) return;
+  const blow = random.pick(['noticed', 'silent', 'pause', 'isolate'] as const);
+  if (blow === 'isolate') {
+    const others = world.nodes.filter((other) => other !== node);
+    const cut = world.partition([[node], others], random.chance(0.5) ? 'held' : 'lost');
+    later(lastsMs, () => world.mend(cut));
+  } else if (blow === 'pause') {
+    world.pause(node, random.chance(0.3));
+    later(lastsMs, () => world.resume(node));
+  } else {
+    world.crash(node, blow);
+    later(lastsMs * random.between(0.05, 1), () => world.host(node).state === 'off' && world.restart(node));
+  }
+}
+
+/** Strikes one of the nodes that the traffic of a site passes: the site's leader, the node with the link, home's leader. */
+function strikePath(scene: SitesScene, { cluster, line }: RemoteSite): void {
+  const { home } = scene.all;
+  const [place, node] = scene.random.pick([
+    [cluster, cluster.ledger.leader],
+    [home, line.homeNode],
+    [home, home.ledger.leader],
+  ] as const);
+  strikeNode(scene, place, node);
+}
+
+const onLine = (like: FaultKind, blow: LineBlow): SitesFault => ({
+  like,
+  strike: (scene) => blow(scene, scene.random.pick(scene.all.sites).line),
+});
+
+/** Time between a moment and its fault, ms: before the frame leaves, while it is under way, or while it is logged. */
+const delaysMs = [0, 0, 2, 10, 25, 40];
+
+/** Waits for one of the next such moments, and strikes the line or a node of the site concerned. */
+const aimed = (moment: Moment): SitesFault => ({
+  like: 'atPlacement',
+  strike(scene) {
+    const { all, random, next, later } = scene;
+    const wait = (passed: number): void =>
+      next(moment, (name) => {
+        if (passed > 0) return wait(passed - 1);
+        later(random.pick(delaysMs), () => {
+          all.home.world.act('fault', 'world', `struck at the moment "${moment}" of ${name}`);
+          const site = all.site(name);
+          if (random.chance(0.5)) strikePath(scene, site);
+          else random.pick(Object.values(lineBlows))(scene, site.line);
+        });
+      });
+    wait(random.below(moment === 'move step' ? 10 : 2));
+  },
+});
+
+/** The faults between home and its sites. Each cluster also has the faults of a single one. */
+export const sitesFaults = {
+  lineCut: onLine('partition', lineBlows.cut),
+  lineOneWay: onLine('oneWay', lineBlows.oneWay),
+  lineRefused: onLine('reset', lineBlows.refused),
+  lineDelayed: onLine('slowLink', lineBlows.delayed),
+  lineReset: onLine('reset', lineBlows.reset),
+  lineSilent: onLine('halfReset', lineBlows.silent),
+  allLinesCut: {
+    like: 'partition',
+    strike(scene) {
+      for (const { line } of scene.all.sites) lineBlows.cut(scene, line);
+    },
+  },
+  onPath: { like: 'crash', strike: (scene) => strikePath(scene, scene.random.pick(scene.all.sites)) },
+  atIntentAccepted: aimed('intent accepted'),
+  atIntentSent: aimed('intent sent'),
+  atIntentApplied: aimed('intent applied'),
+  atEventsSent: aimed('events sent'),
+  atCallAnswered: aimed('call answered'),
+  atMoveStep: aimed('move step'),
+} satisfies Record<string, SitesFault>;
+
+export type SitesFaultKind = keyof typeof sitesFaults;

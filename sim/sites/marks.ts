@@ -1,0 +1,25 @@
+import { MarkTable } from '../marks/table.ts';
+
+const phaseIn = (details: object): unknown => (details as { phase?: unknown }).phase;
+const isInward = (details: object): boolean => (details as { direction?: unknown }).direction === 'in';
+
+/** The marks of runs with sites, as home sees them. */
+export const marksOfSites = new MarkTable()
+  .mark('site-autonomous', 'Home recorded that the line of a site is cut.')
+  .on('siteAutonomous')
+  .mark('intent-refused', 'A site refused an intent.')
+  .on('intentRefused')
+  .mark('site-refused-a-call', 'The owner of a site refused a task or a read.')
+  .on('answered', ({ outcome }) => !outcome.ok && outcome.error.code === 'siteRefuses')
+  .mark('call-on-a-cut-line', 'A task or a read did not reach its site.')
+  .on('answered', ({ outcome }) => !outcome.ok && outcome.error.code === 'siteUnreachable')
+  .mark('moved-to-a-site', 'An agent moved from home to a site.')
+  .on('siteMoveEnded', (details) => phaseIn(details) === 'done' && !isInward(details))
+  .mark('moved-home', 'An agent moved from a site to home.')
+  .on('siteMoveEnded', (details) => phaseIn(details) === 'done' && isInward(details))
+  .mark('move-to-a-site-aborted', 'A move from home to a site was aborted.')
+  .on('siteMoveAborted', (details) => !isInward(details))
+  .mark('move-home-aborted', 'A move from a site to home was aborted.')
+  .on('siteMoveAborted', isInward)
+  .mark('link-at-a-follower', 'A link ended at another node of home than the leader.')
+  .on('event linkAccepted', (_, { node, leader }) => node !== leader);

@@ -1,0 +1,136 @@
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { Allowance } from '../../node/core/model/sites/allowance.ts';
+import { allowanceDefault } from '../../node/core/model/sites/allowance.ts';
+import type { Order } from '../../node/core/model/sites/intent.ts';
+import { sourceOf } from '../agents/counter-code.ts';
+import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
+import { deploymentOf } from '../clients/deployment.ts';
+import { PatientClient } from '../clients/patient-client.ts';
+import { retried } from '../clients/retried.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { RemoteSites } from '../faults/plan.ts';
+import type { Cluster, SitesWorld } from './sites-world.ts';
+
+/** What the owners allow at the beginning and at the end of a run. */
+export const generous: Allowance = { ...allowanceDefault, code: true, agentsMax: 8, movesIn: true, movesOut: true };
+
+/** The agents that move between home and the sites. */
+export const roamers = ['roamer-1', 'roamer-2'];
+/** The agent that home deploys to a site for the whole run. */
+export const envoyAt = (site: string): string => `${site}-envoy-1`;
+
+/** Requests of one kind that may wait for an answer at a time. */
+const openMax = 3;
+const spec = { strategy: 'least_loaded', capabilities: [], holders: 3 };
+
+/**
+ * The operators of home, who send intents and move agents, and the owners of the sites, who change what they allow. All
+ * repeat a request until its outcome is known.
+ */
+export class SitesOperators {
+  readonly #all: SitesWorld;
+  readonly #settings: RemoteSites;
+  readonly #random: Random;
+  #requestCount = 0;
+  #openCount = 0;
+  #isStopped = false;
+
+  constructor(all: SitesWorld, settings: RemoteSites) {
+    this.#all = all;
+    this.#settings = settings;
+    this.#random = all.home.world.random.fork('operators of sites');
+  }
+
+  get isIdle(): boolean {
+    return this.#openCount === 0;
+  }
+
+  /** Deploys the agents that get tasks. */
+  deploy(): void {
+    this.#ask(this.#all.home, deploymentOf('roamer', roamers.length, spec.holders));
+    for (const { cluster } of this.#all.sites) {
+      const envoys = { group: `${cluster.name}-envoy`, agentType: 'envoy', source: 'simulated', replicas: 1 };
+      this.#order(cluster.name, { kind: 'deploy', ...spec, ...envoys });
+    }
+  }
+
+  begin(): void {
+    const { intentEveryMs, allowanceEveryMs, moveEveryMs } = this.#settings;
+    this.#repeat('intents', intentEveryMs, (random, done) => {
+      const { name } = random.pick(this.#all.sites).cluster;
+      this.#order(name, this.#drawOrder(random, name), done);
+    });
+    this.#repeat('owners', allowanceEveryMs, (random, done) => {
+      this.#ask(random.pick(this.#all.sites).cluster, { type: 'homeAllow', allow: drawAllowance(random) }, done);
+    });
+    this.#repeat('moves', moveEveryMs, (random, done) => this.#ask(this.#all.home, this.#drawMove(random), done));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** The owners allow again what they allowed at first, so that every task can be answered. */
+  relent(): void {
+    for (const { cluster } of this.#all.sites) this.#ask(cluster, { type: 'homeAllow', allow: generous });
+  }
+
+  #repeat(name: string, everyMs: number, act: (random: Random, done: () => void) => void): void {
+    const random = this.#random.fork(name);
+    let open = 0;
+    const next = (): void =>
+      this.#all.home.world.timeline.after(random.between(0, 2 * everyMs), () => {
+        if (this.#isStopped) return;
+        next();
+        if (open >= openMax) return;
+        open += 1;
+        act(random, () => (open -= 1));
+      });
+    next();
+  }
+
+  /** Few names, so that the effect of an order depends on those before it. Many orders are refused. */
+  #drawOrder(random: Random, site: string): Order {
+    const group = `${site}-${random.pick(['red', 'blue'])}`;
+    const replicas = random.pick([0, 1, 1, 2, 3, 9]);
+    const source = sourceOf({ serial: random.below(3), migrates: false, reverses: false, breaks: undefined });
+    const deploy: Order = { kind: 'deploy', ...spec, group, agentType: 'crew', source, replicas };
+    const scale: Order = { kind: 'scale', group, replicas };
+    const upgrade: Order = { kind: 'upgrade', agentType: 'crew', source, settleMs: 200 };
+    const remove: Order = { kind: 'delete', name: random.chance(0.8) ? group : ownAgent };
+    return random.pick([deploy, deploy, deploy, scale, scale, remove, remove, upgrade]);
+  }
+
+  #drawMove(random: Random): Operation {
+    const agent = random.pick(roamers);
+    if (random.chance(0.15)) return { type: 'cancelMigration', agent };
+    // Mostly the way that is open: from home to a site, or back.
+    const isOutward = this.#all.home.ledger.agents.has(agent) === random.chance(0.9);
+    const site = isOutward ? random.pick(this.#all.sites).cluster.name : undefined;
+    return { type: 'siteMove', agent, ...(site && { site }), wait: random.chance(0.3) };
+  }
+
+  #order(site: string, order: Order, done = (): void => {}): void {
+    const request = `order-${++this.#requestCount}`;
+    this.#ask(this.#all.home, { type: 'siteOrder', site, order, request }, (outcome) => {
+      if (!outcome.ok) throw new Violation('workload', `home did not accept ${request}: ${outcome.error.message}`);
+      done();
+    });
+  }
+
+  #ask({ world }: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
+    this.#openCount += 1;
+    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    client.ask(operation, (outcome) => {
+      this.#openCount -= 1;
+      done(outcome);
+    });
+  }
+}
+
+function drawAllowance(random: Random): Partial<Allowance> {
+  if (random.chance(0.5)) return generous;
+  const field = random.pick(['code', 'tasks', 'stateReads', 'movesIn', 'movesOut', 'agentsMax'] as const);
+  return field === 'agentsMax' ? { agentsMax: random.below(5) } : { [field]: false };
+}

@@ -1,0 +1,62 @@
+import { Random } from '../engine/random.ts';
+import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
+import type { FaultGroup } from '../faults/fault.ts';
+import { calmPlan, drawPlan, gap, type Plan, type SitesStrike, type Wishes } from '../faults/plan.ts';
+import { sitesFaults } from './faults.ts';
+
+const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
+
+/** The faults of a single cluster that a run with sites has. Its operators and agents are those of its own clients. */
+const clusterFaults: readonly (FaultKind | AmbientKind)[] = [
+  ...faultKinds.filter((kind) => groups.includes(faults[kind].group)),
+  ...(Object.keys(ambientKinds) as AmbientKind[]),
+];
+
+/** Long enough for a line to be cut, noticed and back several times. */
+const minutesDefault = 0.4;
+
+/** Draws a run of home and two sites. Each strike of a single cluster hits one of the three. */
+export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
+  const random = new Random(seed).fork('remote sites');
+  const wanted = wishes.faults ?? clusterFaults;
+  const { faultsMs, strikes, network, disk, settings, gatherMsMax, clockDriftMax } = drawPlan(seed, {
+    minutes: wishes.minutes ?? minutesDefault,
+    faults: clusterFaults.filter((kind) => wanted.includes(kind)),
+  });
+  const remoteSites = {
+    nodes: [1, 2].map(() => wishes.nodes ?? random.pick([1, 3, 3])),
+    intentEveryMs: random.pick([300, 1_000, 4_000]),
+    allowanceEveryMs: random.pick([1_500, 5_000, 60_000]),
+    moveEveryMs: random.pick([150, 500, 2_000]),
+    taskEveryMs: random.pick([200, 600]),
+    strikes: drawStrikes(random, faultsMs, wanted),
+  };
+  return calmPlan(seed, {
+    nodes: wishes.nodes ?? 3,
+    faultsMs,
+    // In half of the runs the clusters are left in peace, so that many moves get to their last steps.
+    strikes: random.chance(0.5) ? strikes : [],
+    network,
+    disk,
+    clockDriftMax,
+    ...(settings && { settings }),
+    ...(gatherMsMax !== undefined && { gatherMsMax }),
+    workload: { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000 },
+    remoteSites,
+  });
+}
+
+/** Each kind is off in half of the runs, as the faults of a single cluster are. */
+function drawStrikes(random: Random, faultsMs: number, wanted: readonly string[]): SitesStrike[] {
+  const strikes: SitesStrike[] = [];
+  for (const [kind, { like }] of Object.entries(sitesFaults)) {
+    const drawn = random.fork(`strikes ${kind}`);
+    if (!drawn.chance(0.5) || !wanted.includes(like)) continue;
+    const everyMs = drawn.between(8_000, 50_000) / (kind === 'atMoveStep' ? 4 : 1);
+    for (let atMs = gap(drawn, everyMs); atMs < faultsMs; atMs += gap(drawn, everyMs)) {
+      const lastsMs = Math.round(drawn.between(50, drawn.pick([1_000, 4_000, 12_000])));
+      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31) });
+    }
+  }
+  return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
+}
