@@ -22,6 +22,9 @@ export const PlanBody = Type.Object(
         description: 'of `lose`: sites that are lost at once',
       }),
     ),
+    remote_site: Type.Optional(
+      Type.String({ minLength: 1, maxLength: 256, description: 'of `lose`: a remote site, in place of nodes' }),
+    ),
   },
   { title: 'Change' },
 );
@@ -39,6 +42,25 @@ export const ApplyBody = Type.Object({
 export type ApplyBody = Static<typeof ApplyBody>;
 
 const load = Type.Object({ agents: number(), full: number('percent') });
+
+const SiteLossAnswer = Type.Object(
+  {
+    site: text(),
+    cut_since_ms: orNull(number(), 'the plan rests on an account of this time; `null` while the site is connected'),
+    intents_pending: number('intents that would never be applied'),
+    agents: list(
+      Type.Object({
+        agent: text(),
+        type: text(),
+        to_name: orNull(text(), 'the node of this cluster on which such an agent could start anew'),
+        to_site: orNull(text(), 'or else another remote site'),
+        reason: orNull(text(), 'why this cluster, and the sites, have no place for it'),
+      }),
+      'lost with their states, of which no other cluster has a replica',
+    ),
+  },
+  { description: 'only of the loss of a remote site' },
+);
 
 export const PlanAnswer = Type.Object(
   {
@@ -76,13 +98,14 @@ export const PlanAnswer = Type.Object(
       }),
       'only of a loss',
     ),
+    remote_site: Type.Optional(SiteLossAnswer),
   },
   { title: 'Plan' },
 );
 
 /** Converts a plan to JSON. It includes the request, so that the client can send the plan back to apply it. */
 export function planJson(
-  { version, moves, unplaced, stays, cut, copies, nodes, voters }: Plan,
+  { version, moves, unplaced, stays, cut, copies, nodes, voters, remoteSite }: Plan,
   request: PlanBody,
 ): Static<typeof PlanAnswer> {
   const names = new Map(nodes.map(({ node, name }) => [node, name]));
@@ -111,5 +134,19 @@ export function planJson(
     copies: { states: copies.states, bytes: copies.bytes, of_unknown_size: copies.unknown },
     nodes: nodes.map(({ node, name, before, after }) => ({ id: node, name, before, after: after ?? null })),
     voters: voters === undefined ? null : { ...voters, majority: voters.left >= voters.needed },
+    ...(remoteSite && {
+      remote_site: {
+        site: remoteSite.site,
+        cut_since_ms: remoteSite.cutSinceMs ?? null,
+        intents_pending: remoteSite.intentsPending,
+        agents: remoteSite.agents.map(({ agent, type, node, site = null, reason = null }) => ({
+          agent,
+          type,
+          to_name: nameOf(node),
+          to_site: site,
+          reason,
+        })),
+      },
+    }),
   };
 }

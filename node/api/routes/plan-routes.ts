@@ -12,7 +12,8 @@ import { findNode } from './find-node.ts';
 import { type Api, base, namedBy, perform, type Route } from './route.ts';
 
 /** Reads the planned change. Throws `bodyMalformed` if a field that its kind needs is missing, and `nodeUnknown`. */
-async function askedBy(api: Api, { kind, deploy, node, nodes = [], sites = [] }: PlanBody): Promise<PlanAsked> {
+async function askedBy(api: Api, body: PlanBody): Promise<PlanAsked> {
+  const { kind, deploy, node, nodes = [], sites = [], remote_site: remoteSite } = body;
   const missing = (what: string): Error =>
     errors.bodyMalformed({ reason: `a plan of the kind "${kind}" needs ${what}` });
   if (kind === 'rebalance') return { kind };
@@ -27,6 +28,10 @@ async function askedBy(api: Api, { kind, deploy, node, nodes = [], sites = [] }:
     if (node === undefined) throw missing('"node"');
     return { kind, node: findNode(known, node).id };
   }
+  if (remoteSite !== undefined) {
+    if (nodes.length + sites.length > 0) throw missing('either "remote_site", or "nodes" and "sites"');
+    return { kind, nodes, sites, remoteSite: nameText(remoteSite) };
+  }
   if (nodes.length + sites.length === 0) throw missing('"nodes" or "sites"');
   return { kind, nodes: nodes.map((name) => findNode(known, name).id), sites: sites.map(nameText) };
 }
@@ -39,7 +44,7 @@ export const planRoutes: readonly Route[] = [
     role: 'read',
     summary: 'Plans a change without making it',
     answer: PlanAnswer,
-    errors: ['nodeUnknown', 'siteUnknown', 'typeUnknown', 'agentExists', 'strategyUnknown'],
+    errors: ['nodeUnknown', 'siteUnknown', 'remoteSiteUnknown', 'typeUnknown', 'agentExists', 'strategyUnknown'],
     body: PlanBody,
     async handle(api, request) {
       const body = request.body as PlanBody;

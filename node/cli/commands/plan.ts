@@ -17,6 +17,7 @@ Examples:
   conclave plan deploy examples/trading --count 50 --resource memory=200
   conclave plan lose node-3
   conclave plan lose --site eu
+  conclave plan lose --remote-site eu-1
   conclave plan drain node-3 --json > plan.json && conclave plan apply plan.json
 
 Exit code 1: an agent would have no place.`;
@@ -50,13 +51,16 @@ export function registerPlan(program: Command, session: Session): void {
     .command('lose')
     .argument('[node...]', 'nodes that fail at the same time')
     .option('--site <site...>', 'all nodes of this site')
+    .option('--remote-site <site>', 'a remote site with its agents, in place of nodes')
     .description('show what the loss of nodes would do to agents and the majority')
     .addHelpText('after', '\nExamples:\n  conclave plan lose node-3 node-4\n  conclave plan lose --site eu')
-    .action((nodes: string[], { site: sites = [] }: { site?: string[] }) =>
+    .action((nodes: string[], { site: sites = [], remoteSite }: { site?: string[]; remoteSite?: string }) =>
       session.withClient(async (client, { json }) => {
-        if (nodes.length + sites.length === 0)
+        if (remoteSite !== undefined && nodes.length + sites.length > 0)
+          throw new UsageError('--remote-site is planned alone: leave nodes and --site out. No request was sent.');
+        if (remoteSite === undefined && nodes.length + sites.length === 0)
           throw new UsageError('Name the nodes: conclave plan lose <node>. No request was sent.');
-        await ask(client, json, { kind: 'lose', nodes, sites });
+        await ask(client, json, { kind: 'lose', nodes, sites, ...(remoteSite && { remote_site: remoteSite }) });
       }),
     );
   plan

@@ -1,5 +1,6 @@
 import type { planJson } from '../../api/json/plan-json.ts';
 import { bytesText, colors, tableOf } from './output.ts';
+import { printable } from './printable.ts';
 
 export type PlanJson = ReturnType<typeof planJson>;
 
@@ -59,8 +60,36 @@ function votersText({ voters }: PlanJson): string {
   return colors.yellow(`${left}: nothing could be decided, and fenced agents wait on every node.`);
 }
 
+function siteLossText(plan: PlanJson, loss: NonNullable<PlanJson['remote_site']>): string {
+  const { site, agents, cut_since_ms: cutSinceMs, intents_pending: pending } = loss;
+  const rows = agents.map(({ agent, type, to_name: node, to_site: other, reason }) => [
+    agent,
+    type,
+    node ?? (other === null ? colors.yellow('nowhere') : `site ${other}`),
+    printable(reason ?? '-'),
+  ]);
+  const placed = agents.length - plan.unplaced.length;
+  const parts = [
+    agents.length === 0
+      ? `No agent of this cluster is at ${site}.`
+      : `${plural(agents.length, 'agent')} would be lost with ${site}; ${placed} could start anew, ${plan.unplaced.length} would have no place.`,
+    rows.length > 0 ? cutTable(['agent', 'type', 'could start on', 'why not here'], rows) : '',
+    nodesTable(plan),
+    rows.length > 0
+      ? colors.yellow(`Their states would be lost: only ${site} has them, and only a backup there saves them.`)
+      : '',
+    pending > 0 ? `${plural(pending, 'intent')} that the site has not confirmed would be lost, too.` : '',
+    cutSinceMs === null
+      ? ''
+      : `The site is not connected: this is its account of ${new Date(cutSinceMs).toISOString()}.`,
+    `Made for index ${plan.version} of the log; nothing was changed.`,
+  ];
+  return parts.filter((part) => part !== '').join('\n');
+}
+
 /** Formats a plan: tables, and one line for each other fact. */
 export function planText(plan: PlanJson): string {
+  if (plan.remote_site !== undefined) return siteLossText(plan, plan.remote_site);
   const { moves, unplaced, stays, cut, version } = plan;
   const head =
     moves.length + unplaced.length === 0

@@ -237,6 +237,7 @@ export function checkPlan({ consistency, asked }: Fields): string | undefined {
   if (kind === 'rebalance') return undefined;
   if (kind !== 'lose') return 'kind: deploy, drain, lose or rebalance';
   const isSite = (site: unknown): boolean => isText(site, 256);
+  if (asked.remoteSite !== undefined && !isSite(asked.remoteSite)) return 'loss: remote site';
   const isRight = isListOf(nodes, limits.membersMax, isId) && isListOf(sites, limits.membersMax, isSite);
   return isRight ? undefined : 'loss: nodes and sites';
 }

@@ -105,8 +105,18 @@ export function checkOrder(order: unknown): string | undefined {
   return orderChecks[order.kind as Order['kind']](order);
 }
 
+const isCapabilities = listOf(siteLimits.capabilitiesMax, text(128));
+const isNeeds = shape({
+  runtime: oneOf(runtimes),
+  capabilities: isCapabilities,
+  resources: allowanceRules.resources[0],
+});
+
 export const isStatus = shape({
-  nodes: listOf(siteLimits.nodesMax, shape({ name: text(128), isAlive: isFlag })),
+  nodes: listOf(
+    siteLimits.nodesMax,
+    shape({ name: text(128), isAlive: isFlag, capabilities: optional(isCapabilities), room: optional(isNumber) }),
+  ),
   agents: listOf(
     siteLimits.agentsMax,
     shape({
@@ -118,6 +128,7 @@ export const isStatus = shape({
       epoch: (value) => isWhole(value, 0, Number.MAX_SAFE_INTEGER),
       version: isNumber,
       group: optional(isId),
+      needs: optional(isNeeds),
       reason: optional(isReason),
     }),
   ),

@@ -11,8 +11,8 @@ export const plannedMax = 1_000;
 export type PlanAsked =
   | { kind: 'deploy'; deploy: Deployment }
   | { kind: 'drain'; node: NodeId }
-  /** Loss of these nodes and of all nodes on these sites at once. */
-  | { kind: 'lose'; nodes: NodeId[]; sites: string[] }
+  /** Loss of these nodes and of all nodes on these sites at once, or else of a remote site. */
+  | { kind: 'lose'; nodes: NodeId[]; sites: string[]; remoteSite?: string }
   | { kind: 'rebalance' };
 
 export interface PlanMove {
@@ -56,6 +56,25 @@ export interface VotersLeft {
   needed: number;
 }
 
+/** An agent that would be lost with its site, and where another one like it could start: at home, at a site, or nowhere. */
+export interface LostAgent {
+  agent: string;
+  type: string;
+  node?: NodeId;
+  site?: string;
+  /** Why home, and the sites, have no place for it. */
+  reason?: string;
+}
+
+/** The loss of a remote site, by its last account. No other cluster has the states of its agents. */
+export interface SiteLoss {
+  site: string;
+  /** Since when the account is no longer renewed, ms since 1970; undefined while the site is connected. */
+  cutSinceMs: number | undefined;
+  intentsPending: number;
+  agents: LostAgent[];
+}
+
 /** Result of a dry run: nothing in it has been carried out. */
 export interface Plan {
   /** Log index for which the plan was made. */
@@ -77,6 +96,8 @@ export interface Plan {
   nodes: PlannedNode[];
   /** Only in the plan of a loss. */
   voters: VotersLeft | undefined;
+  /** Only in the plan for the loss of a remote site. */
+  remoteSite?: SiteLoss;
 }
 
 /** A plan to carry out: the log index for which it was made, and the target of each agent. */

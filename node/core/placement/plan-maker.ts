@@ -21,6 +21,7 @@ import { agentToPlace, whyNoDeployment } from './deployment.ts';
 import { statesOf } from './placement.ts';
 import { nameAt, profileSeen } from './planner-input.ts';
 import type { RegistrantPlacer } from './registrant-placer.ts';
+import { planSiteLoss } from './site-loss.ts';
 import { Trial } from './trial.ts';
 
 /** The inputs of a plan, none of which is changed. */
@@ -118,7 +119,7 @@ class PlanMaker {
   make(asked: PlanAsked): Plan {
     if (asked.kind === 'deploy') this.#deploy(asked.deploy);
     else if (asked.kind === 'drain') this.#drain(asked.node);
-    else if (asked.kind === 'lose') this.#lose(this.#lostBy(asked));
+    else if (asked.kind === 'lose') this.#loseEither(asked);
     else this.#rebalance();
     const after = loadOf(this.#grounds.planner);
     if (this.#omittedCount > 0) this.#plan.cut = `${this.#omittedCount} more agents are affected and were not examined`;
@@ -203,6 +204,36 @@ class PlanMaker {
   #takesStates(node: NodeId): boolean {
     const { state } = this.#grounds;
     return state.isAlive(node) && !state.isDraining(node) && !this.#closedNodes.has(node);
+  }
+
+  /** A single site is a remote one if no node is in a failure domain of that name. */
+  #loseEither(asked: Extract<PlanAsked, { kind: 'lose' }>): void {
+    const { state } = this.#grounds;
+    const [only = ''] = asked.nodes.length === 0 && asked.sites.length === 1 ? asked.sites : [];
+    const isRemote = state.sites.get(only) !== undefined && !state.alive().some(({ profile }) => profile.site === only);
+    const remote = asked.remoteSite ?? (isRemote ? only : undefined);
+    if (remote === undefined) this.#lose(this.#lostBy(asked));
+    else this.#loseRemoteSite(remote);
+  }
+
+  #loseRemoteSite(name: string): void {
+    const { sites } = this.#grounds.state;
+    const site = sites.get(name);
+    if (site === undefined) throw errors.remoteSiteUnknown({ site: name });
+    const loss = planSiteLoss(site, [...sites.values()], ({ id, type, needs }) => {
+      const need = needOf({
+        type,
+        capabilities: needs?.capabilities ?? [],
+        constraints: needs && { resources: needs.resources },
+      });
+      // An agent of home may have the same name.
+      const ask = { agent: `${name}/${id}`, need, strategy: 'least_loaded', turn: this.#turn };
+      const { node, rejected = {} } = this.#trial.place(ask) ?? {};
+      return node === undefined ? { reason: this.#whyNowhere(ask, rejected) } : { node };
+    });
+    this.#plan.remoteSite = loss;
+    for (const { agent, node, site: other, reason = '' } of loss.agents)
+      if ((node ?? other) === undefined) this.#plan.unplaced.push({ agent, from: undefined, reason });
   }
 
   #lostBy({ nodes, sites }: Extract<PlanAsked, { kind: 'lose' }>): ReadonlySet<NodeId> {

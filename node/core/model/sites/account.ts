@@ -1,4 +1,4 @@
-import type { Allowance } from './allowance.ts';
+import type { Allowance, Runtime } from './allowance.ts';
 import type { Intent, IntentOutcome } from './intent.ts';
 
 export const siteAgentStatuses = ['pending', 'recovering', 'active', 'crash_looping'] as const;
@@ -13,13 +13,18 @@ export interface SiteAgent {
   epoch: number;
   version: number;
   group?: string | undefined;
+  /** For the plan of the site's loss; left out for a worker that needs nothing. */
+  needs?:
+    | { runtime: Runtime; capabilities: readonly string[]; resources: Readonly<Record<string, number>> }
+    | undefined;
   /** Why the agent does not answer. */
   reason?: string | undefined;
 }
 
 /** The part of a site's state that its home may know. It says nothing of the owner's own agents. */
 export interface SiteStatus {
-  nodes: { name: string; isAlive: boolean }[];
+  /** `room`: the number of agents that a node can still take, but no more than the owner allows home. */
+  nodes: { name: string; isAlive: boolean; capabilities?: readonly string[]; room?: number }[];
   agents: SiteAgent[];
   groups: { group: string; type: string; replicas: number }[];
   allow: Allowance;

@@ -22,6 +22,8 @@ export const siteLimits = {
   /** Agents of home at one site, and nodes that an account lists. */
   agentsMax: 1_000,
   nodesMax: 256,
+  /** Capabilities that an account lists for a node or an agent. */
+  capabilitiesMax: 16,
   addressesMax: 32,
   /** Calls that wait for an answer on one link, and their bytes. */
   callsMax: 1_024,
