@@ -47,7 +47,7 @@ const orders = {
     'backup',
   ],
   timeline: ['model', 'chart'],
-  web: ['client', 'parts', 'time', 'agents', 'what-if', 'cluster', 'api-document'],
+  web: ['client', 'parts', 'time', 'agents', 'sites', 'what-if', 'cluster', 'api-document'],
   sim: [
     'engine',
     'realm',

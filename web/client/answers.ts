@@ -10,6 +10,7 @@ import type {
 } from '../../node/api/json/answers.ts';
 import type { PlanAnswer, PlanBody } from '../../node/api/json/plan-json.ts';
 import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
+import type { HomeAnswer, SiteAnswer } from '../../node/api/routes/sites/site-json.ts';
 import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
 
 export type Agent = Static<typeof AgentAnswer>;
@@ -20,5 +21,7 @@ export type ClusterEvent = Static<typeof EventAnswer>;
 export type ClusterNode = Static<typeof NodeAnswer>;
 export type Decision = Static<typeof DecisionAnswer>;
 export type Explanation = Static<typeof ExplanationAnswer>;
+export type Home = HomeAnswer;
 export type Plan = Static<typeof PlanAnswer>;
+export type RemoteSite = SiteAnswer;
 export type Tasks = Static<typeof TasksAnswer>;

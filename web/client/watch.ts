@@ -8,6 +8,7 @@ import { addEvents, followEvents, forgetEvents, loadEvents } from './events.ts';
 import { loadNodesHere, loadReadiness, nodes, notReady, refreshNodes } from './nodes.ts';
 import { pause, Refresher } from './refresher.ts';
 import { RequestFailed, request } from './request.ts';
+import { home, isAboutSites, refreshSites, sites } from './sites.ts';
 import { logOut, token } from './token.ts';
 
 /** Since when, and why, the page gets no events; undefined while it is connected. */
@@ -33,6 +34,7 @@ class Watch {
   readonly #nodes: Refresher;
   readonly #agents: Refresher;
   readonly #deadLetters: Refresher;
+  readonly #sites: Refresher;
 
   constructor(stop: AbortSignal) {
     this.#stop = stop;
@@ -40,6 +42,7 @@ class Watch {
     this.#nodes = new Refresher({ refresh: refreshNodes, pauseMs: () => Math.max(500, nodeCount() * 3) }, stop);
     this.#agents = new Refresher({ refresh: () => this.#list.refresh(stop), pauseMs: () => 500 }, stop);
     this.#deadLetters = new Refresher({ refresh: refreshDeadLetters, pauseMs: () => 2_000 }, stop);
+    this.#sites = new Refresher({ refresh: refreshSites, pauseMs: () => 1_000 }, stop);
   }
 
   async run(): Promise<void> {
@@ -68,6 +71,7 @@ class Watch {
         lost.value = undefined;
         this.#agents.want();
         this.#nodes.want();
+        this.#sites.want();
         loadEvents('warn', stop)
           .then(() => this.#deadLetters.want())
           .catch(() => undefined);
@@ -80,6 +84,7 @@ class Watch {
     this.#arrived.push(event);
     this.#events.want();
     if (this.#list.note(event)) this.#agents.want();
+    if (isAboutSites(event)) this.#sites.want();
     // The numbers of agents on the nodes come from the list of agents; only a drain's progress follows their events.
     const isAboutAgent = 'agent' in event.details;
     if (!isAboutAgent || nodes.peek()?.some(({ drain }) => drain?.done === false)) this.#nodes.want();
@@ -102,6 +107,7 @@ class Watch {
         this.#nodes.want();
         this.#deadLetters.want();
       }
+      if (address.peek().view === 'sites' && lost.peek() === undefined) this.#sites.want();
       // An open stream outlives its token. The node's clock decides, so the node is asked.
       if (Date.now() > (caller.peek()?.expires_ms ?? 0)) await loadCaller(this.#stop).catch(() => undefined);
     }
@@ -132,7 +138,7 @@ export function watchCluster(): void {
 }
 
 function forgetCluster(): void {
-  for (const each of [caller, nodes, notReady, agents, lost]) each.value = undefined;
+  for (const each of [caller, nodes, notReady, agents, lost, sites, home]) each.value = undefined;
   deadLetters.value = [];
   eventsUpTo = undefined;
   forgetEvents();

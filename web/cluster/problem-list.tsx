@@ -4,6 +4,7 @@ import { agents } from '../client/agents.ts';
 import { deadLetters } from '../client/dead-letters.ts';
 import { events } from '../client/events.ts';
 import { nodes, notReady } from '../client/nodes.ts';
+import { home, sites } from '../client/sites.ts';
 import { countText } from '../parts/format.ts';
 import { Status, WithCode } from '../parts/marks.tsx';
 import { problemsOf } from './problems.ts';
@@ -14,6 +15,8 @@ const problems = computed(() =>
     agents: agents.value ?? [],
     events: events.value,
     deadLetters: deadLetters.value,
+    sites: sites.value,
+    home: home.value,
     notReady: notReady.value,
     nowMs: Date.now(),
   }),

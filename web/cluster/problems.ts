@@ -1,4 +1,4 @@
-import type { AgentSummary, ClusterEvent, ClusterNode } from '../client/answers.ts';
+import type { AgentSummary, ClusterEvent, ClusterNode, Home, RemoteSite } from '../client/answers.ts';
 import type { DeadLetters } from '../client/dead-letters.ts';
 import { countText, namesText, sentence, timeText } from '../parts/format.ts';
 
@@ -17,6 +17,8 @@ export interface Observed {
   agents: readonly AgentSummary[];
   events: readonly ClusterEvent[];
   deadLetters: readonly DeadLetters[];
+  sites?: readonly RemoteSite[] | undefined;
+  home?: Home | undefined;
   /** Why the page's node hears no leader with a majority. */
   notReady: string | undefined;
   nowMs: number;
@@ -225,11 +227,38 @@ function eventProblems({ events, nowMs }: Observed): Problem[] {
   });
 }
 
+function siteProblems({ sites = [], home }: Observed): Problem[] {
+  const sinceText = ({ since_ms: sinceMs }: Home | RemoteSite): string =>
+    sinceMs ? ` since ${timeText(sinceMs)}` : '';
+  const problems: Problem[] = [];
+  const cut = sites.filter(({ state }) => state === 'autonomous');
+  const [first] = cut;
+  if (first !== undefined) {
+    const names = cut.map(({ site }) => site);
+    problems.push({
+      tone: 'warn',
+      title: `${subject(names, 'is', 'are')} autonomous${cut.length === 1 ? sinceText(first) : ''}`,
+      advice: 'A site goes on by itself, and intents wait for it. `conclave site show` there says why it has no link.',
+      link: { text: 'Show the sites', view: 'sites', item: cut.length === 1 ? first.site : undefined },
+    });
+  }
+  if (home?.state === 'autonomous') {
+    problems.push({
+      tone: 'warn',
+      title: `This site is autonomous${sinceText(home)}`,
+      cause: home.last_error ?? undefined,
+      advice: 'All agents go on. Check that this cluster can dial its home, through the proxy if there is one.',
+      link: { text: 'Show home', view: 'sites' },
+    });
+  }
+  return problems;
+}
+
 const urgency = { bad: 0, warn: 1, plain: 2 };
 
 /** What is wrong or under way, the most urgent first. Each kind is listed once, however many nodes or agents it affects. */
 export function problemsOf(observed: Observed): Problem[] {
-  return [quorumProblems, nodeProblems, agentProblems, deadLetterProblems, eventProblems]
+  return [quorumProblems, nodeProblems, agentProblems, deadLetterProblems, siteProblems, eventProblems]
     .flatMap((find) => find(observed))
     .map((problem) => ({ ...problem, cause: problem.cause && sentence(problem.cause) }))
     .sort((a, b) => urgency[a.tone] - urgency[b.tone]);

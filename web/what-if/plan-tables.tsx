@@ -72,11 +72,23 @@ const fateColumns: readonly Column<Fate>[] = [
 
 const reasonsShownMax = 3;
 
+/** The agents of a lost remote site, with the places at which they could start anew. */
+const fatesAt = ({ site, agents }: NonNullable<Plan['remote_site']>): Fate[] =>
+  agents.map(({ agent, to_name: node, to_site: other, reason }) => ({
+    agent: `${site}:${agent}`,
+    from: site,
+    from_name: site,
+    to_name: node ?? (other && `site ${other}`),
+    reason: reason ?? 'starts anew, without its state',
+  }));
+
 /** Where each agent would go; those without a node come first, with their reasons in full. */
-export function PlannedMoves({ plan: { moves, unplaced } }: { plan: Plan }) {
-  if (moves.length + unplaced.length === 0) return null;
+export function PlannedMoves({ plan: { moves, unplaced, remote_site: loss } }: { plan: Plan }) {
+  const rows: Fate[] = loss
+    ? fatesAt(loss)
+    : [...unplaced, ...moves.map((move) => ({ ...move, to_name: move.to_name ?? move.to }))];
+  if (rows.length === 0) return null;
   const reasons = [...Map.groupBy(unplaced, ({ reason }) => reason)].slice(0, reasonsShownMax);
-  const rows: Fate[] = [...unplaced, ...moves.map((move) => ({ ...move, to_name: move.to_name ?? move.to }))];
   return (
     <section class="card stack tight" aria-label="Agents that are affected">
       <h2>Agents</h2>

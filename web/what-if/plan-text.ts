@@ -1,7 +1,9 @@
 import type { Plan } from '../client/answers.ts';
-import { bytesText, countText, durationText, sentence } from '../parts/format.ts';
+import { bytesText, countText, durationText, sentence, timeText } from '../parts/format.ts';
 
-export function headlineOf({ request, moves, unplaced, voters }: Plan): string {
+export function headlineOf({ request, moves, unplaced, voters, remote_site: loss }: Plan): string {
+  if (loss?.agents.length === 0) return `No agent of this cluster is at ${loss.site}`;
+  if (loss !== undefined) return `${countText(loss.agents.length, 'agent')} would be lost with ${loss.site}`;
   if (voters?.majority === false) return 'The cluster would stop';
   const verb = { deploy: 'be placed', lose: 'be recovered elsewhere', drain: 'move', rebalance: 'move' }[request.kind];
   const rest = request.kind === 'drain' ? 'have to stay' : 'have no node';
@@ -24,10 +26,21 @@ function copiesText({ states, bytes, of_unknown_size: unknown }: Plan['copies'])
   return `${countText(states, 'replica')} would be copied to other nodes${size}.`;
 }
 
+function siteLossTexts(loss: NonNullable<Plan['remote_site']>, unplaced: number): (string | false)[] {
+  const { site, agents, intents_pending: pending, cut_since_ms: cutSinceMs } = loss;
+  return [
+    agents.length > 0 && `Only ${site} has their states, and only a backup there saves them.`,
+    agents.length > 0 && `${agents.length - unplaced} could start anew, and ${unplaced} would have no place.`,
+    pending > 0 && `${countText(pending, 'intent')} that the site has not confirmed would be lost, too.`,
+    cutSinceMs !== null && `The site is not connected: this is its account of ${timeText(cutSinceMs)}.`,
+  ];
+}
+
 /** What a plan means beyond its moves, in sentences. */
-export function consequencesOf({ moves, copies, voters, stays, cut }: Plan): string[] {
+export function consequencesOf({ moves, copies, voters, stays, cut, unplaced, remote_site: loss }: Plan): string[] {
   const pauseMs = Math.max(0, ...moves.filter(({ from }) => from !== null).map((move) => move.pause_ms));
   return [
+    ...(loss ? siteLossTexts(loss, unplaced.length) : []),
     voters && votersText(voters),
     stays && sentence(stays),
     copies.states > 0 && copiesText(copies),

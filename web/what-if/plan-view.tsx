@@ -51,8 +51,8 @@ function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
   );
 }
 
-const toneOf = ({ voters, unplaced }: Plan) =>
-  voters?.majority === false ? 'bad' : unplaced.length > 0 ? 'warn' : 'good';
+const toneOf = ({ voters, unplaced, remote_site: loss }: Plan) =>
+  voters?.majority === false ? 'bad' : unplaced.length > 0 || loss?.agents.length ? 'warn' : 'good';
 
 /** The plan for a change, as the leader makes it now. */
 export function PlanView({ change }: { change: Change }) {

@@ -3,6 +3,7 @@ import type { ComponentType } from 'preact';
 import { address, linkTo, setQuery } from '../client/address.ts';
 import type { Change } from '../client/answers.ts';
 import { nodes, notReady } from '../client/nodes.ts';
+import { sites as remoteSites } from '../client/sites.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Choice } from '../parts/fields.tsx';
 import { Tabs } from '../parts/marks.tsx';
@@ -27,6 +28,11 @@ function NodeChoice() {
 function SiteChoice() {
   const sites = [...new Set(members().map(({ site }) => site))].sort();
   return <Choice name="site" label="Site" none="Choose a site" options={sites.map((site) => [site, site])} />;
+}
+
+function RemoteSiteChoice() {
+  const options = (remoteSites.value ?? []).map(({ site }) => [site, site] as const);
+  return <Choice name="remote" label="Remote site" none="Choose a remote site" options={options} />;
 }
 
 /** Suggestions only: a cluster may have strategies of its own. */
@@ -102,6 +108,14 @@ const questions = new Map<string, Question>([
       changeOf: ({ site }) => (site ? { kind: 'lose', sites: [site] } : undefined),
     },
   ],
+  [
+    'lose-remote-site',
+    {
+      title: 'Lose a remote site',
+      Form: RemoteSiteChoice,
+      changeOf: ({ remote }) => (remote ? { kind: 'lose', remote_site: remote } : undefined),
+    },
+  ],
   ['drain', { title: 'Drain', Form: NodeChoice, changeOf: ({ node }) => (node ? { kind: 'drain', node } : undefined) }],
   ['deploy', { title: 'Deploy', Form: DeployForm, changeOf: deploymentOf }],
   ['rebalance', { title: 'Rebalance', Form: () => null, changeOf: () => ({ kind: 'rebalance' }) }],
@@ -113,11 +127,15 @@ export function WhatIfView() {
   const current = questions.has(item) ? item : 'lose-node';
   const { Form, changeOf } = questions.get(current) as Question;
   const change = changeOf(query);
-  const tabs = [...questions].map(([name, { title }]) => ({
-    title,
-    link: linkTo('what-if', name, query),
-    isCurrent: name === current,
-  }));
+  const isOffered = (name: string): boolean =>
+    name !== 'lose-remote-site' || name === current || Boolean(remoteSites.value?.length);
+  const tabs = [...questions]
+    .filter(([name]) => isOffered(name))
+    .map(([name, { title }]) => ({
+      title,
+      link: linkTo('what-if', name, query),
+      isCurrent: name === current,
+    }));
   return (
     <div class="stack">
       <section class="card stack" aria-label="Change">
