@@ -14,10 +14,15 @@ const driver = `
 import { writeSync } from 'node:fs';
 import { runConsensusSeed } from './sim/consensus/run.ts';
 import { runSeed } from './sim/run/run.ts';
+import { runSitesSeed } from './sim/run/sites/run.ts';
 
 process.on('SIGINT', () => {});
 const [swarm, last] = process.argv.slice(2);
-const run = swarm === 'consensus' ? (seed) => runConsensusSeed(seed, { minutes: 0.75 }) : (seed) => runSeed(seed, { minutes: 0.3 });
+const run = {
+  program: (seed) => runSeed(seed, { minutes: 0.3 }),
+  consensus: (seed) => runConsensusSeed(seed, { minutes: 0.75 }),
+  sites: runSitesSeed,
+}[swarm];
 for (let seed = 1; seed <= Number(last); seed++) {
   let verdict;
   try {

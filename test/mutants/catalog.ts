@@ -7,6 +7,7 @@ import { messaging } from './catalog/messaging.ts';
 import { placement } from './catalog/placement.ts';
 import { reconciliation } from './catalog/reconciliation.ts';
 import { replication } from './catalog/replication.ts';
+import { sites } from './catalog/sites.ts';
 import { store } from './catalog/store.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -28,6 +29,7 @@ const all: readonly Mutant[] = [
   ...messaging,
   ...reconciliation,
   ...autonomy,
+  ...sites,
   ...store,
   ...backup,
   ...harmless,

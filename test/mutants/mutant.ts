@@ -7,6 +7,7 @@ export type Area =
   | 'messaging'
   | 'reconciliation'
   | 'autonomy'
+  | 'sites'
   | 'store'
   | 'backup';
 

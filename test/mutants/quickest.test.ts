@@ -2,13 +2,15 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MutantBuilds } from './builds.ts';
 import { mutants } from './catalog.ts';
-import { runSwarm } from './swarm.ts';
+import { runSwarm, swarmOf } from './swarm.ts';
 
 /** The number of defects, and of seeds for each: a change of the program changes which seed finds it. */
 const defectsMax = 10;
 const seedsMax = 60;
 
+// A seed with sites takes several times as long as any other.
 const quickest = mutants
+  .filter((mutant) => swarmOf(mutant) !== 'sites')
   .flatMap((mutant) => (mutant.foundAfter === undefined ? [] : [{ ...mutant, foundAfter: mutant.foundAfter }]))
   .sort((a, b) => a.foundAfter - b.foundAfter)
   .slice(0, defectsMax);
@@ -22,8 +24,7 @@ describe('the simulator finds planted defects by a broken promise', () => {
 
   test.each(quickest)('$name', async (mutant) => {
     const program = await builds.compile(mutant);
-    const swarm = mutant.alone ? 'consensus' : 'program';
-    const found = await runSwarm(program, swarm, seedsMax, new AbortController().signal, () => {});
+    const found = await runSwarm(program, swarmOf(mutant), seedsMax, new AbortController().signal, () => {});
     expect(found).toMatchObject({ how: 'violation' });
   });
 });

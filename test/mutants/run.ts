@@ -6,7 +6,7 @@ import { mutants, unchanged, undetected } from './catalog.ts';
 import type { Mutant } from './mutant.ts';
 import { type Order, readOrder, UsageError, usage } from './order.ts';
 import { isAsItShouldBe, jsonOf, type Result, tableOf } from './results.ts';
-import { runSwarm } from './swarm.ts';
+import { runSwarm, swarmOf } from './swarm.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const exitCodes = { ok: 0, failed: 1, usage: 2, interrupted: 130 };
@@ -21,12 +21,12 @@ const seedsShown = 10;
 const say = (text: string): void => console.error(text);
 
 async function runMutant(builds: MutantBuilds, mutant: Mutant, order: Order, signal: AbortSignal): Promise<Result> {
-  const { name, harmless, alone, foundAfter = 0 } = mutant;
+  const { name, harmless, foundAfter = 0 } = mutant;
   const usual = harmless ? seedsOfHarmless : Math.max(seedsOfDefect, timesLonger * foundAfter);
   const seedsMax = order.seedsMax ?? usual;
   const program = await builds.compile(mutant);
   say(`${name}: ${seedsMax} seeds at most`);
-  const caught = await runSwarm(program, alone ? 'consensus' : 'program', seedsMax, signal, (seeds) => {
+  const caught = await runSwarm(program, swarmOf(mutant), seedsMax, signal, (seeds) => {
     if (seeds % seedsShown === 0) say(`${name}: ${seeds} of ${seedsMax} seeds`);
   });
   const found =

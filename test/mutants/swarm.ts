@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import type { Mutant } from './mutant.ts';
 
 /** The result of a swarm. `seeds`: how many of them were run. */
 export type SwarmResult =
@@ -9,8 +10,10 @@ export type SwarmResult =
   | { how: 'crash'; seeds: number; what: string }
   | { how: 'nothing'; seeds: number };
 
-/** The kind of runs: the whole program, or consensus alone. */
-export type Swarm = 'program' | 'consensus';
+/** The kind of runs: the whole program, consensus alone, or home with its sites. */
+export type Swarm = 'program' | 'consensus' | 'sites';
+
+export const swarmOf = ({ area, alone }: Mutant): Swarm => (alone ? 'consensus' : area === 'sites' ? area : 'program');
 
 interface Line {
   seed: number;

@@ -1,0 +1,50 @@
+import type { Mutant } from '../mutant.ts';
+
+const area = 'sites';
+
+/** Defects between home and its sites. The swarm of sites runs them. */
+export const sites: readonly Mutant[] = [
+  {
+    name: 'new-link-reports-no-outcomes',
+    area,
+    what: 'The first account of a link has no outcomes, so home numbers applied intents anew and sends them again.',
+    file: 'node/core/sites/home-link.ts',
+    edits: [
+      { from: '({ number }) => number >= outcomesFrom', to: '({ number }) => receipt && number >= outcomesFrom' },
+    ],
+  },
+  {
+    name: 'repeated-request-is-a-new-intent',
+    area,
+    what: 'Home does not recognize the repeated request of an operator, and the site applies the order twice.',
+    file: 'node/core/state-machine/sites/site-apply.ts',
+    edits: [
+      { from: 'if (before === undefined) return queueIntent(', to: 'if (before?.kind !== "") return queueIntent(' },
+    ],
+  },
+  {
+    name: 'spare-copy-is-unsealed',
+    area,
+    what: 'A site runs its copy of an agent at the end of every move, also when the agent is at home by then.',
+    file: 'node/core/state-machine/sites/move-orders.ts',
+    edits: [{ from: 'return runs ? unseal(', to: 'return agent ? unseal(' }],
+  },
+  {
+    name: 'sealed-agent-works-on',
+    area,
+    what: 'The source of a move takes tasks after its checkpoint was read, and their effects stay behind.',
+    file: 'node/core/hosting/move-seal.ts',
+    edits: [
+      { from: 'return this.#move !== undefined && !isReplyTask(task);', to: 'return false;' },
+      { from: '    this.#instance.suspend();\n', to: '' },
+      { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
+    ],
+  },
+  {
+    name: 'results-stay-behind-in-a-move',
+    area,
+    what: 'An agent moves without the results of its tasks, so a repeated task takes effect again at the target.',
+    file: 'node/core/hosting/move-seal.ts',
+    edits: [{ from: 'state.slice(0, state.length), results }', to: 'state.slice(0, state.length), results: [] }' }],
+  },
+];
