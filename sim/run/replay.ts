@@ -96,6 +96,8 @@ function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): 
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
-  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every((ms) => isCount(ms, 1e9) && ms > 0);
+  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
+    (ms) => isCount(ms, 1e9) && ms > 0,
+  );
   return areTimes && nodes.length === 2 && nodes.every((count) => isCount(count, nodesMax) && count > 0);
 }

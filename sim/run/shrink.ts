@@ -47,7 +47,10 @@ class Shrinker {
       this.#dropStrikes(this.best.strikes, (strikes) => ({ ...this.best, strikes }));
       const { remoteSites } = this.best;
       if (remoteSites)
-        this.#dropStrikes(remoteSites.strikes, (strikes) => ({ ...this.best, remoteSites: { ...remoteSites, strikes } }));
+        this.#dropStrikes(remoteSites.strikes, (strikes) => ({
+          ...this.best,
+          remoteSites: { ...remoteSites, strikes },
+        }));
       for (const candidate of simpler) this.#try(candidate(this.best));
     }
   }

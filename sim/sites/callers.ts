@@ -162,6 +162,7 @@ export class Callers {
   #trespass(): void {
     const agent = `${this.#random.pick(this.#all.sites).cluster.name}:${ownAgent}`;
     const task = { type: 'task', task: `trespass-${++this.#serial}`, payload: toBytes('{}') } as const;
-    for (const what of [task, { type: 'state' } as const]) this.#ask(this.#all.home, { ...what, agent, ttlMs }, () => {});
+    for (const what of [task, { type: 'state' } as const])
+      this.#ask(this.#all.home, { ...what, agent, ttlMs }, () => {});
   }
 }

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { AgentView, NodeView } from '../../node/core/interface/operation.ts';
 import { errors } from '../../node/core/model/errors.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
+import { homeView, intentView, siteView } from '../api/sites/site-answers.ts';
 import { type Served, serve } from '../cli/run.ts';
 
 const chromiumPath = '/usr/bin/chromium';
@@ -89,6 +90,22 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByText('The story: 2 events').waitFor();
     await button(page, 'Open counter').click();
     await page.waitForURL(/#\/agents\/counter$/);
+  });
+
+  test('a cut line is a problem on both sides, and the text of a site stays text', async () => {
+    const intents = [intentView({ outcome: 'refused', reason: hostile })];
+    const site = siteView({ state: 'autonomous', pending: 1, intents });
+    here.node.answers.sites = () => [site];
+    here.node.answers.site = () => site;
+    here.node.answers.home = () => homeView({ site: 'edge', state: 'autonomous', lastError: hostile });
+    const page = await open(await tokenFor('read'), { viewport: { width: 360, height: 740 } });
+    await page.getByText('This site is autonomous since').waitFor();
+    await link(page, 'Show the sites').click();
+    await page.getByRole('region', { name: 'Intents' }).getByText(hostile).waitFor();
+    expect(await page.locator('main :is(img, b)').count()).toBe(0);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    await link(page, 'What if it is lost?').click();
+    await expect.poll(() => asked('plan'), { timeout }).toMatchObject([{ asked: { remoteSite: 'eu-1' } }]);
   });
 
   test('a drain is drawn as a plan, and is sent only after its confirmation', async () => {

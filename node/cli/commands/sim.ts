@@ -152,9 +152,7 @@ class SimCommand {
       for (const line of story) this.#say(line);
       this.#say(`\n${summaryText(outcome)}`);
       if (outcome.guests) this.#say(guestsText(outcome));
-      this.#say(
-        marksText(new Map(Object.entries(outcome.marks)), this.#simulator.markSentences(outcome.plan), false),
-      );
+      this.#say(marksText(new Map(Object.entries(outcome.marks)), this.#simulator.markSentences(outcome.plan), false));
       if (report) this.#say(`Report: ${report}`);
       if (verdict.violation) this.#sayBroken(outcome, again, found);
       else this.#say(colors.green(colors.bold('Every promise held.')));
@@ -204,9 +202,7 @@ class SimCommand {
       this.#print({ ...swarm.toJson(), ...found?.files, ...(report && { report }), interrupted: this.#isInterrupted });
     else {
       this.#say(swarm.toText());
-      this.#say(
-        marksText(swarm.marks, this.#simulator.markSentences(this.#draw(seed)), true),
-      );
+      this.#say(marksText(swarm.marks, this.#simulator.markSentences(this.#draw(seed)), true));
       if (first) this.#sayBroken(first, `${command} --seed ${first.plan.seed}`, found);
       else if (!this.#isInterrupted) this.#say(colors.green(colors.bold('Every promise held.')));
       if (this.#options.report !== undefined && report === undefined)

@@ -4,8 +4,8 @@ import { IntentOnce } from '../../checkers/anytime/sites/intent-once.ts';
 import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
 import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-checker.ts';
+import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
-import { awaitReconciled } from '../../checkers/eventually-reconciled.ts';
 import { guarded } from '../../engine/guard.ts';
 import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
 import { Callers } from '../../sites/callers.ts';
@@ -154,6 +154,6 @@ export class SitesSimulation {
         ...[this.#accounts.difference ?? []].flat(),
       ],
     });
-    awaitReconciled(this.world, look, settleWithinMs);
+    awaitAgreed(this.world, look, settleWithinMs);
   }
 }

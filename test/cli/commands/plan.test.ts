@@ -31,6 +31,24 @@ describe('plan', () => {
     expect(out).toMatch(/2 copies of states \(2 KB, and 1 of unknown size\); .* some 50 ms/);
   });
 
+  it('plan lose --remote-site shows where the agents of that site could start anew, and what is lost', async () => {
+    const agents = [
+      { agent: 'a', type: 't', node: nodeView(2).id },
+      { agent: 'b', type: 't', site: 'us-1', reason: 'at home\u001b[2J no room' },
+    ];
+    const remoteSite = { site: 'eu-1', cutSinceMs: 0, intentsPending: 2, agents };
+    here.node.answers.plan = () => ({ ...loss, unplaced: [], voters: undefined, remoteSite });
+    const { code, out } = await conclave('plan', 'lose', '--remote-site', 'eu-1');
+    expect(code).toBe(0);
+    expect(here.node.asked.at(-1)).toMatchObject({ asked: { kind: 'lose', remoteSite: 'eu-1' } });
+    expect(out).toMatch(
+      /2 agents would be lost with eu-1; 2 could start anew.*node-2.*site us-1.*states would be lost/s,
+    );
+    expect(out).toMatch(/2 intents .* not connected/s);
+    expect(out).not.toContain('\u001b[2J');
+    expect((await conclave('plan', 'lose', 'node-2', '--remote-site', 'eu-1')).code).toBe(2);
+  });
+
   it('plan exits with 1 if an agent would have no node, and reports the fate of the majority', async () => {
     here.node.answers.plan = () => loss;
     const { code, out } = await conclave('plan', 'lose', 'node-2', '--site', 'eu', 'us');

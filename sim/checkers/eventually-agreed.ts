@@ -4,7 +4,7 @@ import { guarded } from '../engine/guard.ts';
 import type { World } from '../world/world.ts';
 import { ownAgent } from './anytime/sites/sites-checker.ts';
 
-const name = 'eventually-reconciled';
+const name = 'eventually-agreed';
 const pollMs = 250;
 
 /** What the simulator knows of home and its sites at one moment, and what home says. */
@@ -46,7 +46,7 @@ export function whatIsOpen({ clusters, wanted, underWay, views }: Picture): stri
  * Waits after the faults until every intent and every move has ended, every agent runs at exactly one cluster, and home
  * shows each site as it is. Throws with the last reason if that takes longer than `withinMs`.
  */
-export function awaitReconciled(home: World, look: () => Omit<Picture, 'views'>, withinMs: number): void {
+export function awaitAgreed(home: World, look: () => Omit<Picture, 'views'>, withinMs: number): void {
   guarded(() => {
     let open: string | undefined;
     for (const endMs = home.nowMs + withinMs; home.nowMs < endMs; ) {
@@ -55,7 +55,7 @@ export function awaitReconciled(home: World, look: () => Omit<Picture, 'views'>,
       open = whatIsOpen({ ...look(), views: asked.outcome?.ok ? (asked.outcome.result as SiteView[]) : undefined });
       if (open === undefined) return;
     }
-    const text = `not reconciled within ${withinMs} ms: ${open}`;
+    const text = `not agreed within ${withinMs} ms: ${open}`;
     throw home.failure(text, new Violation(name, text));
   });
 }

@@ -1,0 +1,37 @@
+import { describe, expect, test } from 'vitest';
+import { AccountInOrder } from '../../../../../sim/checkers/anytime/sites/account-in-order.ts';
+import { report } from '../../planted.ts';
+
+/** The site has placed a and b. Home reports events as [number, agent], and then the run ends. */
+function judge(...events: [number, string][]): void {
+  const checker = new AccountInOrder();
+  const [home, site] = [checker.at('home'), checker.at('eu-1')];
+  for (const [at, agent] of ['a', 'counter', 'b'].entries())
+    site.reported?.('a1', report(at + 1, 'agentPlaced', { agent }, `${agent} placed`));
+  for (const [at, [number, agent]] of events.entries()) {
+    const details = { site: 'eu-1', number, event: 'agentPlaced', agents: [agent] };
+    home.reported?.('h1', report(at + 1, 'siteEvent', details, `at eu-1: ${agent} placed`));
+  }
+  checker.finish();
+}
+
+describe('anytime-account-in-order', () => {
+  test("the events about home's agents pass in their order", () => {
+    expect(() => judge([1, 'a'], [2, 'b'])).not.toThrow();
+  });
+
+  test('a number that comes twice or too late is found', () => {
+    expect(() => judge([1, 'a'], [1, 'a'])).toThrow('event 1 of eu-1 in entry 1, and event 1 in entry 2');
+    expect(() => judge([2, 'b'], [1, 'a'])).toThrow('event 2 of eu-1 in entry 1, and event 1 in entry 2');
+  });
+
+  test('an event that is missing, swapped or repeated under right numbers is found', () => {
+    expect(() => judge([1, 'a'])).toThrow('home has not got entry 3 of eu-1');
+    expect(() => judge([1, 'b'], [2, 'a'])).toThrow('home has not got entry 1 of eu-1');
+    expect(() => judge([1, 'a'], [2, 'b'], [3, 'b'])).toThrow('which that log does not have there');
+  });
+
+  test("an event about the owner's agent is found", () => {
+    expect(() => judge([1, 'counter'])).toThrow("home learns of the owner's agent");
+  });
+});

@@ -1,0 +1,55 @@
+import { describe, expect, test } from 'vitest';
+import type { Operation } from '../../../../../node/core/interface/operation.ts';
+import { type Allowance, allowanceDefault } from '../../../../../node/core/model/sites/allowance.ts';
+import type { Order } from '../../../../../node/core/model/sites/intent.ts';
+import { encodeFrame } from '../../../../../node/core/sites/frames.ts';
+import { AsAllowed } from '../../../../../sim/checkers/anytime/sites/as-allowed.ts';
+import { report } from '../../planted.ts';
+
+const initial = { ...allowanceDefault, code: true, agentsMax: 3, movesIn: true, movesOut: true };
+
+function watched() {
+  const checker = new AsAllowed(initial);
+  const [home, site] = [checker.at('home'), checker.at('eu-1')];
+  let index = 0;
+  const allow = (changes: Partial<Allowance>): void =>
+    site.reported?.('a1', report(++index, 'homeAllowanceSet', { allow: { ...initial, ...changes } }));
+  const apply = (order: object): void => {
+    const intents = [{ id: `i${++index}`, number: index, order: order as Order }];
+    const bytes = encodeFrame({ type: 'receipt', receipt: { settled: 0, eventsSettled: 0, intents } });
+    site.happened?.('a1', { type: 'linkFrame', link: 'l', bytes });
+    site.reported?.('a1', report(index, 'groupSet', { intentId: `i${index}` }));
+  };
+  return { home, site, allow, apply };
+}
+
+describe('anytime-as-allowed', () => {
+  test.each([
+    [{ code: false }, { kind: 'upgrade' }, 'allows no code'],
+    [{}, { kind: 'deploy', group: 'blue', replicas: 2 }, 'that makes 4 agents, and the owner allows 3'],
+    [{ movesIn: false }, { kind: 'moveArrive', agent: { name: 'r' } }, 'lets no agent move in'],
+    [{ movesOut: false }, { kind: 'moveSeal' }, 'lets no agent move out'],
+    [{}, { kind: 'delete', name: 'counter' }, "counter is the owner's"],
+  ])('under %j the order %j is found', (changes, order, what) => {
+    const { allow, apply } = watched();
+    apply({ kind: 'deploy', group: 'red', replicas: 2 });
+    allow(changes);
+    expect(() => apply(order)).toThrow(what);
+  });
+
+  test('a task of home may run if it was sent before the refusal, and not if it was sent after it', () => {
+    const { home, site, allow } = watched();
+    home.asked?.('h1', 'q1', { type: 'task', agent: 'a', task: 'early' } as Operation);
+    allow({ tasks: false });
+    home.asked?.('h1', 'q2', { type: 'task', agent: 'eu-1:a', task: 'late' } as Operation);
+    expect(() => site.began?.('a1', 'a', 'early')).not.toThrow();
+    expect(() => site.began?.('a1', 'a', 'late')).toThrow('after the owner had refused tasks');
+  });
+
+  test("a read of the owner's agent is found", () => {
+    const { home } = watched();
+    const read: Operation = { type: 'state', agent: 'eu-1:counter', ttlMs: 1 };
+    home.asked?.('h1', 'q', read);
+    expect(() => home.answered?.('h1', 'q', read, { ok: true } as never)).toThrow("that agent is the owner's");
+  });
+});

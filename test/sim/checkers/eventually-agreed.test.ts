@@ -1,0 +1,25 @@
+import { describe, expect, test } from 'vitest';
+import { type Picture, whatIsOpen } from '../../../sim/checkers/eventually-agreed.ts';
+import { siteView } from '../../api/sites/site-answers.ts';
+
+const [agent = ''] = siteView().status?.agents.map(({ id }) => id) ?? [];
+const home = { name: 'home', logged: ['counter'], running: ['counter'] };
+const site = { name: 'eu-1', logged: ['counter', agent], running: ['counter', agent] };
+const agreed: Picture = { clusters: [home, site], wanted: [agent], underWay: [], views: [siteView()] };
+
+describe('eventually-agreed', () => {
+  test('nothing is open when home shows a site as it is', () => {
+    expect(whatIsOpen(agreed)).toBeUndefined();
+  });
+
+  test.each<[Partial<Picture>, string]>([
+    [{ underWay: ['intent x has no outcome'] }, 'intent x has no outcome'],
+    [{ wanted: ['lost'] }, 'lost is in the log of []'],
+    [{ clusters: [{ ...home, logged: [agent] }, site] }, 'is in the log of [home, eu-1]'],
+    [{ clusters: [{ ...home, running: [agent] }, site] }, 'runs at [home, eu-1]'],
+    [{ views: [siteView({ state: 'autonomous' })] }, 'home has eu-1 as autonomous'],
+    [{ views: [siteView({ status: undefined })] }, 'home sees [] at eu-1'],
+  ])('case %# is open', (changes, what) => {
+    expect(whatIsOpen({ ...agreed, ...changes })).toContain(what);
+  });
+});

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest';
+import { readReplay, replayText } from '../../../sim/run/replay.ts';
+import { runSitesPlan, runSitesSeed } from '../../../sim/run/sites/run.ts';
+import { drawSitesPlan } from '../../../sim/sites/plan.ts';
+
+/** More on demand, or with `conclave sim --sites --runs`. */
+const seeds = Number(process.env.SIM_SITES_SEEDS ?? 2);
+const first = Math.floor(Math.random() * 1_000_000_000);
+
+test.each(Array.from({ length: seeds }, (_, at) => String(first + at)))(
+  'sites keep all guarantees in seed %s',
+  (seed) => {
+    const { ok, violation } = runSitesSeed(seed, { minutes: 0.1 });
+    expect(ok, `--sites --minutes 0.1 --seed ${seed}: ${violation?.checker}: ${violation?.what}`).toBe(true);
+  },
+);
+
+test('a run with sites has intents, tasks and moves, and its replay file repeats it', () => {
+  const drawn = drawSitesPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
+  const strikes = [{ atMs: 1_500, kind: 'atMoveStep', lastsMs: 300, draw: 1 }];
+  const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes } };
+  const { ok, hash, steps, counts } = runSitesPlan(plan);
+  expect(ok).toBe(true);
+  for (const what of ['intents', 'moves', 'acknowledged', 'faults']) expect(counts[what], what).toBeGreaterThan(0);
+  const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash, steps, footprints: '' });
+  const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
+  expect(runSitesPlan(read(text).plan).hash).toBe(hash);
+  expect(() => read(text.replace('atMoveStep', 'meteor'))).toThrow('It is damaged: plan.remoteSites');
+});
