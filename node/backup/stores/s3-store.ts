@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
+import { type IncomingMessage, request as requestHttp } from 'node:http';
+import { request as requestHttps } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
-import { AwsClient } from 'aws4fetch';
+import { AwsV4Signer } from 'aws4fetch';
 import { ByteSource, type Bytes } from '../byte-source.ts';
 import type { BackupSecrets, Store, StoredFile } from './store.ts';
 
@@ -17,7 +19,8 @@ const partBytes = 16 * 1024 * 1024;
 const pagesMax = 100;
 const triesMax = 3;
 const pauseMs = 250;
-const requestTimeoutMs = 300_000;
+const silenceMsMax = 120_000;
+const answerBytesMax = 4 * 1024 * 1024;
 
 const entities: Record<string, string> = { quot: '"', apos: "'", lt: '<', gt: '>', amp: '&' };
 
@@ -34,6 +37,11 @@ function refusalOf(status: number, xml: string): Error {
   return new Error(`the S3 store answered ${status}${code === undefined ? '' : ` ${code}`}`);
 }
 
+async function textOf(answer: IncomingMessage): Promise<string> {
+  const source = new ByteSource(answer);
+  return (await source.read(answerBytesMax).finally(() => source.close())).toString();
+}
+
 interface Call {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** Without a name the call is about the bucket. */
@@ -45,7 +53,7 @@ interface Call {
 /** A prefix in a bucket. Files are written in parts, so that one part is in memory at a time. */
 export class S3Store implements Store {
   readonly #place: S3Place;
-  readonly #client: AwsClient;
+  readonly #signing: Omit<ConstructorParameters<typeof AwsV4Signer>[0], 'url'>;
 
   constructor(place: S3Place, secrets: BackupSecrets) {
     const {
@@ -59,7 +67,7 @@ export class S3Store implements Store {
     if (/[^!-~]/.test(accessKeyId + (token ?? ''))) throw new Error('the credentials have characters that no key has');
     this.#place = place;
     const session = token ? { sessionToken: token } : {};
-    this.#client = new AwsClient({ accessKeyId, secretAccessKey, ...session, service: 's3', region: place.region });
+    this.#signing = { accessKeyId, secretAccessKey, ...session, service: 's3', region: place.region };
   }
 
   async list(): Promise<StoredFile[]> {
@@ -96,8 +104,8 @@ export class S3Store implements Store {
       for (let body = first; body.length > 0; body = await source.read(partBytes)) {
         const partNumber = `${parts.length + 1}`;
         const answer = await this.#call({ method: 'PUT', name, query: { partNumber, uploadId }, body });
-        await answer.body?.cancel();
-        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${answer.headers.get('etag')}</ETag></Part>`);
+        await textOf(answer);
+        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${answer.headers.etag}</ETag></Part>`);
       }
       const body = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`;
       const xml = await this.#text({ method: 'POST', name, query: { uploadId }, body });
@@ -111,7 +119,7 @@ export class S3Store implements Store {
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array> {
-    yield* (await this.#call({ method: 'GET', name })).body ?? [];
+    yield* await this.#call({ method: 'GET', name });
   }
 
   async remove(name: string): Promise<void> {
@@ -119,38 +127,37 @@ export class S3Store implements Store {
   }
 
   async #text(call: Call): Promise<string> {
-    return (await this.#call(call)).text();
+    return textOf(await this.#call(call));
   }
 
   /** Repeats a request that got no answer or one about a passing trouble. Throws unless the answer is a success. */
-  async #call(call: Call, tries = 1): Promise<Response> {
+  async #call(call: Call, tries = 1): Promise<IncomingMessage> {
     const answer = await this.#send(call).catch((error: Error) => error);
-    if (answer instanceof Response && answer.ok) return answer;
-    const isPassing = answer instanceof Error || answer.status >= 500 || answer.status === 429;
-    const failure = answer instanceof Error ? answer : refusalOf(answer.status, await answer.text());
-    if (!isPassing || tries === triesMax) throw failure;
+    const status = answer instanceof Error ? 503 : (answer.statusCode ?? 0);
+    if (!(answer instanceof Error) && status < 300) return answer;
+    const failure = answer instanceof Error ? answer : refusalOf(status, await textOf(answer));
+    if ((status < 500 && status !== 429) || tries === triesMax) throw failure;
     await delay(pauseMs * tries);
     return this.#call(call, tries + 1);
   }
 
-  async #send({ method, name, query = {}, body }: Call): Promise<Response> {
+  async #send({ method, name, query = {}, body }: Call): Promise<IncomingMessage> {
     const { bucketUrl, prefix } = this.#place;
     const path = name === undefined ? '' : (prefix + name).split('/').map(encodeURIComponent).join('/');
     const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
     const url = bucketUrl + path + (search.length > 0 ? `?${search.join('&')}` : '');
     // With the hash in the signature, the store refuses a part that changed on its way.
     const hash = createHash('sha256').update(body ?? '');
-    const { headers } = await this.#client.sign(url, {
-      method,
-      headers: { 'x-amz-content-sha256': hash.digest('hex') },
+    const own = { 'x-amz-content-sha256': hash.digest('hex') };
+    const signed = await new AwsV4Signer({ ...this.#signing, method, url, headers: own }).sign();
+    const options = { method, headers: Object.fromEntries(signed.headers), agent: false, timeout: silenceMsMax };
+    return new Promise((resolve, reject) => {
+      const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, options, resolve);
+      request.on('timeout', () => request.destroy(Object.assign(new Error('timeout'), { code: 'ETIMEDOUT' })));
+      request.on('error', ({ code }: NodeJS.ErrnoException) =>
+        reject(new Error(`the S3 store does not answer (${code})`)),
+      );
+      request.end(body);
     });
-    // A download takes as long as its reader does; `fetch` itself ends one that stalls.
-    const signal = method === 'GET' && name !== undefined ? null : AbortSignal.timeout(requestTimeoutMs);
-    return fetch(url, { method, headers, body: (body ?? null) as string | null, signal, redirect: 'manual' }).catch(
-      (error: Error) => {
-        const { code = error.name } = (error.cause ?? {}) as { code?: string };
-        throw new Error(`the S3 store does not answer (${code})`);
-      },
-    );
   }
 }

@@ -33,7 +33,9 @@ describe.skipIf(process.env['CI'] || !isOnPath('weed'))('outside of CI, where th
   };
   const json = async <T>(...words: string[]): Promise<T> =>
     JSON.parse((await testbed.conclave(...words, '--json')).out);
-  const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 180_000, interval: 1_000 });
+  const eventually = <T>(read: () => Promise<T>) => {
+    return expect.poll(read, { timeout: 180_000, interval: 1_000 });
+  };
   const events = async (): Promise<string> => (await testbed.conclave('events')).out;
   const stored = async (): Promise<string[]> => (await events()).match(/conclave-\S+\.backup/g) ?? [];
 

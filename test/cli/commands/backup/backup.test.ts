@@ -107,7 +107,7 @@ describe('conclave backup', () => {
     });
     const headers = { authorization: `Bearer ${await makeToken()}` };
     const answer = fetch(`${here.url}/api/v1/cluster/backups`, { method: 'POST', headers });
-    await expect(answer.then((begun) => begun.arrayBuffer())).rejects.toThrow();
+    await expect(answer.then((begun) => begun.arrayBuffer())).rejects.toThrow(/terminated|fetch failed/);
   });
 
   it('fails when its pipe is closed, and the node has read no further than the pipe took', async () => {

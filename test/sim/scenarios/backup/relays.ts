@@ -1,4 +1,3 @@
-import { expect } from 'vitest';
 import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { ResultTable } from '../../../../node/core/tasks/result-table.ts';
@@ -114,6 +113,6 @@ export class Relays {
           wrong.push(`${nameOf(next)} would arrive twice`);
       }
     }
-    expect(wrong).toEqual([]);
+    if (wrong.length > 0) throw new Error(`the backup is no consistent cut: ${wrong.join('; ')}`);
   }
 }
