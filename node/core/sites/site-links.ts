@@ -151,7 +151,10 @@ export class SiteLinks {
     this.#calls += 1;
     const id = this.#calls;
     const frame = encodeFrame({ type: 'call', id, call });
-    const { callsMax, callBytesMax } = siteLimits;
+    // Tasks that wait for a sealed agent must leave room for the calls of its move.
+    const share = 'move' in call ? 1 : siteLimits.agentCallsShare;
+    const callsMax = share * siteLimits.callsMax;
+    const callBytesMax = share * siteLimits.callBytesMax;
     const bytes = frame.byteLength;
     const bytesMax = limits.answerBytesMax;
     if (bytes > bytesMax) return done(refusal(errors.bodyTooLarge({ what: 'a request to a site', bytesMax })));

@@ -28,6 +28,8 @@ export const siteLimits = {
   /** Calls that wait for an answer on one link, and their bytes. */
   callsMax: 1_024,
   callBytesMax: 8 * 1024 * 1024,
+  /** The part of both that tasks and reads may take. */
+  agentCallsShare: 0.75,
   heartbeatMs: 1_000,
   /** A link without a frame for this long is closed, and both sides record that the line is cut. */
   silentMs: 5_000,
