@@ -6,7 +6,7 @@ const phaseTexts: Record<Move['phase'], (agent: string, move: Move, target: stri
   asking: (agent, { site }) => `${agent} keeps running while ${site} is asked`,
   sealing: (agent) => `${agent} ends its running task and is sealed; new tasks wait`,
   copying: (agent, _, target) => `${agent} is sealed, and ${target} gets its state; its tasks wait`,
-  switching: (agent, { site }, target) => `${agent} has moved to ${target}; ${site} has yet to confirm that`,
+  switching: (agent, { site }, target) => `${agent} belongs to ${target} now; ${site} has yet to confirm that`,
   aborting: (agent, { site, direction, reason }) =>
     `the move of ${agent} is aborted: ${reason}; ` +
     (direction === 'out' ? `${site} has yet to drop its copy` : `it runs again once ${site} has learned that`),

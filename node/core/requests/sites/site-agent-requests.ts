@@ -6,7 +6,7 @@ import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/er
 import { hasEnded } from '../../model/sites/move.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
-import { isMoving, isOrphaned, siteToMove } from '../../state-machine/sites/move-apply.ts';
+import { isMoving, siteToMove } from '../../state-machine/sites/move-apply.ts';
 import { intentsOf } from '../../state-machine/sites/site-apply.ts';
 import { atSite } from '../../state-machine/sites/site-names.ts';
 import { siteAgentView } from './site-agent-views.ts';
@@ -81,8 +81,7 @@ export class SiteAgentRequests {
         { kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by },
         onResult,
       );
-    else if (record !== undefined && isOrphaned(this.#state, record))
-      this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
+    else if (record?.sealedFor !== undefined) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
     else if (atSite(this.#state, agent) !== undefined) this.#conclude(errors.migrationUnknown({ agent }), by, onResult);
     else return false;
     return true;
