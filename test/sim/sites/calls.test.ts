@@ -1,0 +1,113 @@
+import { expect, test } from 'vitest';
+import type { Operation } from '../../../node/core/interface/operation.ts';
+import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
+import { needs } from '../../core/sites/pair.ts';
+import { Roaming, roamer, said, task } from './roaming.ts';
+
+const ttlMs = 10_000;
+
+/** Deploys `envoy-1` at a site, and waits until home knows that it answers. */
+function deployAt({ home, sites }: Roaming, site: string): void {
+  const order = { kind: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', group: 'envoy', replicas: 1 } as const;
+  home.result({ type: 'siteOrder', site, order });
+  sites.poll(
+    () =>
+      home
+        .result({ type: 'site', site })
+        .status?.agents.some(({ id, status }) => id === 'envoy-1' && status === 'active') === true,
+  );
+}
+
+test("every node of home reaches a site's agent by its name, and a task takes effect once", () => {
+  const roaming = new Roaming('names');
+  const { home } = roaming;
+  deployAt(roaming, 'eu-1');
+  const results = home.world.nodes.map((node) => home.result(task('envoy-1', 1), node));
+  expect(results).toEqual(Array(3).fill(results[0]));
+  expect(roaming.state('eu-1:envoy-1').counts).toEqual({ 1: 1 });
+  expect(said(home.ask(task('envoy-1', 2, { serial: 'none' })))).toMatch(/^taskFailed/);
+  const reads = (['tasks', 'history', 'output', 'mailbox'] as const).map((type) => ({ type, agent: 'envoy-1', ttlMs }));
+  for (const read of reads) expect(home.result(read).agent).toBe('envoy-1');
+  expect(said(home.ask({ type: 'taskCancel', agent: 'envoy-1', task: 'task-1', ttlMs }))).toMatch(/^taskOver/);
+  expect(roaming.view('envoy-1')).toMatchObject({ type: 'envoy', status: 'active', site: { name: 'eu-1' } });
+  expect(home.result({ type: 'explain', agent: 'envoy-1', consistency: 'leader' }).site).toBe('eu-1');
+});
+
+test('a name means one agent at home, whichever site has another of that name', () => {
+  const roaming = new Roaming('unique', { sites: 2, nodes: 1 });
+  const { home, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  deployAt(roaming, 'us-1');
+  home.result(task('envoy-1', 1));
+  home.result(task('us-1:envoy-1', 2));
+  expect(roaming.state('envoy-1', sites.site('eu-1')).counts).toEqual({ 1: 1 });
+  expect(roaming.state('envoy-1', sites.site('us-1')).counts).toEqual({ 2: 1 });
+  const { agents } = home.result({ type: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', count: 1 });
+  expect(agents.map(({ id }) => id)).toEqual(['envoy-2']);
+  expect(roaming.move('eu-1')).toBe('ok');
+  home.result({ type: 'delete', agent: roamer });
+  expect(said(home.ask(task(roamer, 1)))).toMatch(/^agentUnknown/);
+  expect(sites.site('eu-1').simulation.ledger.agents.has(roamer)).toBe(false);
+});
+
+test("the owner's setting refuses tasks and reads, and the owner's agents do not exist for home", () => {
+  const roaming = new Roaming('owner', { nodes: 1 });
+  const { home, site } = roaming;
+  deployAt(roaming, 'eu-1');
+  const read: Operation = { type: 'state', agent: 'envoy-1', ttlMs };
+  const tried = () => [said(home.ask(task('envoy-1', 1))), said(home.ask(read))];
+  site.result({ type: 'homeAllow', allow: { tasks: false } });
+  expect(tried()).toEqual([expect.stringMatching(/^siteRefuses.*--tasks.*Nothing was changed/), 'ok']);
+  site.result({ type: 'homeAllow', allow: { tasks: true, stateReads: false } });
+  expect(tried()).toEqual(['ok', expect.stringMatching(/^siteRefuses.*--state-reads/)]);
+  expect(said(home.ask(task('eu-1:counter', 1)))).toMatch(/^agentUnknown/);
+  const call = { ...task('counter', 1), kind: 'task' };
+  expect(said(home.ask({ type: 'siteCall', site: 'eu-1', call, ttlMs }))).toMatch(/^agentUnknown/);
+  expect(said(site.ask(task(roamer, 1)))).toMatch(/^agentUnknown/);
+});
+
+test('a cut line fails a task with the time, and says whether it may have taken effect', () => {
+  const roaming = new Roaming('cut', { nodes: 1 });
+  const { home, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  const mend = sites.line().cut('up');
+  const sent = home.ask(task('envoy-1', 1));
+  expect(said(sent)).toMatch(/^siteUnreachable.*cut since \d{4}-.*may take effect or have taken effect/);
+  const cutMs = home.world.nowMs;
+  expect(said(home.ask(task('envoy-1', 2)))).toMatch(/^siteUnreachable.*cut since \d{4}-.*Nothing was changed/);
+  expect(said(home.ask({ type: 'delete', agent: 'envoy-1' }))).toMatch(/^siteUnreachable.*Nothing was changed/);
+  expect(home.world.nowMs - cutMs).toBeLessThan(500);
+  expect(roaming.view('envoy-1').site?.cutSinceMs).toBeDefined();
+  mend();
+  sites.poll(() => home.ask(task('envoy-1', 1)).ok);
+  expect(roaming.state('envoy-1').counts).toEqual({ 1: 1 });
+});
+
+test("a message from home reaches a site's agent across a cut, and one in the other direction is a dead letter", () => {
+  const roaming = new Roaming('messages', { nodes: 1 });
+  const { home, site, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  const mend = sites.line().cut();
+  home.result(task(roamer, 1, { send: { to: 'envoy-1', serial: 2, reply: 3 } }));
+  sites.runFor(7_000);
+  mend();
+  sites.poll(() => roaming.state().counts[3] === 1);
+  home.result(task('envoy-1', 4, { send: { to: roamer, serial: 5 } }));
+  sites.runUntil(() => site.world.reports.get('a1')?.some(({ kind }) => kind === 'letterDropped') === true);
+  expect([roaming.state().counts, roaming.state('envoy-1').counts]).toEqual([
+    { 1: 1, 3: 1 },
+    { 2: 1, 4: 1 },
+  ]);
+});
+
+test("a message that moves with its sender does not reach the owner's agent of its receiver's name", () => {
+  const roaming = new Roaming('outbox', { nodes: 1 });
+  const { home, site, sites } = roaming;
+  // The receiver at home never starts, so the message stays in the outbox.
+  roaming.deploy('clerk', { agentType: 'counter', source: sourceOf({ ...codeOf(''), breaks: 'stalls' }) });
+  roaming.deploy('clerk', { agentType: 'envoy' }, site);
+  home.result(task(roamer, 1, { send: { to: 'clerk', serial: 2 } }));
+  expect(roaming.move('eu-1')).toBe('ok');
+  sites.runUntil(() => site.world.reports.get('a1')?.some(({ kind }) => kind === 'letterDropped') === true);
+  expect(roaming.state('clerk', site).counts).toEqual({});
+});
