@@ -14,7 +14,7 @@ import { interpreterPattern } from '../model/type-capability.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../primitives/name-text.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../primitives/plain-json.ts';
 import type { MessageOf } from '../wire/message.ts';
-import { type Consistency, consistencies } from './operation.ts';
+import { type Consistency, consistencies } from './consistency.ts';
 
 /** Returns the name of the first wrong field, perhaps with what it has to be, or undefined. */
 export type Check = (fields: Fields) => string | undefined;

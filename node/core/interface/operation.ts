@@ -34,6 +34,7 @@ import type { HomeLine } from '../model/sites/home.ts';
 import type { SiteMoveView } from '../model/sites/move.ts';
 import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
+import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
@@ -224,12 +225,7 @@ export interface TaskOperation {
   sentBeforeMs?: number;
 }
 
-/**
- * `linearizable`: the read shows every write that was answered before the read was requested. `leader`: the state of
- * the leader, which may have been deposed without knowing it yet. `stale`: the local state of the node that was asked.
- */
-export const consistencies = ['linearizable', 'leader', 'stale'] as const;
-export type Consistency = (typeof consistencies)[number];
+export { type Consistency, consistencies } from './consistency.ts';
 
 export type OperationType = Operation['type'];
 export type OperationOf<T extends OperationType> = Extract<Operation, { type: T }>;

@@ -2,15 +2,15 @@ import type { Account } from '../access/account.ts';
 import type { AuditEntry } from '../access/audit.ts';
 import type { ListedToken } from '../access/listed-token.ts';
 import type { RequesterLine } from '../access/requester.ts';
-import type { AgentSpec } from '../agent-spec.ts';
 import type { StepName } from '../branch.ts';
-import type { GroupMark, GroupRecord } from '../group.ts';
-import type { RemoteSpec } from '../registrants/remote-spec.ts';
+import type { GroupRecord } from '../group.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
 import type { Home } from '../sites/home.ts';
 import type { PendingIntent } from '../sites/intent.ts';
 import type { RemovedSite, Site } from '../sites/site.ts';
-import type { RunnableCode } from '../version-change.ts';
+import type { RestoredAgent, RestoredCode } from './restored-agent.ts';
+
+export type { RestoredAgent, RestoredCode };
 
 export const restoreLimits = {
   /** Number of agents, and of other records, in one command. */
@@ -46,31 +46,6 @@ export function indexAfterBackup({ index, takenMs }: Pick<RestoreSource, 'index'
  */
 export const skippedIndexMax = (wallMs: number): number =>
   Math.min(9e14, 4e14 + Math.max(0, Math.floor(wallMs)) * indexesPerMs);
-
-/** One version of a type's code, with the number that it had in the cluster that it comes from. */
-export interface RestoredCode extends RunnableCode {
-  type: string;
-  version: number;
-}
-
-/** Fields of an agent's record that its creator sets. */
-export interface AgentMarks {
-  /** Counts only in the restore of a whole cluster, which brings the group. */
-  group?: GroupMark | undefined;
-  /** The move between home and a site that creates the agent. */
-  sealedFor?: number | undefined;
-}
-
-/** An agent of another cluster or of an earlier time, without its state. */
-export interface RestoredAgent extends Omit<AgentSpec, 'agentType'> {
-  name: string;
-  remote?: RemoteSpec | undefined;
-  /** The step of its checkpoint. Only the restore of a whole cluster has agents without one, which never ran. */
-  step?: StepName | undefined;
-  /** See `Origin`. */
-  formerly: number[];
-  marks?: AgentMarks | undefined;
-}
 
 /** Where an agent comes from that did not begin with `init`. */
 export interface Origin {

@@ -1,4 +1,4 @@
-import type { RestoredAgent, RestoredCode } from '../backup/restore.ts';
+import type { RestoredAgent, RestoredCode } from '../backup/restored-agent.ts';
 import type { StepName } from '../branch.ts';
 
 export const moveLimits = {
