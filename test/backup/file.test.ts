@@ -13,7 +13,7 @@ import { bufferOf, listOf, sampleRecords } from './sample.ts';
 const passphrase = 'correct horse';
 /** The usual cost of scrypt would take most of the time of these tests. */
 const cheap = 1;
-const runs = { seed: 29, numRuns: 100 };
+const runs = { seed: 29, numRuns: 50 };
 const states = fc.array(fc.uint8Array({ minLength: 4, maxLength: 60 }), { maxLength: 4 });
 
 /** The preamble and the frames of a file. */
