@@ -187,10 +187,12 @@ export async function startKubernetes(): Promise<Kubernetes> {
   const volumes = { apiVersion: 'v1', kind: 'List', items: paths.map(volumeOf) };
   await outputOf(shell(`echo '${JSON.stringify(volumes)}' | kubectl apply -f -`));
   const watch: Kubernetes['watch'] = (path, onChange) => {
-    const { stdout } = background(['kubectl', 'get', '--raw', `${path}?watch=true`]);
+    // An API server ends a watch whenever it likes. The next one begins with the present objects.
+    const again = `while true; do kubectl get --raw '${path}?watch=true'; sleep 1; done`;
+    const { stdout } = background(['unshare', '--pid', '--kill-child', 'sh', '-c', again]);
     createInterface(stdout).on('line', (line) => {
       const { type, object } = JSON.parse(line);
-      onChange(object, type === 'DELETED');
+      if (type !== 'ERROR') onChange(object, type === 'DELETED');
     });
   };
   const kubernetes = { machine, shell, watch };

@@ -23,13 +23,18 @@ async function prepare({ shell, machine }: Kubernetes, namespace: string): Promi
   );
 }
 
-/** Follows the pods, and returns a function that says how many of three were out of service at once. */
-function watchOutage({ watch }: Kubernetes, namespace: string): () => number {
+/**
+ * Follows the pods, and returns a function that says how many were being replaced at once: from the deletion of one until
+ * its successor is ready for the first time.
+ */
+function watchReplacements({ watch }: Kubernetes, namespace: string): () => number {
   const serving = new Map<string, boolean>();
+  const wereReady = new Set<string>();
   let most = 0;
   watch<Pod>(`/api/v1/namespaces/${namespace}/pods`, ({ metadata, status }, isDeleted) => {
     const isReady = status.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
-    serving.set(metadata.name, isReady && !isDeleted && metadata.deletionTimestamp === undefined);
+    if (isReady) wereReady.add(metadata.uid);
+    serving.set(metadata.name, wereReady.has(metadata.uid) && !isDeleted && metadata.deletionTimestamp === undefined);
     most = Math.max(most, [...serving.values()].filter((one) => !one).length);
   });
   return () => most;
@@ -77,7 +82,7 @@ test.skipIf(!canHaveLab(...kubernetesPrograms))(
       token,
       before.agents.map(({ id }) => id),
     );
-    const mostOut = watchOutage(kubernetes, 'chart');
+    const mostOut = watchReplacements(kubernetes, 'chart');
     await sh(`helm upgrade ${chart} --reuse-values --set settings.CONCLAVE_LABELS=release=next`);
     await rolledOut();
     expect(await endLoad()).toBeGreaterThan(0);

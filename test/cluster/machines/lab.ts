@@ -96,6 +96,8 @@ export class Machine {
       pidfile: at('docker.pid'),
       hosts: [`unix://${this.socket}`, `tcp://${this.address}:2375`],
       tls: false,
+      // By default the containers of all engines would share the processor time of one process.
+      'cgroup-parent': '/',
     };
     await writeFile(at('daemon.json'), JSON.stringify(settings));
     const log = openSync(at('docker.log'), 'a');

@@ -2,6 +2,7 @@ import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ensureOwnBase } from '../../../docker/base-image.ts';
+import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { canHaveLab, type Machine, openLab, outputOf, patience, root } from './lab.ts';
 
 /** The lines of the shell blocks in a page, or in one of its sections. */
@@ -95,21 +96,26 @@ test.skipIf(!canHaveLab('/usr/lib/systemd/systemd'))(
         .toMatch(/running|degraded/);
 
       await outputOf(inside((await commandsIn('hosts.md', '### With systemd')).join('\n')));
-      const status = async () => /^host-2 .*/m.exec(await conclave('nodes'))?.[0];
-      await expect.poll(status, patience).toContain(' active');
+      const seen = async (): Promise<StatusJson> => JSON.parse(await conclave('status --json'));
+      const status = async () => (await seen()).nodes.find(({ name }) => name === 'host-2')?.status;
+      await expect.poll(status, patience).toBe('active');
       await conclave('deploy examples/trading --count 4 --strategy round_robin');
-      expect(await conclave('agents')).toMatch(/active +host-2/);
+      const hosting = async () => (await seen()).agents.map((agent) => `${agent.status} on ${agent.host_name}`);
+      await expect.poll(hosting, patience).toContain('active on host-2');
 
       await outputOf(inside('systemctl kill --kill-whom main --signal KILL conclave'));
       await expect.poll(unit, patience).toMatch(/NRestarts=1.*ActiveState=active/s);
       await conclave('nodes wait host-2');
       await second.shutDown();
-      expect(await status()).toContain(' left');
+      expect(await status()).toBe('left');
       await second.boot();
       await conclave('nodes wait host-2');
 
       await conclave('nodes remove host-2');
       await expect.poll(unit, patience).toMatch(/NRestarts=0.*ExecMainStatus=67.*ActiveState=failed/s);
+    } catch (error) {
+      process.stdout.write((await second.shell('docker exec os journalctl -u conclave -n 30')).out);
+      throw error;
     } finally {
       await conclave('down');
     }
