@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import type { ContainerInspectInfo } from 'dockerode';
 import { expect, onTestFinished } from 'vitest';
 import { connectEngine, type Engine } from '../../../docker/engine.ts';
 
@@ -51,6 +52,11 @@ export async function outputOf(running: Promise<Ran>): Promise<string> {
   const { code, out, err } = await running;
   expect(code, err + out).toBe(0);
   return out;
+}
+
+/** Kills the first process of a container. Between two starts its id is 0, which would mean this process's group. */
+export function crash({ State: { Pid } }: ContainerInspectInfo): void {
+  if (Pid > 0) spawnSync('kill', ['-KILL', String(Pid)]);
 }
 
 export async function terminate(child: ChildProcess | undefined): Promise<void> {
@@ -122,7 +128,7 @@ export class Machine {
     const daemon = this.#daemon as ChildProcess;
     daemon.kill('SIGKILL');
     await once(daemon, 'exit');
-    for (const { State } of containers) process.kill(State.Pid, 'SIGKILL');
+    for (const container of containers) crash(container);
     // Its containerd and the proxies of its published ports outlive the engine.
     for (const pid of (await ip(`netns pids ${this.namespace}`)).split('\n').filter(Boolean))
       spawnSync('kill', ['-KILL', pid]);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { canHaveLab, type Machine, openLab, outputOf, patience } from './lab.ts';
+import { canHaveLab, crash, type Machine, openLab, outputOf, patience } from './lab.ts';
 
 test.skipIf(!canHaveLab())(
   'a machine that reboots has its nodes back, except those that were killed or removed (needs root and dockerd; not in CI)',
@@ -23,7 +23,7 @@ test.skipIf(!canHaveLab())(
     await conclave('deploy examples/trading');
     expect(await count()).toBe(1);
 
-    process.kill((await inspect(1)).State.Pid, 'SIGKILL');
+    crash(await inspect(1));
     await expect.poll(async () => (await inspect(1)).RestartCount, patience).toBe(1);
     await expect.poll(active, patience).toHaveLength(5);
 
@@ -33,15 +33,16 @@ test.skipIf(!canHaveLab())(
     await conclave('drain node-4 --wait');
     await conclave('kill node-4');
 
+    const isHeld = async () => /stays down with exit code 67.*\n$/.test(await conclave('logs node-5 --lines 3'));
     for (const [at, outage] of [() => machine.shutDown(), () => machine.losePower()].entries()) {
       await outage();
       await machine.boot();
       expect(await count()).toBe(at + 2);
       await expect.poll(active, patience).toEqual(['node-1', 'node-2', 'node-3']);
       expect((await inspect(4)).State).toMatchObject({ Running: false, ExitCode: 137 });
+      await expect.poll(isHeld, patience).toBe(true);
     }
     await expect.poll(async () => (await inspect(2)).State.Health?.Status, patience).toBe('healthy');
-    await expect.poll(() => conclave('logs node-5 --lines 3'), patience).toMatch(/stays down with exit code 67.*\n$/);
     expect((await inspect(5)).RestartCount).toBeLessThanOrEqual(1);
     const hasFailedCheck = async () => (await inspect(5)).State.Health?.FailingStreak;
     await expect.poll(hasFailedCheck, patience).toBeGreaterThan(0);
