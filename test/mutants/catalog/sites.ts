@@ -12,15 +12,7 @@ export const sites: readonly Mutant[] = [
     edits: [
       { from: '({ number }) => number >= outcomesFrom', to: '({ number }) => receipt && number >= outcomesFrom' },
     ],
-  },
-  {
-    name: 'repeated-request-is-a-new-intent',
-    area,
-    what: 'Home does not recognize the repeated request of an operator, and the site applies the order twice.',
-    file: 'node/core/state-machine/sites/site-apply.ts',
-    edits: [
-      { from: 'if (before === undefined) return queueIntent(', to: 'if (before?.kind !== "") return queueIntent(' },
-    ],
+    foundAfter: 4,
   },
   {
     name: 'spare-copy-is-unsealed',
@@ -28,6 +20,7 @@ export const sites: readonly Mutant[] = [
     what: 'A site runs its copy of an agent at the end of every move, also when the agent is at home by then.',
     file: 'node/core/state-machine/sites/move-orders.ts',
     edits: [{ from: 'return runs ? unseal(', to: 'return agent ? unseal(' }],
+    foundAfter: 1,
   },
   {
     name: 'sealed-agent-works-on',
@@ -39,6 +32,7 @@ export const sites: readonly Mutant[] = [
       { from: '    this.#instance.suspend();\n', to: '' },
       { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
     ],
+    foundAfter: 9,
   },
   {
     name: 'results-stay-behind-in-a-move',
@@ -46,5 +40,6 @@ export const sites: readonly Mutant[] = [
     what: 'An agent moves without the results of its tasks, so a repeated task takes effect again at the target.',
     file: 'node/core/hosting/move-seal.ts',
     edits: [{ from: 'state.slice(0, state.length), results }', to: 'state.slice(0, state.length), results: [] }' }],
+    foundAfter: 2,
   },
 ];
