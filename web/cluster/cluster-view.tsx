@@ -4,7 +4,7 @@ import { agents } from '../client/agents.ts';
 import type { ClusterNode } from '../client/answers.ts';
 import { events } from '../client/events.ts';
 import { nodes, nodesById, notReady } from '../client/nodes.ts';
-import { numberText, timeText } from '../parts/format.ts';
+import { numberText, shareText, timeText } from '../parts/format.ts';
 import { Status } from '../parts/marks.tsx';
 import { NodeDetails } from './node-details.tsx';
 import { loadOf } from './node-status.tsx';
@@ -12,9 +12,6 @@ import { NodeTable } from './node-table.tsx';
 import { ProblemList } from './problem-list.tsx';
 
 const warningsShownMax = 6;
-
-const shareText = <T,>(all: readonly T[], counts: (item: T) => boolean): string =>
-  `${numberText(all.filter(counts).length)} of ${numberText(all.length)}`;
 
 function activeText(): string {
   // Without a majority the log stands still, and its status of an agent may be long untrue.

@@ -6,6 +6,10 @@ export const numberText = (value: number): string => grouped.format(value);
 export const countText = (count: number, noun: string, plural = `${noun}s`): string =>
   `${numberText(count)} ${count === 1 ? noun : plural}`;
 
+/** How many of a list count: "2 of 3". */
+export const shareText = <T>(all: readonly T[], counts: (item: T) => boolean): string =>
+  `${numberText(all.filter(counts).length)} of ${numberText(all.length)}`;
+
 export function bytesText(bytes: number): string {
   const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   const value = bytes / 1024 ** power;

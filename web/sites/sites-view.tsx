@@ -1,16 +1,13 @@
 import { address, linkTo } from '../client/address.ts';
 import type { Home, RemoteSite } from '../client/answers.ts';
 import { home, sites } from '../client/sites.ts';
-import { bytesText, namesText, numberText, plainText, timeText } from '../parts/format.ts';
+import { bytesText, countText, namesText, numberText, plainText, shareText, timeText } from '../parts/format.ts';
 import { type Column, LongTable } from '../parts/long-table.tsx';
 import { Facts, WithCode } from '../parts/marks.tsx';
 import { SiteDetails } from './site-details.tsx';
 import { allowanceFacts, LineStatus } from './site-status.tsx';
 
 const agentsShownMax = 12;
-
-const shareText = <T,>(all: readonly T[], counts: (item: T) => boolean): string =>
-  all.length === 0 ? '–' : `${numberText(all.filter(counts).length)} of ${numberText(all.length)}`;
 
 const figure = (title: string, fromPx: number, cell: (site: RemoteSite) => string): Column<RemoteSite> => ({
   title,
@@ -25,7 +22,7 @@ const columns: readonly Column<RemoteSite>[] = [
   { title: 'Line', widthPx: 224, cell: (site) => <LineStatus line={site} /> },
   figure('Nodes up', 620, ({ nodes }) => shareText(nodes, ({ alive }) => alive)),
   figure('Agents', 420, ({ agents }) => shareText(agents, ({ status }) => status === 'active')),
-  figure('Intents wait', 520, ({ intents_pending: pending }) => numberText(pending)),
+  figure('Waiting', 520, ({ intents_pending: pending }) => countText(pending, 'intent')),
   figure('CPU', 740, ({ load }) => (load ? `${Math.round(load.cpu * 100)} %` : '–')),
   figure('Memory', 840, ({ load }) => (load ? bytesText(load.memory_bytes) : '–')),
   figure('Tasks/s', 940, ({ load }) => (load ? numberText(load.tasks_per_s) : '–')),
