@@ -135,9 +135,10 @@ export class SitesSimulation {
     awaitIdle(callers, 'an answer to every task');
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
-    for (const cluster of all.clusters) cluster.judge();
     this.#reconcile();
     for (const checker of [...this.#checkers, this.#linearizable]) checker.finish?.();
+    // Home comes last, since its verdict ends the story of the run.
+    for (const cluster of all.clusters.reverse()) cluster.judge();
   }
 
   #reconcile(): void {
