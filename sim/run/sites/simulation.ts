@@ -7,6 +7,7 @@ import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-c
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
 import { guarded } from '../../engine/guard.ts';
+import { faults } from '../../faults/catalog.ts';
 import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
 import { Callers } from '../../sites/callers.ts';
 import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
@@ -92,8 +93,11 @@ export class SitesSimulation {
     world.act('phase', 'world', 'faults begin');
     this.#operators.begin();
     this.callers.begin(this.#settings.taskEveryMs);
-    for (const [at, { director }] of all.clusters.entries())
-      director.begin(plan.strikes.filter(({ draw }) => draw % all.clusters.length === at));
+    for (const [at, cluster] of all.clusters.entries()) {
+      const own = plan.strikes.filter(({ draw }) => draw % all.clusters.length === at);
+      // A single node has no peers to be cut off from.
+      cluster.director.begin(own.filter(({ kind }) => cluster.plan.nodes > 1 || faults[kind].group !== 'partition'));
+    }
     for (const strike of this.#settings.strikes) this.#later(strike.atMs, () => this.#strike(strike));
   }
 
