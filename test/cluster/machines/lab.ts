@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ContainerInspectInfo } from 'dockerode';
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { connectEngine, type Engine } from '../../../docker/engine.ts';
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -110,7 +110,7 @@ export class Machine {
     const [program = '', ...args] = [...this.enter, 'dockerd', '--config-file', at('daemon.json')];
     const daemon = spawn(program, args, { stdio: ['ignore', log, log] });
     this.#daemon = daemon;
-    await expect.poll(() => this.engine().then(Boolean, () => daemon.exitCode !== null), patience).toBe(true);
+    await vi.waitUntil(() => this.engine().then(Boolean, () => daemon.exitCode !== null), patience);
     if (daemon.exitCode !== null) throw new Error((await readFile(at('docker.log'), 'utf8')).slice(-1_000));
   }
 
