@@ -47,10 +47,11 @@ export interface DialOptions {
 function statusText(status: number | undefined, byProxy: boolean, { proxy }: Way): string {
   if (!byProxy && status === 401) return 'the relay does not accept the secret';
   if (!byProxy) return `it takes no sites (HTTP ${status})`;
-  if (status !== 407) return `the proxy refuses (HTTP ${status})`;
+  // Some proxies, such as tinyproxy, answer a wrong password with 401.
+  if (status !== 407 && status !== 401) return `the proxy refuses (HTTP ${status})`;
   return proxy?.username
-    ? 'the proxy does not accept the password (HTTP 407)'
-    : 'the proxy wants a password (HTTP 407)';
+    ? `the proxy does not accept the password (HTTP ${status})`
+    : `the proxy wants a password (HTTP ${status})`;
 }
 
 /** Opens a WebSocket. It is paused, so that no message is lost before the caller listens. Rejects with a `Miss`. */

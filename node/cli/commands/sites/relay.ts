@@ -72,6 +72,8 @@ export function registerSiteRelay(site: Command, session: Session): void {
           );
           const interrupted = Promise.withResolvers<void>();
           const stopListening = onInterrupt(interrupted.resolve);
+          // As the first process of a container, the relay has no default handler for this signal.
+          process.once('SIGTERM', () => interrupted.resolve());
           await interrupted.promise.finally(stopListening);
         } finally {
           await relay.close();
