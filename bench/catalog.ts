@@ -26,6 +26,7 @@ import { raftReads64, raftWriteLatency, raftWrites64, raftWrites256 } from './fi
 import { rebalance } from './figures/rebalance.ts';
 import { discover } from './figures/registrants/discover_ms.ts';
 import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
+import { siteJoin, siteJoinContainer } from './figures/sites/site_join_s.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
 import { up5 } from './figures/up5_ms.ts';
 import { upgrade5, upgradeRefused } from './figures/upgrade/upgrade_5_s.ts';
@@ -48,6 +49,8 @@ export const figures: readonly Figure[] = [
   upgradeRefused,
   joinProcess,
   joinContainer,
+  siteJoin,
+  siteJoinContainer,
   discover,
   revoked,
   install,
