@@ -17,9 +17,10 @@ export interface Ran {
 }
 
 /** Starts the command line on the host whose state directories are in `home`. */
-export function startConclave(home: string, args: readonly string[], input = '') {
+export function startConclave(home: string, args: readonly string[], input = '', variables = {}) {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
-  const child = spawn(process.execPath, [cli, ...args], { env: { PATH, NODE_COMPILE_CACHE, CONCLAVE_HOME: home } });
+  const env = { PATH, NODE_COMPILE_CACHE, CONCLAVE_HOME: home, ...variables };
+  const child = spawn(process.execPath, [cli, ...args], { env });
   const texts = { out: '', err: '' };
   child.stdout.setEncoding('utf8').on('data', (text) => (texts.out += text));
   child.stderr.setEncoding('utf8').on('data', (text) => (texts.err += text));

@@ -8,7 +8,8 @@ import { secure } from '../../../node/runtime/sites/channel.ts';
 import { readCredentials } from '../../../node/runtime/sites/home-record.ts';
 import { limits, linkPath } from '../../../node/runtime/sites/protocol.ts';
 import { startRelay } from '../../../node/runtime/sites/relay.ts';
-import { closedAddress, End, HomeLog, newSeed, patience, startProxy, startSilence, startSite } from './stage.ts';
+import { closedAddress, End, HomeLog, newSeed, patience, startSilence, startSite } from './stage.ts';
+import { startProxy } from './tunnel-proxy.ts';
 
 async function startHome(log = new HomeLog()) {
   const home = new End(log.ask);

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { type AddressInfo, connect, type Socket } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import type { SiteInvitation } from '../../../node/core/primitives/site-invitation-text.ts';
 import { publicKeyOf } from '../../../node/runtime/sites/link-keys.ts';
@@ -96,29 +96,6 @@ export function startSite(proxyVariables: LinkNode['proxyVariables'] = {}) {
     return { type: 'dialHome', link: 'l1', attempt: 0, siteId: invitation.id, ...redeemed } as const;
   };
   return { site, kept, join };
-}
-
-/** An HTTP proxy on loopback that tunnels only to loopback. `seen`: all bytes that have passed it. */
-export async function startProxy(login: string) {
-  const [targets, seen, sockets] = [[] as string[], [] as Buffer[], new Set<Socket>()];
-  const server = createServer().on('connect', ({ url = '', headers }, client: Socket) => {
-    targets.push(url);
-    sockets.add(client.on('error', () => {}));
-    if (headers['proxy-authorization'] !== `Basic ${btoa(login)}`) return void client.end('HTTP/1.1 407 No\r\n\r\n');
-    if (!url.startsWith('127.0.0.1:')) return void client.end('HTTP/1.1 403 No\r\n\r\n');
-    const target = connect(Number(url.split(':')[1]), '127.0.0.1', () => {
-      client.write('HTTP/1.1 200 OK\r\n\r\n');
-      client.pipe(target).pipe(client);
-      target.on('data', (bytes: Buffer) => seen.push(bytes));
-    });
-    sockets.add(target.on('error', () => client.destroy()));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => {
-    for (const socket of sockets) socket.destroy();
-    server.close();
-  });
-  return { host: `127.0.0.1:${(server.address() as AddressInfo).port}`, targets, seen };
 }
 
 /** A server on loopback that accepts connections and never answers. */
