@@ -15,7 +15,7 @@ interface Schema {
 /** The groups of routes in the order of docs/api.md, each with the paths that belong to it. */
 const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
-  ['Cluster and nodes', /\/cluster\/(status|nodes|invitations|rebalance|timeouts|plan)/],
+  ['Cluster and nodes', /\/cluster\/(status|nodes|demand|invitations|rebalance|timeouts|plan)/],
   ['Accounts', /\/cluster\/accounts/],
   ['Tokens and keys', /\/cluster\/(token|keys)/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
