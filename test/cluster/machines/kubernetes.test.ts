@@ -103,6 +103,8 @@ test.skipIf(!canHaveLab(...kubernetesPrograms))(
       expect.stringContaining('Success'),
       expect.stringContaining('disruption budget'),
     ]);
+    const leaving = () => sh('kubectl get pods --output jsonpath={.items[*].metadata.deletionTimestamp}');
+    await expect.poll(leaving, slowly).toBe('');
     await rolledOut();
 
     const waiting = async (): Promise<number> => {

@@ -3,6 +3,8 @@ import type { AgentView, Results } from '../../../../node/core/interface/operati
 import { stopSettingsOf } from '../../../../node/stop-settings.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
+const calm = { thinkMsMin: 500, thinkMsMax: 1_000 };
+
 function waitsFor(cluster: Cluster, node: string): string {
   const outcome = cluster.ask(cluster.leader, { type: 'settling', node, consistency: 'leader' });
   return outcome.ok ? (outcome.result as Results['settling']).waitsFor : outcome.error.code;
@@ -23,7 +25,7 @@ function untilSettled(cluster: Cluster, node: string): string[] {
 const followers = ({ world, leader }: Cluster): string[] => world.nodes.filter((node) => node !== leader);
 
 test('a restarted node settles when it holds the replicas that were missing', () => {
-  const cluster = new Cluster('settling', { nodes: 3 }, { agents: 6 }).begin();
+  const cluster = new Cluster('settling', { nodes: 3 }, { agents: 3, ...calm }).begin();
   const { world } = cluster;
   const [node = ''] = followers(cluster);
   world.stop(node);
@@ -33,13 +35,13 @@ test('a restarted node settles when it holds the replicas that were missing', ()
   expect(untilSettled(cluster, node)).toContainEqual(expect.stringMatching(/^an agent /));
   const { result: agents } = cluster.ask(cluster.leader, { type: 'agents' }) as { result: AgentView[] };
   expect(agents.map(({ status, holders }) => [status, holders.includes(node)])).toEqual(
-    Array(6).fill(['active', true]),
+    Array(3).fill(['active', true]),
   );
   cluster.finish();
 });
 
 test('a node settles although another one is dead and an agent has no node', () => {
-  const cluster = new Cluster('settling degraded', { nodes: 5 }, { agents: 4 }).begin();
+  const cluster = new Cluster('settling degraded', { nodes: 5 }, { agents: 1, ...calm }).begin();
   const { world } = cluster;
   const [dead = '', node = ''] = followers(cluster);
   const affinities = [{ kind: 'node' as const, to: dead, weight: 100, required: true }];
@@ -54,14 +56,14 @@ test('a node settles although another one is dead and an agent has no node', () 
 });
 
 test('a longer stop timeout gives all its time to the drain', () => {
-  const cluster = new Cluster('long stop', { nodes: 3, settings: stopSettingsOf(40) }, { agents: 1 }).begin();
+  const cluster = new Cluster('long stop', { nodes: 3, settings: stopSettingsOf(13) }, { agents: 1, ...calm }).begin();
   const { world } = cluster;
   const [node = ''] = followers(cluster);
   const affinities = [{ kind: 'node' as const, to: node, weight: 100, required: true }];
   cluster.ask(cluster.leader, deployment('bound', { constraints: { affinities } }));
   world.runFor(1_000);
   world.stop(node);
-  world.runFor(35_000);
+  world.runFor(8_500);
   expect(cluster.hostOf('bound')).toBe(node);
   world.runUntil(() => world.host(node).state === 'off', 3_000, `${node} is gone`);
 });

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import type { CountsView, Operation } from '../../../../node/core/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
+const oneAgent = { agents: 1, thinkMsMin: 500, thinkMsMax: 1_000 };
+
 function countsAt(cluster: Cluster, node: string): CountsView {
   const outcome = cluster.ask(node, { type: 'counts' });
   if (!outcome.ok) throw cluster.world.failure(outcome.error.message);
@@ -11,8 +13,11 @@ function countsAt(cluster: Cluster, node: string): CountsView {
 /** Waits until that many agents have no node, and expects the same number of them to wait for room at every node. */
 function expectWaiting(cluster: Cluster, pending: number, forRoom: number): void {
   const { world } = cluster;
-  world.runFor(3_000);
-  for (const node of world.nodes.filter((one) => world.host(one).state === 'running')) {
+  const running = world.nodes.filter((node) => world.host(node).state === 'running');
+  const isThere = (): boolean => countsAt(cluster, running[0] ?? '').agents.pending === pending;
+  for (let tries = 0; tries < 20 && !isThere(); tries++) world.runFor(500);
+  world.runFor(1_000);
+  for (const node of running) {
     const { agents, waitingForRoom } = countsAt(cluster, node);
     expect([node, agents.pending, waitingForRoom]).toEqual([node, pending, forRoom]);
   }
@@ -26,7 +31,7 @@ function declare(cluster: Cluster, group: string, changes: object): void {
 }
 
 test('agents wait for room only if a further node would take them', () => {
-  const cluster = new Cluster('room', { nodes: 3, agentsMax: 2 }, { agents: 1 }).begin();
+  const cluster = new Cluster('room', { nodes: 3, agentsMax: 2 }, oneAgent).begin();
   const { world } = cluster;
   declare(cluster, 'exotic', { capabilities: ['quantum'] });
   declare(cluster, 'huge', { constraints: { resources: { memory: 5_000 } } });
@@ -45,7 +50,7 @@ test('agents wait for room only if a further node would take them', () => {
 });
 
 test('all agents of a set that does not fit wait for room', () => {
-  const cluster = new Cluster('room together', { nodes: 3, agentsMax: 2 }, { agents: 1 }).begin();
+  const cluster = new Cluster('room together', { nodes: 3, agentsMax: 2 }, oneAgent).begin();
   declare(cluster, 'web', { replicas: 6, together: true });
   expectWaiting(cluster, 6, 6);
   cluster.world.addNode();
@@ -53,7 +58,7 @@ test('all agents of a set that does not fit wait for room', () => {
 });
 
 test('an agent whose only suitable node is dead does not wait for room', () => {
-  const cluster = new Cluster('room lost', { nodes: 3 }, { agents: 1 }).begin();
+  const cluster = new Cluster('room lost', { nodes: 3 }, oneAgent).begin();
   expect(cluster.ask(cluster.leader, deployment('rare', { capabilities: ['npu'] })).ok).toBe(true);
   cluster.world.runFor(1_000);
   cluster.world.crash(cluster.hostOf('rare'));
