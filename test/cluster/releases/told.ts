@@ -28,5 +28,5 @@ export const views: readonly View[] = [
   { path: '/accounts', since: 3, pick: whole },
   { path: '/audit?kind=invitationCreated', since: 3, pick: listed('entries', 'index', 'text', 'requester') },
   { path: '/timeouts', since: 4, pick: (answer) => (answer as { profile: unknown }).profile },
-  { path: '/sites', since: 4, pick: listed('sites', 'name', 'id') },
+  { path: '/sites', since: 4, pick: listed('sites', 'site') },
 ];
