@@ -49,6 +49,8 @@ const computing = {
   hookTimeout: 5 * minuteMs,
   // One for each core: every further worker would compile the same code again.
   maxWorkers: 2,
+  // Simulations make much garbage that dies young, and the other core is not free to help collect it.
+  execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64', '--no-parallel-scavenge'],
   sequence: { groupOrder: 2 },
 };
 
