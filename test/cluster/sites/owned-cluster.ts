@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import { expect, onTestFinished } from 'vitest';
+import { assert, onTestFinished, vi } from 'vitest';
 import { containerNameOf } from '../../../docker/container.ts';
 import type { Engine } from '../../../docker/engine.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
@@ -49,7 +49,7 @@ export class OwnedCluster {
     const docker = Object.entries(process.env).filter(([name]) => /^(DOCKER_|HOME$)/.test(name));
     const all = { ...Object.fromEntries(docker), ...variables };
     const { code, out, err } = await startConclave(this.#directory, [...args, '--name', this.name], '', all).ended;
-    expect(code, `conclave ${args[0]} at ${this.name}: ${err}`).toBe(0);
+    assert.equal(code, 0, `conclave ${args[0]} at ${this.name}: ${err}`);
     return out;
   }
 
@@ -126,7 +126,7 @@ export class Ticker {
     for (let count = 1; !this.#isOver; count++) {
       const task = { id: `tick-${count}`, payload: { symbol: 'MSFT', price: count } };
       const { result } = await at.insist('POST', `/agents/${agent}/tasks`, task);
-      expect(result.count, `task ${count} of ${agent}`).toBe(count);
+      assert.equal(result.count, count, `the count after task ${count} of ${agent}`);
       this.acknowledged = count;
       await delay(2 * patience.interval);
     }
@@ -135,7 +135,7 @@ export class Ticker {
   /** Resolves when a task that was sent after this call is acknowledged. */
   async goesOn(): Promise<void> {
     const before = this.acknowledged;
-    await expect.poll(() => this.#problem !== undefined || this.acknowledged > before + 1, patience).toBe(true);
+    await vi.waitUntil(() => this.#problem !== undefined || this.acknowledged > before + 1, patience);
     if (this.#problem !== undefined) throw this.#problem;
   }
 

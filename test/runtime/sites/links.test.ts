@@ -123,7 +123,8 @@ describe('the port for sites', () => {
     const [early, wordy] = [await open(), await open()];
     early.sendFrame(Buffer.from('intent'));
     wordy.sendControl({ type: 'join', secret: 'x'.repeat(limits.controlBytes) });
-    for (const channel of [early, wordy]) await expect(channel.receive()).rejects.toThrow();
+    for (const channel of [early, wordy])
+      await expect(channel.receive()).rejects.toThrow('the other side closed the connection');
     expect(home.events).toEqual([]);
   });
 

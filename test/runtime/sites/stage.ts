@@ -2,7 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import type { SiteInvitation } from '../../../node/core/primitives/site-invitation-text.ts';
 import { publicKeyOf } from '../../../node/runtime/sites/link-keys.ts';
 import type { Ask, LinkNode } from '../../../node/runtime/sites/link-node.ts';
@@ -40,7 +40,7 @@ export class End {
   /** Waits for the first event of a type, and takes it. */
   async next<T extends LinkEvent['type']>(type: T): Promise<Extract<LinkEvent, { type: T }>> {
     const find = (): number => this.events.findIndex((event) => event.type === type);
-    await expect.poll(find, patience).not.toBe(-1);
+    await vi.waitUntil(() => find() !== -1, patience);
     return this.events.splice(find(), 1)[0] as Extract<LinkEvent, { type: T }>;
   }
 
