@@ -10,6 +10,7 @@ export type BackupProblem =
   | 'altered'
   | 'reordered'
   | 'aborted'
+  | 'notEncrypted'
   | 'passphraseNeeded'
   | 'passphraseWrong';
 
@@ -22,6 +23,10 @@ const texts: Record<BackupProblem, [what: string, next: string]> = {
   altered: ['The backup is altered', anotherCopy],
   reordered: ['The backup is reordered', anotherCopy],
   aborted: ['The backup was aborted', 'Take another backup.'],
+  notEncrypted: [
+    'The backup is not encrypted',
+    'If you expect that, leave out "--passphrase-file" and unset CONCLAVE_BACKUP_PASSPHRASE.',
+  ],
   passphraseNeeded: ['The backup is encrypted', 'Give it with "--passphrase-file" or CONCLAVE_BACKUP_PASSPHRASE.'],
   passphraseWrong: ['The passphrase is wrong', 'Give the passphrase with which the backup was taken.'],
 };

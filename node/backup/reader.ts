@@ -14,7 +14,7 @@ import {
 } from './records.ts';
 
 export interface ReadOptions {
-  /** Needed for an encrypted file, and ignored for a plain one. */
+  /** Needed for an encrypted file, and makes the reader refuse a plain one. */
   passphrase?: string | undefined;
   /** Called before the first record. */
   onOpened?: (file: { isEncrypted: boolean }) => void;
@@ -41,6 +41,9 @@ export async function* readBackup(bytes: Bytes, options: ReadOptions = {}): Asyn
   const source = new ByteSource(bytes);
   try {
     const { isEncrypted, frames } = await openFrames(source);
+    // Otherwise a forger would only have to leave the encryption out.
+    if (!isEncrypted && options.passphrase !== undefined)
+      throw new BackupError('notEncrypted', 'a passphrase was given, and cannot show that it is authentic');
     options.onOpened?.({ isEncrypted });
     yield* recordsIn(isEncrypted ? innerFrames(frames, options, source) : frames, source);
   } finally {

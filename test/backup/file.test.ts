@@ -21,10 +21,10 @@ const piecesOf = (records: BackupRecord[], isEncrypted: boolean): Promise<Uint8A
   listOf(isEncrypted ? encrypted(writeBackup(records), passphrase, cheap) : writeBackup(records));
 
 /** Why the reader refuses a file. A refused file must not have given a trailer. */
-async function problemOf(pieces: Uint8Array[], given: string | null = passphrase): Promise<string> {
+async function problemWith(pieces: Uint8Array[], given: string | undefined): Promise<string> {
   const kinds: string[] = [];
   try {
-    for await (const { kind } of readBackup(pieces, { passphrase: given ?? undefined })) kinds.push(kind);
+    for await (const { kind } of readBackup(pieces, { passphrase: given })) kinds.push(kind);
     return 'none';
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
@@ -45,6 +45,8 @@ describe.each([
   ['a plain', false],
   ['an encrypted', true],
 ])('%s backup file', (_, isEncrypted) => {
+  const options = { passphrase: isEncrypted ? passphrase : undefined };
+  const problemOf = (pieces: Uint8Array[]) => problemWith(pieces, options.passphrase);
   const forAll = (check: (pieces: Uint8Array[], n: number, records: BackupRecord[]) => Promise<void>) =>
     fc.assert(
       fc.asyncProperty(states, fc.nat(), async (all, n) => {
@@ -61,7 +63,7 @@ describe.each([
       const divided = Array.from({ length: file.length / size + 1 }, (_, at) =>
         file.subarray(at * size, (at + 1) * size),
       );
-      expect(await listOf(readBackup(divided, { passphrase }))).toEqual(records);
+      expect(await listOf(readBackup(divided, options))).toEqual(records);
     }));
 
   it('is torn wherever it is cut off', () =>
@@ -104,9 +106,9 @@ describe.each([
   it('has a large state in parts, and is read no further than its records are', async () => {
     const pieces = await piecesOf(sampleRecords([Buffer.alloc(3_000_000, 'large')]), isEncrypted);
     const left = pieces.values();
-    for await (const { kind } of readBackup(left, { passphrase })) if (kind === 'state') break;
+    for await (const { kind } of readBackup(left, options)) if (kind === 'state') break;
     expect([...left].length).toBeGreaterThan(2);
-    const records = await listOf(readBackup(pieces, { passphrase }));
+    const records = await listOf(readBackup(pieces, options));
     const parts = records.flatMap((record) => (record.kind === 'state' ? [record.bytes] : []));
     expect(parts).toHaveLength(3);
     expect(Buffer.concat(parts).equals(Buffer.alloc(3_000_000, 'large'))).toBe(true);
@@ -119,19 +121,23 @@ describe('a backup file', () => {
   it('hides its content when it is encrypted, and tells a wrong passphrase from none', async () => {
     const file = await bufferOf(encrypted(writeBackup(records), passphrase));
     for (const text of ['in the clear', 'c2VjcmV0', 'counter']) expect(file.includes(text)).toBe(false);
-    expect(await problemOf([file], null)).toBe('passphraseNeeded');
-    expect(await problemOf(await piecesOf(records, true), 'another')).toBe('passphraseWrong');
+    expect(await problemWith([file], undefined)).toBe('passphraseNeeded');
+    expect(await problemWith(await piecesOf(records, true), 'another')).toBe('passphraseWrong');
+  });
+
+  it('is refused with a passphrase if it is plain, since anybody could have written it', async () => {
+    expect(await problemWith(await piecesOf(records, false), passphrase)).toBe('notEncrypted');
   });
 
   it('of a later format is refused as newer', async () => {
     const file = await bufferOf(writeBackup(records));
     file.writeUInt16BE(2, 16);
     file.writeUInt32BE(crc32(file.subarray(0, 27)), 27);
-    expect(await problemOf([file])).toBe('newer');
+    expect(await problemWith([file], undefined)).toBe('newer');
   });
 
   it('is altered when an agent has less of a state than it announces', async () => {
-    expect(await problemOf(await piecesOf(records.toSpliced(4, 1), false))).toBe('altered');
+    expect(await problemWith(await piecesOf(records.toSpliced(4, 1), false), undefined)).toBe('altered');
   });
 
   it('ends with the reason when its records fail', async () => {
