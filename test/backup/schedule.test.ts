@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -8,6 +8,7 @@ import { summarizeBackup } from '../../node/backup/summary.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { BackupSchedule, ScheduledBackups } from '../../node/core/model/backup/schedule.ts';
 import { dueMsOf } from '../../node/runtime/backup/due-times.ts';
+import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { BackupsOnDemand } from '../../node/runtime/backup/on-demand.ts';
 import { type ScheduleHost, takeNextBackup } from '../../node/runtime/backup/scheduled-backup.ts';
 import { cutOf } from './cut.ts';
@@ -88,6 +89,18 @@ describe('a scheduled backup', () => {
     );
     const file = createReadStream(join(folder, backupName('c1', hour, false)));
     await expect(summarizeBackup(file)).rejects.toMatchObject({ problem: 'passphraseNeeded' });
+  });
+
+  it('refuses a passphrase that the file would shorten or change', async () => {
+    const secretsFile = join(folder, 'secrets');
+    const keyFiles = () => ({ networkKey: undefined, tokenPublicKeysPem: '' });
+    const backups = createNodeBackups({ ...leader().host, keyFiles, secretsFile });
+    const check = async (value: string): Promise<void> => {
+      await writeFile(secretsFile, `CONCLAVE_BACKUP_PASSPHRASE=${value}\n`, 'latin1');
+      await backups.check(scheduled({ encrypt: true }).schedule);
+    };
+    for (const value of ['k#9Zq', '"k"9Zq', '"k\\nq"', 'k\u00e4']) await expect(check(value)).rejects.toThrow(/quotes/);
+    for (const value of ["'k#9Zq'", '"k#9 q"', 'correct horse ']) await check(value);
   });
 
   it('is tried three times, and then recorded as failed by the name of the agent', async () => {

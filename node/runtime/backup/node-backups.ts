@@ -5,10 +5,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import type { BackupService } from '../../backup/service.ts';
 import { listBackups } from '../../backup/stores/location.ts';
-import type { BackupSecrets } from '../../backup/stores/store.ts';
+import { type BackupSecrets, passphraseName } from '../../backup/stores/store.ts';
 import { writeBackup } from '../../backup/writer.ts';
 import type { BackupSchedule, ScheduledBackups } from '../../core/model/backup/schedule.ts';
-import { fileText, withLineFeeds } from '../../core/primitives/file-text.ts';
+import { fileText, isGarbled, withLineFeeds } from '../../core/primitives/file-text.ts';
 import type { KeyFiles } from '../network/key-files.ts';
 import { type Ask, beginCut, cutRecords, endCut } from './cut-records.ts';
 import { dueMsOf } from './due-times.ts';
@@ -33,7 +33,24 @@ async function readSecrets(file: string | undefined): Promise<BackupSecrets> {
     throw new Error(`the file of CONCLAVE_BACKUP_SECRETS_FILE cannot be read (${error.code})`);
   });
   // `parseEnv` takes the next line for the value when only blanks follow the equals sign.
-  return parseEnv(withLineFeeds(fileText(bytes)).replace(/=[ \t]+$/gm, '='));
+  const text = withLineFeeds(fileText(bytes)).replace(/=[ \t]+$/gm, '=');
+  const secrets = parseEnv(text);
+  checkPassphrase(text, secrets[passphraseName]);
+  return secrets;
+}
+
+/**
+ * Throws unless the passphrase is what its line shows. `parseEnv` ends a value at any `#`, for example, and the operator
+ * would learn only at a restore that the passphrase does not open the backups.
+ */
+function checkPassphrase(text: string, passphrase: string | undefined): void {
+  if (passphrase === undefined) return;
+  const lines = [...text.matchAll(new RegExp(`^\\s*(?:export\\s+)?${passphraseName}\\s*=(.*)`, 'gm'))];
+  const written = lines.at(-1)?.[1]?.trim();
+  if (['', "'", '"'].some((quote) => written === quote + passphrase + quote) && !isGarbled(passphrase)) return;
+  throw new Error(
+    `${passphraseName} is not read as it is written: put it in single quotes, in UTF-8, without a comment`,
+  );
 }
 
 async function check(host: ScheduleHost, schedule: BackupSchedule): Promise<void> {
