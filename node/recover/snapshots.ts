@@ -9,6 +9,7 @@ import type { AgentRecord, ClusterState } from '../core/state-machine/cluster-st
 import { decodeCommand } from '../core/state-machine/command.ts';
 import { encodeState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
+import { publicKeysFile } from '../runtime/network/key-files.ts';
 import { byLog, openSurvivor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
 
 /** What the snapshots have of an agent that has run. Everything after `step` is gone. */
@@ -70,9 +71,10 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
   const { survivor, state, lastMs } = newest;
   const found = [...state.agents.values()].flatMap((agent) => {
     const replica = replicas.get(agent.id);
-    // An older step is that of a deleted agent of the same name.
-    const own = replica !== undefined && replica.record.epoch > agent.created ? replica : undefined;
-    return own === undefined && agent.active === undefined ? [] : [{ agent, replica: own }];
+    // An older step is that of a deleted agent of the same name. A restore stores a state in the epoch of the creation.
+    const own = replica !== undefined && replica.record.epoch >= agent.created ? replica : undefined;
+    const hadState = agent.active !== undefined || agent.arrival?.step !== undefined;
+    return own === undefined && !hadState ? [] : [{ agent, replica: own }];
   });
   const isAbsent = (node: string): boolean => !survivors.some((given) => given.node === node);
   const absent = state.alive().filter(({ node }) => isAbsent(node));
@@ -87,8 +89,9 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
       const { logVersion } = state;
       const contents = contentsOf(state);
       yield { kind: 'header', header: { cluster, index, logVersion, takenMs: lastMs ?? 0, release, contents } };
-      // Key files are not part of a data directory. Later generations of the keys are in the state.
-      yield { kind: 'keys', keys: { networkKey: null, tokenPublicKeysPem: '' } };
+      // Key files are not part of a data directory. The state has the signing keys only after their first rotation.
+      const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));
+      yield { kind: 'keys', keys: { networkKey: null, tokenPublicKeysPem } };
       yield { kind: 'cluster', bytes: encodeState(state) };
       for (const { agent, replica } of found) if (replica !== undefined) yield* recordsOf(agent, replica);
       const lost = found.filter(({ replica }) => replica === undefined);

@@ -148,11 +148,12 @@ export async function readBack(directory: string) {
   return { restored, raft, state, reports };
 }
 
-/** Replaces the whole log of a store by a snapshot. */
-export async function compact(directory: string): Promise<void> {
+/** Replaces the whole log of a store by a snapshot. `change` may add to its state. */
+export async function compact(directory: string, change?: (state: ClusterState) => void): Promise<void> {
   const { raft, state, restored } = await readBack(directory);
   const { entries } = restored.log;
   state.index = raft.lastIndex;
+  change?.(state);
   const { index = 0, term = 0 } = entries.at(-1) ?? {};
   const snapshot = {
     index,

@@ -62,6 +62,7 @@ export function salvageText({ cluster, log, absent, agents }: Salvage, path: str
     ...(agents.length > rowsMax ? [`… and ${agents.length - rowsMax} more agents; --json lists all.`] : []),
     'Gone: the deployments, keys and other decisions after that entry, and the tasks of each agent after its last task.',
     'A message between two agents is gone, too, if the step of its sender is newer than that of its receiver.',
+    'If that of the sender is older, a message takes effect twice when its task or timer runs again.',
     ...(absent.length > 0
       ? [printable(`No directory of ${absent.join(', ')} was given: it may have later steps.`)]
       : []),
