@@ -289,7 +289,7 @@ class ContainerFleet implements DockerFleet {
   /** See `ContainerHost`. */
   async #planAgain(node: Remade): Promise<() => Promise<void>> {
     const { number, image, programs, settings, container } = node;
-    const { present, founders, volumes } = await this.#survey();
+    const { present, founders } = await this.#survey();
     const hostSettings = await this.#options.home.hostSettings();
     const address = await this.#adminAddress();
     const { apiCertificate, ...keys } = await this.#secrets(present, []);
@@ -309,7 +309,8 @@ class ContainerFleet implements DockerFleet {
       peerBind: await findPeerBind(hostSettings, moved, address),
       refused: before,
       known: new Set(present.map((one) => one.number)),
-      volumes,
+      // A volume that an operator has restored by hand has no labels, so the survey does not find it.
+      volumes: new Set([volumeOf(this.name, number)]),
       notices: new Set(),
     };
     return async () => {

@@ -82,7 +82,10 @@ export class ContainerReplacer implements Replacer {
   async given(): Promise<GivenSettings> {
     const { programs = {}, base } = this.#host.options;
     const files = await this.#host.givenSecrets();
-    const secrets = userSecrets.flatMap((key) => (files[key] === undefined ? [] : [[key, base64Of(files[key])]]));
+    const secrets = userSecrets.flatMap((key): [UserSecret, string | undefined][] => {
+      if (files[key] !== undefined) return [[key, base64Of(files[key])]];
+      return process.env[secretVariables[key].ofUser] === '' ? [[key, undefined]] : [];
+    });
     return { programs, settings: given(settingNames), container: { base, secrets: Object.fromEntries(secrets) } };
   }
 
@@ -104,7 +107,8 @@ export class ContainerReplacer implements Replacer {
       const bytes = path === undefined ? undefined : await this.#readFile(handle, path);
       if (bytes !== undefined) secrets[key] = base64Of(bytes);
     }
-    const otherSecrets = userSecrets.filter((key) => (wanted?.secrets[key] ?? secrets[key]) !== secrets[key]);
+    const wantedSecrets = { ...secrets, ...wanted?.secrets };
+    const otherSecrets = userSecrets.filter((key) => wantedSecrets[key] !== secrets[key]);
     const lacksBase = wanted?.base !== undefined && !(await this.#isBuiltOn(Image, wanted.base));
     const [expect = 0, portFirst = 0] = [labels.expect, labels.portFirst].map((label) => Number(Config.Labels[label]));
     const settings = settingNames.flatMap((one) => (variables[one] === undefined ? [] : [[one, variables[one]]]));

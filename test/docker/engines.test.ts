@@ -1,9 +1,11 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { isPortTaken } from '../../docker/host-port.ts';
+import { withGiven } from '../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../docker/upgrade/kept-programs.ts';
+import type { NodeSetup } from '../../docker/upgrade/node-setup.ts';
 import { type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import { openHome } from '../../node/cli/local-cluster/home.ts';
 import { withEngine } from '../../node/cli/options/fleet-options.ts';
@@ -28,6 +30,14 @@ function variablesOf(node: string): Record<string, string> {
   return Object.fromEntries(lines.map((line) => line.split(/=(.*)/s).slice(0, 2)));
 }
 
+/** A setup for node-2, with a kept program. */
+async function setupOn(base: string, secrets = {}): Promise<NodeSetup> {
+  const build = 'a'.repeat(12);
+  await new KeptPrograms(homeOf()).add(build, async (placeOf) => writeFile(await placeOf('node.mjs'), ''));
+  const container = { base, secrets, expect: 2, portFirst };
+  return { name: 'node-2', number: 2, build, programs: {}, settings: {}, https: false, lacking: [], container };
+}
+
 beforeEach(async () => {
   standIn = await makeStandIn();
   portFirst = await freePortRange(5, isPortTaken);
@@ -42,6 +52,7 @@ beforeEach(async () => {
   );
 });
 afterEach(async () => {
+  vi.unstubAllEnvs();
   await Promise.all(engines.map((engine) => engine.close()));
   await standIn.remove();
 });
@@ -113,6 +124,29 @@ describe('a cluster on several engines', () => {
   });
 });
 
+describe('a container that is made anew', () => {
+  beforeEach(async () => {
+    await up(2, { hosts });
+    engines[1].containers.clear();
+  });
+
+  it('leaves its volume when it does not start, also one that an operator restored without labels', async () => {
+    for (const volume of engines[1].volumes.values()) volume.labels = {};
+    engines[1].settings.refuse = ({ path }) => (path.endsWith('/start') ? { status: 500, message: 'busy' } : undefined);
+    await expect((await open()).fleet.replacer.replace(await setupOn('any:1'))).rejects.toThrow(/busy/);
+    expect(engines[1].volumes.size).toBe(1);
+  });
+
+  it('loses the file of secrets whose variable is empty, and keeps the others', async () => {
+    vi.stubEnv('CONCLAVE_AGENT_ENV_FILE', '');
+    const { replacer } = (await open()).fleet;
+    const setup = await setupOn('any:1', { agentVariables: 'QT0x', backupSecrets: 'Qj0y' });
+    await replacer.replace(withGiven(setup, await replacer.given()));
+    expect(variablesOf('node-2')).not.toHaveProperty('CONCLAVE_AGENT_ENV_FILE');
+    expect(variablesOf('node-2')).toHaveProperty('CONCLAVE_BACKUP_SECRETS_FILE');
+  });
+});
+
 describe('"--pull never"', () => {
   const expectNoPull = (): void =>
     expect(
@@ -128,18 +162,7 @@ describe('"--pull never"', () => {
 
   it('an upgrade does not pull another base', async () => {
     await up(2, { hosts });
-    const container = { base: 'other:1', secrets: {}, expect: 2, portFirst };
-    const setup = {
-      name: 'node-2',
-      number: 2,
-      build: 'a'.repeat(12),
-      programs: {},
-      settings: {},
-      https: false,
-      lacking: [],
-      container,
-    };
-    await new KeptPrograms(homeOf()).add(setup.build, async (placeOf) => writeFile(await placeOf('node.mjs'), ''));
+    const setup = await setupOn('other:1');
     await expect((await open()).fleet.replacer.prepare(setup, () => {})).rejects.toThrow(/"--pull never" keeps it/);
     expectNoPull();
   });
