@@ -1,6 +1,7 @@
 import { frameBytesMax } from '../interface/codec.ts';
 import { isAccount, isReceipt, isSiteCall } from '../interface/site-checks.ts';
 import { type ErrorBody, type ErrorCode, errorCodes } from '../model/errors.ts';
+import { limits } from '../model/settings.ts';
 import type { Account, Receipt, SiteCall } from '../model/sites/account.ts';
 import { type Fields, isObject } from '../primitives/plain-json.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
@@ -28,7 +29,18 @@ export type HomeFrame =
 type Checks<F extends { type: string }> = { [T in F['type']]: (frame: Fields) => boolean };
 
 const errorLengthMax = 8_192;
+/** Encoding is recursive, so a deeper frame could overflow the stack of the node that passes it on. */
+const depthMax = 16;
 const isBare = (): boolean => true;
+
+const isWithin = (depth: number, value: unknown): boolean =>
+  typeof value !== 'object' ||
+  value === null ||
+  value instanceof Uint8Array ||
+  (depth > 0 && Object.values(value).every((part) => isWithin(depth - 1, part)));
+
+/** An account goes on to the leader in one message. Its frame is no measure: a byte that is no UTF-8 grows to three. */
+const fitsMessage = (account: unknown): boolean => toBytes(toJson(account)).byteLength <= limits.answerBytesMax;
 
 function isOutcome(outcome: unknown): boolean {
   if (!isObject(outcome)) return false;
@@ -40,7 +52,7 @@ function isOutcome(outcome: unknown): boolean {
 
 export const siteFrames: Checks<SiteFrame> = {
   ping: isBare,
-  account: ({ account }) => isAccount(account),
+  account: ({ account }) => isAccount(account) && fitsMessage(account),
   answer: ({ id, outcome }) => Number.isSafeInteger(id) && isOutcome(outcome),
   left: isBare,
 };
@@ -68,7 +80,8 @@ export function decodeFrame<F extends { type: string }>(bytes: Uint8Array, check
     if (!isObject(frame) || typeof frame.type !== 'string') return 'a frame has no type';
     if (frame.version !== siteFrameVersion) return `a frame has another version than ${siteFrameVersion}`;
     if (!Object.hasOwn(checks, frame.type)) return undefined;
-    return checks[frame.type as F['type']](frame) ? (frame as F) : `a frame of type ${frame.type} is malformed`;
+    const isRight = isWithin(depthMax, frame) && checks[frame.type as F['type']](frame);
+    return isRight ? (frame as F) : `a frame of type ${frame.type} is malformed`;
   } catch {
     return 'a frame is no JSON';
   }

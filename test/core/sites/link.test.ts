@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
+import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Line } from '../../../node/core/sites/line.ts';
@@ -220,6 +221,12 @@ describe('frames', () => {
   };
   const frameOf = (frame: object): string => JSON.stringify({ version: 1, ...frame });
   const accountWith = (changes: object): string => frameOf({ type: 'account', account: { ...account, ...changes } });
+  const answerWith = (outcome: string): string => `{"version":1,"type":"answer","id":1,"outcome":${outcome}}`;
+  const statusWith = (length: number, changes: object) => {
+    const agent = { id: 'web-1', type: 'trading', status: 'pending', epoch: 1, version: 1, ...changes };
+    return { nodes: [], agents: Array.from({ length }, () => agent), groups: [], allow: allowanceDefault };
+  };
+  const bulky = { needs: { runtime: 'worker', capabilities: Array(9).fill('€'.repeat(128)), resources: {} } };
 
   function closes(pair: Pair, side: Side, ...frames: string[]): boolean {
     for (const frame of frames) side.on.linkFrame({ type: 'linkFrame', link: pair.link, bytes: toBytes(frame) });
@@ -236,6 +243,8 @@ describe('frames', () => {
       'an error with an unknown code',
       [frameOf({ type: 'answer', id: 1, outcome: { ok: false, error: { code: 'x' } } })],
     ],
+    ['an answer that is nested deeply', [answerWith(`{"ok":true,"value":{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}}`)]],
+    ['an account that no message to the leader could carry', [accountWith({ status: statusWith(1_000, bulky) })]],
     ['a second account before the receipt', [accountWith({}), accountWith({})]],
   ])('home closes a link that sends %s', (_, frames) => {
     const pair = new Pair().run(600);
