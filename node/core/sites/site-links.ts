@@ -8,6 +8,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Ask } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { Line } from './line.ts';
+import { errorOfSite, withoutControls } from './site-texts.ts';
 
 interface OpenCall {
   request: string;
@@ -96,7 +97,7 @@ export class SiteLinks {
   #onAccount(accepted: Accepted, body: Account, bytes: number): void {
     if (accepted.account !== undefined) return this.#refuse(accepted, 'an account came before the last receipt');
     accepted.line.charge(body.events.length, bytes);
-    accepted.account = { body, isPassedOn: false };
+    accepted.account = { body: withoutControls(body), isPassedOn: false };
   }
 
   /** Does what follows from the state and the time. Called after every event. */
@@ -168,7 +169,9 @@ export class SiteLinks {
 
   #onAnswer(accepted: Accepted, id: number, outcome: CallOutcome): void {
     const call = this.#take(accepted, id);
-    call?.done(outcome.ok ? { ok: true, result: { value: outcome.value } } : { ok: false, error: outcome.error });
+    call?.done(
+      outcome.ok ? { ok: true, result: { value: outcome.value } } : { ok: false, error: errorOfSite(outcome.error) },
+    );
   }
 
   #take(accepted: Accepted, id: number): OpenCall | undefined {

@@ -265,6 +265,23 @@ describe('frames', () => {
     },
   );
 
+  it('home keeps no control character of an account', () => {
+    const pair = new Pair().run(600);
+    closes(pair, pair.home, accountWith({ status: statusWith(1, { node: 'a\u009b2J', reason: 'b\nc\u202e' }) }));
+    pair.isCut = true;
+    expect(pair.run(500).record.status?.agents).toMatchObject([{ node: 'a 2J', reason: 'b c ' }]);
+  });
+
+  it('an error of a site has only details that can be read as texts', () => {
+    const pair = new Pair().run(600);
+    const outcomes: Outcome[] = [];
+    const call = { type: 'siteCall', site: 'eu-1', call: { kind: 'cursor' }, ttlMs: 1_000 } as const;
+    pair.home.sites.links.call('r1', call, (outcome) => outcomes.push(outcome));
+    const error = { code: 'siteRefuses', message: 'no\u001b[8m', details: { reason: { toString: 0 }, max: 1 } };
+    closes(pair, pair.home, answerWith(JSON.stringify({ ok: false, error })));
+    expect(outcomes).toEqual([{ ok: false, error: { ...error, message: 'no [8m', details: { max: 1 } } }]);
+  });
+
   it('a call gets the answer of the site, and is sent again when its link ends first', () => {
     const pair = withAgent();
     const outcomes: Outcome[] = [];
