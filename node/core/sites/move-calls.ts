@@ -1,6 +1,6 @@
 import { checkMover, moveChecks } from '../interface/move-operations.ts';
 import type { Operation } from '../interface/operation.ts';
-import { type Check, isId, isIndex } from '../interface/operation-check.ts';
+import { type Check, checkAgent, isId, isIndex } from '../interface/operation-check.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { type Mover, originOf } from '../model/sites/move.ts';
@@ -71,7 +71,9 @@ export const moveCalls: Record<string, CallHandler> = {
       done({ ok: true, value: { hasLanded: hasLanded(decisions.state.agents.get(String(agent))) } }),
   ),
 
-  mayLeave: ({ agent }, at, done) => ifLeaving(agent, at, done, (value) => done({ ok: true, value })),
+  mayLeave: checked(checkAgent, ({ agent }, at, done) =>
+    ifLeaving(agent, at, done, (value) => done({ ok: true, value })),
+  ),
 
   sealedStep: ofSealed(moveChecks.sealedStep, ({ agent, move, ttlMs }, at, done) =>
     ifLeaving(agent, at, done, (code) => passOn(at, { type: 'sealedStep', agent, move, ttlMs }, done, code)),

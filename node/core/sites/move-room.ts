@@ -1,4 +1,6 @@
+import { agentSpecOf } from '../model/agent-spec.ts';
 import type { Mover } from '../model/sites/move.ts';
+import { runtimeOf } from '../model/type-capability.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Preview } from './call-scope.ts';
@@ -13,7 +15,9 @@ export function whyUnplaceable(
   { agent, code }: Mover,
   place: string,
 ): string | undefined {
-  const deployment = { ...code, ...agent, remote: undefined, agentType: code.type, name: undefined, count: 1 };
+  // Field by field: a mover from another cluster may have others, which no check has seen.
+  const spec = agentSpecOf({ ...agent, agentType: code.type });
+  const deployment = { ...spec, source: code.source, ...runtimeOf(code), count: 1 };
   if (whyNoDeployment(state, deployment) !== undefined) return `${place} has no strategy ${agent.strategy}`;
   const wanted = agentToPlace(state, { ...deployment, name: agent.name });
   if (preview(wanted).node !== undefined) return undefined;

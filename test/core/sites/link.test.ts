@@ -282,6 +282,17 @@ describe('frames', () => {
     expect(outcomes).toEqual([{ ok: false, error: { ...error, message: 'no [8m', details: { max: 1 } } }]);
   });
 
+  it('a site answers a malformed question about a move with an error', () => {
+    const pair = new Pair({ movesOut: true }).run(600);
+    const outcomes: Outcome[] = [];
+    const call = { kind: 'mayLeave', agent: { toString: 0 } };
+    pair.home.sites.links.call('r1', { type: 'siteCall', site: 'eu-1', call, ttlMs: 1_000 }, (one) =>
+      outcomes.push(one),
+    );
+    pair.run();
+    expect(outcomes).toMatchObject([{ error: { code: 'bodyMalformed' } }]);
+  });
+
   it('a call gets the answer of the site, and is sent again when its link ends first', () => {
     const pair = withAgent();
     const outcomes: Outcome[] = [];
