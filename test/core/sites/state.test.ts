@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
+import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { Addressing } from '../../../node/core/requests/addressing.ts';
 import { type SiteParts, siteKey } from '../../../node/core/requests/sites/site-requests.ts';
@@ -116,6 +117,36 @@ describe("a site's log", () => {
     const pair = new Pair({ code: true, runtimes: ['worker', 'container'] });
     expect(pair.order(deploy('web', 1, { ...own, ...changes }))).toMatch(reason);
     expect(pair.site.state.types.size + pair.site.state.groups.size).toBe(0);
+  });
+
+  describe('an agent that moves in', () => {
+    const arrive = (code: object, more: object = {}): Order => ({
+      kind: 'moveArrive',
+      move: 1,
+      agent: { ...needs, name: 'mover', formerly: [], step: { epoch: 1, sequence: 1 }, ...more },
+      code: { type: 'trading', version: 1, source: 'of home', ...code },
+    });
+
+    it('cannot bring code of home under a listed name once the owner has withdrawn code', () => {
+      const pair = new Pair({ code: true, movesIn: true });
+      pair.order(deploy('web', 1, { source: 'of home' }));
+      pair.site.apply({ kind: 'homeAllow', allow: { code: false } });
+      expect(pair.order(arrive({}))).toMatch(/does not allow code from home/);
+    });
+
+    it('counts beside all groups, also if it names one', () => {
+      const pair = new Pair({ movesIn: true });
+      pair.order(deploy('web', 16));
+      expect(pair.order(arrive({ source: 'of the site' }, { group: 'web' }))).toMatch(/17 agents, only 16/);
+    });
+
+    it('counts with the limits that its container will have', () => {
+      const pair = new Pair({ code: true, movesIn: true, runtimes: ['container'] });
+      const container = { image: 'a', memoryMb: 64, cpus: 2, pids: 64 };
+      expect(pair.order(deploy('web', 1, { agentType: 'own', container }))).toBe('applied');
+      const smaller = { type: 'own', source: '', container: { ...container, cpus: 0.1 } };
+      expect(pair.order(arrive(smaller))).toMatch(/4000 of cpu/);
+    });
   });
 
   it('counts all groups of home, and lets a group shrink under a stricter setting', () => {

@@ -1,3 +1,4 @@
+import { agentSpecOf } from '../../model/agent-spec.ts';
 import type { Home } from '../../model/sites/home.ts';
 import type { OrderOf } from '../../model/sites/intent.ts';
 import { type Mover, originOf } from '../../model/sites/move.ts';
@@ -17,7 +18,7 @@ export const agentOfHome = ({ home, agents }: ClusterState, name: string): Agent
 /** Whether the site offers the type, and has the very code that the agent brings. */
 function isCodeOfSite({ state, home, builtin }: Omit<OrderScope, 'run'>, { code }: Mover): boolean {
   const known = state.types.get(code.type);
-  if (!home.allow.types.includes(code.type)) return false;
+  if (!home.allow.types.includes(code.type) || state.home.types.has(code.type)) return false;
   if (known === undefined) return isThread(code) && code.source === builtin;
   return versionWith(known, (other) => isSameCode(other, code) && isSameRuntime(other, code)) !== undefined;
 }
@@ -29,7 +30,10 @@ export function whyNotArrive(scope: Omit<OrderScope, 'run'>, mover: Mover): stri
   if (!home.allow.movesIn) return notAllowed('agents to move in', '--moves-in');
   if (state.isNameTaken(agent.name)) return `the name ${agent.name} is taken at the site`;
   const refusal = isCodeOfSite(scope, mover) ? undefined : whyNotCode(state, home, code.type, code);
-  return refusal ?? whyNotAllowed(state, home, { ...agent, agentType: code.type, runtime: code }, 1);
+  // The agent gets the limits that the site has for its image, whatever its own code says.
+  const known = state.types.get(code.type);
+  const runtime = known?.container !== undefined && isSameRuntime(known, code) ? known : code;
+  return refusal ?? whyNotAllowed(state, home, { ...agentSpecOf({ ...agent, agentType: code.type }), runtime }, 1);
 }
 
 /** The agent that home wants back; otherwise why it may not leave this site. */
