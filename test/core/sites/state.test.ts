@@ -149,6 +149,12 @@ describe("a site's log", () => {
     });
   });
 
+  it('lets home have no more groups than agents', () => {
+    const pair = new Pair({ agentsMax: 2 });
+    const outcomes = ['a', 'b', 'c', 'a'].map((group) => pair.order(deploy(group, 0)));
+    expect(outcomes).toEqual(['applied', 'applied', expect.stringMatching(/more than 2 groups/), 'applied']);
+  });
+
   it('counts all groups of home, and lets a group shrink under a stricter setting', () => {
     const pair = new Pair();
     expect([pair.order(deploy('a', 10)), pair.order(deploy('a', 12))]).toEqual(['applied', 'applied']);

@@ -4,7 +4,7 @@ import { limits } from '../../model/settings.ts';
 import type { Order, OrderOf } from '../../model/sites/intent.ts';
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
 import type { Applied } from '../applied.ts';
-import { isOnlyOfHome, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
+import { isOnlyOfHome, notAllowed, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
 import { moveOrderAppliers } from './move-orders.ts';
 import type { OrderScope } from './order-scope.ts';
 
@@ -29,6 +29,10 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
     const refusal = bringsCode ? whyNotCode(state, home, type, code) : whyNotType(state, home, type);
     const reason = refusal ?? whyNotAllowed(state, home, wanted, replicas);
     if (reason !== undefined) return reason;
+    // Empty groups count no agents, but would use up the groups and types that the owner can have.
+    const { agentsMax } = home.allow;
+    if (!state.groups.has(group) && state.home.groups.size >= agentsMax)
+      return notAllowed(`more than ${agentsMax} groups`, '--agents');
     // Home may not evict a type of the owner to make room for its own.
     if (isNew && state.types.size >= limits.typesMax) return 'the site has reached its limit of agent types';
     const applied = run({
