@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
+import { logVersionFor } from '../../../node/core/model/settings.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { Addressing } from '../../../node/core/requests/addressing.ts';
-import { type SiteParts, siteKey } from '../../../node/core/requests/sites/site-requests.ts';
+import { noteSiteLeft, type SiteParts, siteKey } from '../../../node/core/requests/sites/site-requests.ts';
 import type { Result } from '../../../node/core/state-machine/applied.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
@@ -60,6 +61,18 @@ describe("home's log", () => {
     for (let at = 1; at < siteLimits.pendingMax; at++) pair.submit(deploy('web'));
     expect(codeOf(pair.submit(deploy('web')))).toBe('backlogFull');
     expect(codeOf(pair.run().submit(deploy('web')))).toBe('ok');
+  });
+
+  it('takes nothing from a removed site that says it has left', () => {
+    const { home } = new Pair();
+    home.state.logVersion = logVersionFor.sites;
+    const proposed: unknown[] = [];
+    const at = { decisions: { state: home.state, propose: (draft: unknown) => proposed.push(draft) } };
+    const tell = (): void => noteSiteLeft(at as unknown as SiteParts, 's1', () => {});
+    tell();
+    home.apply({ kind: 'siteRemove', site: 'eu-1' });
+    tell();
+    expect(proposed).toHaveLength(1);
   });
 
   it('a state from a snapshot goes on to the same bytes', () => {

@@ -10,7 +10,7 @@ import { hasCode, runtimeOf } from '../../model/type-capability.ts';
 import type { Sites } from '../../sites/sites.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
-import { intentsOf, redeemable } from '../../state-machine/sites/site-apply.ts';
+import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-apply.ts';
 import type { NodeId } from '../../wire/message.ts';
 import type { Operator } from '../operator.ts';
 
@@ -130,8 +130,10 @@ export function removeSite(at: SiteParts, { site }: OperationOf<'siteRemove'>, b
   );
 }
 
+/** A site that has left or was removed can still open links, and must not write to the log by them. */
 export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
-  if (neverHadSites(decisions.state)) return done({ ok: true, result: {} });
+  const site = decisions.state.sites.withId(siteId);
+  if (site === undefined || !isJoined(site)) return done({ ok: true, result: {} });
   decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
 }
 
