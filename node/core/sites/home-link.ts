@@ -16,6 +16,7 @@ import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
 import { Line, wallMsAt } from './line.ts';
+import { Pace } from './pace.ts';
 import { loadOfSite, statusOfSite } from './site-status.ts';
 
 export interface HomeLinkInit {
@@ -57,6 +58,7 @@ export class HomeLink {
   readonly #init: HomeLinkInit;
   readonly #context: Context;
   readonly #decisions: Decisions;
+  readonly #pace: Pace;
   #session: Session | undefined;
   #dials = 0;
   /** Dials since home last answered. */
@@ -69,6 +71,7 @@ export class HomeLink {
     this.#init = init;
     this.#context = init.context;
     this.#decisions = init.decisions;
+    this.#pace = new Pace(init.context);
   }
 
   /** Does what follows from the state and the time. Called after every event. */
@@ -136,7 +139,7 @@ export class HomeLink {
   #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
     if (line.isSilent) return this.#close(`home was silent for ${siteLimits.silentMs / 1_000} s`);
     // An intent on its way to the log would make the cursor in the account wrong.
-    const maySend = session.isAnswered && !line.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
+    const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
     if (maySend && this.#hasNews(home, session)) this.#sendAccount(home, session, line);
     line.pingIfQuiet();
   }
@@ -195,7 +198,7 @@ export class HomeLink {
     if (session.isAnswered) return this.#close('home sent a receipt for no account');
     const { siteId } = session;
     const { settled, eventsSettled: through, intents } = receipt;
-    session.line?.charge(intents.length, bytes);
+    this.#pace.charge(intents.length, bytes);
     session.isAnswered = true;
     session.receipt = { ...receipt, intents: [] };
     this.#failures = 0;

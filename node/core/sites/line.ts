@@ -2,9 +2,6 @@ import type { Context } from '../interface/context.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { encodeFrame, type HomeFrame, type SiteFrame } from './frames.ts';
 
-/** A leaky bucket bounds what the other side writes into this log: 500 entries or 1 MB a second, after a burst. */
-const pace = { entryMs: 2, bytesPerMs: 1_000, burstMs: 2_000 };
-
 /** One end of an open link. TCP takes minutes to notice a peer that is gone, so both ends send heartbeats. */
 export class Line<Frame extends SiteFrame | HomeFrame> {
   readonly link: string;
@@ -12,7 +9,6 @@ export class Line<Frame extends SiteFrame | HomeFrame> {
   heardMs: number;
   readonly #context: Context;
   #sentMs: number;
-  #paidUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, link: string) {
     this.#context = context;
@@ -23,17 +19,6 @@ export class Line<Frame extends SiteFrame | HomeFrame> {
 
   get isSilent(): boolean {
     return this.#context.nowMs - this.heardMs >= siteLimits.silentMs;
-  }
-
-  /** Whether the next exchange has to wait, because the other side has sent too much for the log. */
-  get isThrottled(): boolean {
-    return this.#context.nowMs < this.#paidUntilMs;
-  }
-
-  /** Counts a frame that leads to so many log entries. */
-  charge(entries: number, bytes: number): void {
-    const costMs = pace.entryMs * (1 + entries) + bytes / pace.bytesPerMs;
-    this.#paidUntilMs = Math.max(this.#paidUntilMs, this.#context.nowMs - pace.burstMs) + costMs;
   }
 
   send(frame: Frame): void {

@@ -8,6 +8,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Ask } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { Line } from './line.ts';
+import { Pace } from './pace.ts';
 import { errorOfSite, withoutControls } from './site-texts.ts';
 
 interface OpenCall {
@@ -45,6 +46,8 @@ export class SiteLinks {
   readonly #ask: Ask;
   /** By the host's name of the link; at most one for each site. */
   readonly #links = new Map<string, Accepted>();
+  /** By site id, for as long as the site's accounts count. */
+  readonly #paces = new Map<string, Pace>();
   #calls = 0;
 
   constructor(context: Context, state: ClusterState, ask: Ask) {
@@ -96,7 +99,9 @@ export class SiteLinks {
 
   #onAccount(accepted: Accepted, body: Account, bytes: number): void {
     if (accepted.account !== undefined) return this.#refuse(accepted, 'an account came before the last receipt');
-    accepted.line.charge(body.events.length, bytes);
+    const pace = this.#paces.get(accepted.siteId) ?? new Pace(this.#context);
+    this.#paces.set(accepted.siteId, pace);
+    pace.charge(body.events.length, bytes);
     accepted.account = { body: withoutControls(body), isPassedOn: false };
   }
 
@@ -106,7 +111,7 @@ export class SiteLinks {
       const { line, account, siteId } = accepted;
       if (line.isSilent) this.#close(accepted);
       else if (account === undefined) this.#pokeIfNew(accepted);
-      else if (!account.isPassedOn && !line.isThrottled) {
+      else if (!account.isPassedOn && this.#paces.get(siteId)?.isThrottled !== true) {
         account.isPassedOn = true;
         const from = { siteId, link: accepted.id, node: this.#context.self };
         this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: siteLimits.silentMs }, (outcome) =>
@@ -117,6 +122,7 @@ export class SiteLinks {
   }
 
   tick(): void {
+    for (const [siteId, pace] of this.#paces) if (pace.isEmpty) this.#paces.delete(siteId);
     for (const accepted of this.#links.values()) {
       accepted.line.pingIfQuiet();
       for (const [id, { deadlineMs }] of accepted.calls)

@@ -3,7 +3,7 @@ import type { Outcome } from '../../../node/core/interface/operation.ts';
 import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
-import { Line } from '../../../node/core/sites/line.ts';
+import { Pace } from '../../../node/core/sites/pace.ts';
 import { encodeState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { decision } from '../group-log.ts';
 import { nodeContext } from '../node-context.ts';
@@ -197,13 +197,13 @@ describe('what one side learns and writes of the other', () => {
 
   it('a line is throttled after a burst, until the log has had its time', () => {
     const context = nodeContext({ nowMs: 60_000 });
-    const line = new Line(context, 'link');
-    line.charge(0, 1_000_000);
-    expect(line.isThrottled).toBe(false);
-    line.charge(1_000, 0);
-    expect(line.isThrottled).toBe(true);
+    const pace = new Pace(context);
+    pace.charge(0, 1_000_000);
+    expect(pace.isThrottled).toBe(false);
+    pace.charge(1_000, 0);
+    expect(pace.isThrottled).toBe(true);
     context.nowMs += 1_010;
-    expect(line.isThrottled).toBe(false);
+    expect(pace.isThrottled).toBe(false);
   });
 });
 
@@ -264,6 +264,20 @@ describe('frames', () => {
       expect(closes(pair, pair.site, frameOf({ type: 'receipt', receipt }))).toBe(true);
     },
   );
+
+  it('a site gets no new burst by opening a new link', () => {
+    const pair = new Pair();
+    const frame = accountWith({ serial: 1 }).padEnd(1_500_000);
+    for (const link of ['first', 'second']) {
+      pair.link = link;
+      pair.home.on.linkAccepted({ type: 'linkAccepted', link, siteId: 's1' });
+      closes(pair, pair.home, frame);
+      for (const ms of [50, 50]) pair.home.step(ms);
+    }
+    expect(pair.record.link?.id).toMatch(/first$/);
+    for (const ms of [1_000, 50]) pair.home.step(ms);
+    expect(pair.record.link?.id).toMatch(/second$/);
+  });
 
   it('home keeps no control character of an account', () => {
     const pair = new Pair().run(600);
