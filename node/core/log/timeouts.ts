@@ -11,7 +11,7 @@ import {
 
 /** The settings that each factor of a profile lengthens. */
 const scaled = {
-  election: ['autonomyAfterMs', 'autonomySilentMs', 'branchStartMs'],
+  election: ['autonomyAfterMs', 'autonomySilentMs', 'branchStartMs', 'siteSilentMs'],
   probe: [
     'probeIntervalMs',
     'probeTimeoutMs',

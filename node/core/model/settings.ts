@@ -184,6 +184,8 @@ export interface Settings {
   autonomyAfterMs: number;
   /** The same for a node that has heard no majority since its start: other nodes may still be starting as well. */
   autonomyAfterStartMs: number;
+  /** A link between home and a site without a frame for this long counts as cut. Longer than an election. */
+  siteSilentMs: number;
   /** Interval at which autonomous nodes send each other their branches and states. */
   autonomyReportMs: number;
   /** Autonomous nodes that were silent for this long are ignored. */
@@ -289,6 +291,7 @@ export const defaultSettings: Settings = {
   autonomyAfterStartMs: 30_000,
   autonomyReportMs: 250,
   autonomySilentMs: 1_000,
+  siteSilentMs: 5_000,
   branchStartMs: 3_000,
   reconcileAfterMs: 500,
   startsPerNodeMax: 32,

@@ -11,16 +11,21 @@ export const siteFrameVersion = 1;
 
 export type CallOutcome = { ok: true; value: Fields } | { ok: false; error: ErrorBody };
 
+/** The sender's `siteSilentMs`, which accounts and receipts carry. */
+interface Timed {
+  silentMs?: unknown;
+}
+
 /** No frame names a site: the link does, which the host has authenticated. */
 export type SiteFrame =
   | { type: 'ping' }
-  | { type: 'account'; account: Account }
+  | ({ type: 'account'; account: Account } & Timed)
   | { type: 'answer'; id: number; outcome: CallOutcome }
   | { type: 'left' };
 
 export type HomeFrame =
   | { type: 'ping' }
-  | { type: 'receipt'; receipt: Receipt }
+  | ({ type: 'receipt'; receipt: Receipt } & Timed)
   /** There are new intents: the site sends its next account at once. */
   | { type: 'poke' }
   | { type: 'call'; id: number; call: SiteCall }

@@ -66,6 +66,8 @@ export class HomeLink {
   #dialAtMs = 0;
   /** When home was last heard, or this node began to lead, ms; undefined on other nodes. */
   #heardMs: number | undefined;
+  /** `silentMs` of the link on which home was last heard. */
+  #silentMs = 0;
 
   constructor(init: HomeLinkInit) {
     this.#init = init;
@@ -99,7 +101,8 @@ export class HomeLink {
 
   /** A change of leader on either side takes less than `silentMs`, and so does not count as a cut. */
   #recordLine({ siteId, isConnected }: Home, heardMs: number): void {
-    const isSilent = this.#context.nowMs - heardMs >= siteLimits.silentMs;
+    const { nowMs, settings } = this.#context;
+    const isSilent = nowMs - heardMs >= Math.max(settings.siteSilentMs, this.#silentMs);
     if (isConnected ? !isSilent : isSilent || this.#session?.receipt === undefined) return;
     const line = { siteId, isConnected: !isConnected, sinceMs: wallMsAt(this.#context, heardMs) };
     this.#decisions.proposeOnce('home', 'line', { kind: 'homeLine', ...line });
@@ -137,20 +140,20 @@ export class HomeLink {
   }
 
   #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
-    if (line.isSilent) return this.#close(`home was silent for ${siteLimits.silentMs / 1_000} s`);
+    if (line.isSilent) return this.#close(`home was silent for ${line.silentMs / 1_000} s`);
     // An intent on its way to the log would make the cursor in the account wrong.
     const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
-    if (maySend && this.#hasNews(home, session)) this.#sendAccount(home, session, line);
+    if (maySend && this.#hasNews(home, session, line)) this.#sendAccount(home, session, line);
     line.pingIfQuiet();
   }
 
-  #hasNews({ cursor }: Home, { told, isPoked, receipt }: Session): boolean {
-    if (isPoked || cursor !== told.cursor || this.#context.nowMs - told.atMs >= siteLimits.heartbeatMs) return true;
+  #hasNews({ cursor }: Home, { told, isPoked, receipt }: Session, line: Line<SiteFrame>): boolean {
+    if (isPoked || cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
     return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
   }
 
   #sendAccount(home: Home, session: Session, line: Line<SiteFrame>): void {
-    const { nowMs, out } = this.#context;
+    const { nowMs, out, settings } = this.#context;
     const { state } = this.#decisions;
     const { told, receipt } = session;
     const { cursor } = home;
@@ -165,6 +168,7 @@ export class HomeLink {
     const { serial } = told;
     line.send({
       type: 'account',
+      silentMs: settings.siteSilentMs,
       account: { serial, cluster: out.cluster, cursor, outcomes, outcomesFrom, ...events, status, load },
     });
   }
@@ -191,7 +195,10 @@ export class HomeLink {
     else if (frame?.type === 'removed')
       this.#decisions.proposeOnce('home', 'removed', { kind: 'homeRemoved', siteId: home.siteId });
     session.line.heardMs = this.#context.nowMs;
-    if (session.receipt !== undefined) this.#heardMs = this.#context.nowMs;
+    if (frame?.type === 'receipt') session.line.adopt(frame.silentMs);
+    if (session.receipt === undefined) return;
+    this.#heardMs = this.#context.nowMs;
+    this.#silentMs = session.line.silentMs;
   }
 
   #onReceipt(session: Session, receipt: Receipt, bytes: number): void {

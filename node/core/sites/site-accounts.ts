@@ -22,8 +22,11 @@ const tryAgain = refusal(errors.leaderUnknown({}));
 export class SiteAccounts {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  /** By site id: when its last account arrived, or this node began to lead, and its load, which the log does not keep. */
-  readonly #heard = new Map<string, { atMs: number; load?: SiteLoad }>();
+  /**
+   * By site id: when its last account arrived, or this node began to lead; and what the log does not keep, its load and
+   * the `silentMs` of its link, which is the time limit of an account.
+   */
+  readonly #heard = new Map<string, { atMs: number; load?: SiteLoad; silentMs?: number }>();
 
   constructor(context: Context, decisions: Decisions) {
     this.#context = context;
@@ -43,7 +46,7 @@ export class SiteAccounts {
     const isPresent = site?.link?.id === link;
     if (site === undefined || !isJoined(site) || (!isPresent && (account.serial > 1 || round > 0)))
       return done({ ok: true, result: { end: isRemoved ? 'removed' : 'replaced' } });
-    this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load });
+    this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
     const { cluster, eventsFrom } = account;
     const drafts: Draft[] = isPresent
       ? newsOf(site, account, { siteId, link })
@@ -64,12 +67,12 @@ export class SiteAccounts {
   tick(): void {
     const { sites } = this.#decisions.state;
     if (sites.size === 0 || !this.#decisions.mayLead()) return this.#heard.clear();
-    const { nowMs } = this.#context;
+    const { nowMs, settings } = this.#context;
     for (const { id, link } of sites.values()) {
       if (link === undefined) continue;
       const heard = this.#heard.get(id) ?? { atMs: nowMs };
       this.#heard.set(id, heard);
-      if (nowMs - heard.atMs < siteLimits.silentMs) continue;
+      if (nowMs - heard.atMs < Math.max(settings.siteSilentMs, heard.silentMs ?? 0)) continue;
       const sinceMs = wallMsAt(this.#context, heard.atMs);
       this.#decisions.proposeOnce('siteCut', id, { kind: 'siteCut', siteId: id, link: link.id, sinceMs });
     }

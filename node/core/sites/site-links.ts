@@ -80,6 +80,7 @@ export class SiteLinks {
     const frame = decodeFrame<SiteFrame>(bytes, siteFrames);
     if (typeof frame === 'string') return this.#refuse(accepted, frame);
     accepted.line.heardMs = this.#context.nowMs;
+    if (frame?.type === 'account') accepted.line.adopt(frame.silentMs);
     if (frame?.type === 'account') this.#onAccount(accepted, frame.account, bytes.byteLength);
     else if (frame?.type === 'answer') this.#onAnswer(accepted, frame.id, frame.outcome);
     else if (frame?.type === 'left') {
@@ -114,7 +115,7 @@ export class SiteLinks {
       else if (!account.isPassedOn && this.#paces.get(siteId)?.isThrottled !== true) {
         account.isPassedOn = true;
         const from = { siteId, link: accepted.id, node: this.#context.self };
-        this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: siteLimits.silentMs }, (outcome) =>
+        this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: line.silentMs }, (outcome) =>
           this.#onTaken(accepted, outcome as Outcome<'siteAccount'>),
         );
       }
@@ -143,7 +144,8 @@ export class SiteLinks {
     accepted.account = undefined;
     if (!outcome.ok) return this.#close(accepted);
     const { result } = outcome;
-    if ('receipt' in result) return accepted.line.send({ type: 'receipt', receipt: result.receipt });
+    const { siteSilentMs: silentMs } = this.#context.settings;
+    if ('receipt' in result) return accepted.line.send({ type: 'receipt', receipt: result.receipt, silentMs });
     if (result.end === 'removed') accepted.line.send({ type: 'removed' });
     this.#close(accepted);
   }

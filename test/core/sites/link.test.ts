@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { Raft } from '../../../consensus/raft.ts';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
+import { Timeouts } from '../../../node/core/log/timeouts.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
@@ -46,13 +49,31 @@ describe('the line between a site and its home', () => {
     expect(pair.record.link).toBeUndefined();
     expect(pair.site.state.home.record?.isConnected).toBe(false);
     for (const sinceMs of [pair.record.sinceMs, pair.site.state.home.record?.sinceMs ?? 0])
-      expect(Math.abs(cutMs - sinceMs)).toBeLessThanOrEqual(siteLimits.heartbeatMs + 100);
+      expect(Math.abs(cutMs - sinceMs)).toBeLessThanOrEqual(defaultSettings.siteSilentMs / siteLimits.heartbeats + 100);
     expect(pair.site.sites.home.lastError).toBe('no route');
     pair.isCut = false;
     pair.run(reconnectMs);
     expect(pair.home.eventsOf('siteConnected')).toHaveLength(2);
     expect(pair.site.eventsOf('homeConnected')).toHaveLength(2);
   });
+
+  it.each([[['home']], [['site']], [['home', 'site']]] as const)(
+    'both sides follow the profile busy of %j',
+    (sides) => {
+      const pair = new Pair();
+      for (const side of sides) {
+        const { context } = pair[side];
+        Object.assign(context, { settings: { ...defaultSettings } });
+        new Timeouts(context).adopt({ profile: 'busy', slowest: 'busy' }, { scaleTimeouts() {} } as unknown as Raft);
+      }
+      const cuts = () => [pair.home.eventsOf('siteAutonomous').length, pair.site.eventsOf('homeLost').length];
+      pair.run(31_000).isCut = true;
+      pair.run(19_000);
+      expect([cuts(), pair.dials.length]).toEqual([[0, 0], 1]);
+      pair.run(7_000);
+      expect(cuts()).toEqual([1, 1]);
+    },
+  );
 
   it('the pauses between dials grow up to a limit', () => {
     const pair = new Pair();

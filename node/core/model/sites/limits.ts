@@ -30,8 +30,9 @@ export const siteLimits = {
   callBytesMax: 8 * 1024 * 1024,
   /** The part of both that tasks and reads may take. */
   agentCallsShare: 0.75,
-  heartbeatMs: 1_000,
-  /** A link without a frame for this long is closed, and both sides record that the line is cut. */
-  silentMs: 5_000,
+  /** Heartbeats within the time after which a silent line counts as cut, and the range of the other side's time. */
+  heartbeats: 5,
+  silentMsMin: 5_000,
+  silentMsMax: 60_000,
   dialMsMax: 15_000,
 } as const;
