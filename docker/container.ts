@@ -120,6 +120,23 @@ function portBindings({ number, portFirst, address, hostSettings: { joinAddress 
   return { ...admin, [`${peerPort}/tcp`]: [{ HostIp: peerBind, HostPort: String(peerPortOf(joinAddress, number)) }] };
 }
 
+/** The variables that name the files of `secretsArchive`. */
+function secretVariables(plan: NodePlan) {
+  return {
+    ...(plan.hasCertificate && {
+      CONCLAVE_TLS_CERT_FILE: `/data/${secretsDirectory}/${certificateFile}`,
+      CONCLAVE_TLS_KEY_FILE: `/data/${secretsDirectory}/${certificateKeyFile}`,
+    }),
+    CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
+    CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
+    ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
+    ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
+    ...(plan.hasBackupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
+    ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
+    CONCLAVE_SITE_PROXY_FILE: `/data/${secretsDirectory}/${siteProxyFile}`,
+  };
+}
+
 /**
  * Returns the options for creating a node's container, without secrets: `docker inspect` shows the options to anyone.
  */
@@ -141,17 +158,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
     CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,
-    ...(plan.hasCertificate && {
-      CONCLAVE_TLS_CERT_FILE: `/data/${secretsDirectory}/${certificateFile}`,
-      CONCLAVE_TLS_KEY_FILE: `/data/${secretsDirectory}/${certificateKeyFile}`,
-    }),
-    CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
-    CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
-    ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
-    ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
-    ...(plan.hasBackupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
-    ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
-    CONCLAVE_SITE_PROXY_FILE: `/data/${secretsDirectory}/${siteProxyFile}`,
+    ...secretVariables(plan),
     ...programVariables(programs),
     ...siteVariables(sitePort, 'container'),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),

@@ -167,11 +167,8 @@ class ContainerFleet implements DockerFleet {
   ): Promise<UpResult> {
     const { present, founders, portFirst, volumes, networks } = await this.#survey();
     checkCount(this.name, count, Math.max(founders, ...present.map((node) => node.number), 0));
-    // A container keeps the settings that it was created with. A node that rejected them gets a new container with the
-    // old volume.
     const hostSettings = await this.#options.home.hostSettings();
-    const isMoved = (node: FleetNode): boolean => isDown(node) && hasOtherSettings(node, hostSettings);
-    const refused = present.filter((node) => node.exitCode === exitCodeSettings || isMoved(node));
+    const refused = present.filter((node) => needsNewContainer(node, hostSettings));
     const kept = present.filter((node) => !refused.includes(node));
     const known = new Set(kept.map((node) => node.number));
     const { share } = this.#options;
@@ -604,6 +601,13 @@ class ContainerFleet implements DockerFleet {
 }
 
 const isDown = ({ state }: FleetNode): boolean => state === 'exited' || state === 'created';
+
+/**
+ * A container keeps the settings that it was created with. A node that rejected them, or is down and gets another
+ * address, gets a new container with the old volume.
+ */
+const needsNewContainer = (node: FleetNode, hostSettings: HostSettings): boolean =>
+  node.exitCode === exitCodeSettings || (isDown(node) && hasOtherSettings(node, hostSettings));
 
 /** Returns the address on which the peer ports of new nodes are published, if any. Throws `FleetError`. */
 async function findPeerBind(
