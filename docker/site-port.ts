@@ -1,7 +1,8 @@
+import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { FleetError, type JoinAddress } from './fleet.ts';
-import { staysTaken } from './host-port.ts';
+import { canListen, staysTaken } from './host-port.ts';
 import { isLoopback, joinAddressText } from './join-address.ts';
 
 /** The variable in which a node's settings keep `--site-address`. The node itself reads the two that follow from it. */
@@ -27,7 +28,7 @@ const outerHostsMax = 3;
 
 /**
  * Returns the port of a node for `--site-address [host:]port`; the nodes have the ports from that one upwards. A port
- * alone is opened on all addresses of the machine, and those are announced.
+ * alone is opened on all addresses of the machine, and those are announced. An IP address is the only one that is opened.
  */
 export function sitePortOf(
   siteAddress: string | undefined,
@@ -47,9 +48,7 @@ export function sitePortOf(
     const announce = machine.isThisMachine ? hosts.map((one) => `${one}:${port}`).join() : `${machine.host}:${port}`;
     return { bind: '0.0.0.0', port, announce };
   }
-  const isOwn = host === machine.bind || (machine.isThisMachine && own.some(({ address }) => address === host));
-  const all = host.includes(':') ? '::' : '0.0.0.0';
-  const bind = isOwn ? host : isLoopback(at(host)) ? '127.0.0.1' : all;
+  const bind = isIP(host) !== 0 ? host : isLoopback(at(host)) ? '127.0.0.1' : '0.0.0.0';
   return { bind, port, announce: joinAddressText(at(host)) };
 }
 
@@ -72,6 +71,12 @@ export async function checkSitePorts(
   machine = ownAddress,
 ) {
   for (const { port, bind } of numbers.flatMap((number) => sitePortOf(siteAddress, number, machine) ?? [])) {
+    if (machine.isThisMachine && !(await canListen(0, bind))) {
+      throw new FleetError(
+        `${bind} is no address of this machine. No node was started. Give "--site-address" a port alone, and the address ` +
+          'at which sites reach that port to "conclave site invite --address".',
+      );
+    }
     if (port <= 65_535 && !(machine.isThisMachine && (await staysTaken(port, bind)))) continue;
     throw new FleetError(
       `Port ${port}, at which sites are to reach a node, ${port > 65_535 ? 'does not exist' : 'is taken by another program'}. ` +

@@ -91,6 +91,8 @@ describe('the addresses of home', () => {
     const second = (text: string) => sitePortOf(text, 2, undefined, interfaces as never);
     expect(second('7100')).toEqual({ bind: '0.0.0.0', port: 7101, announce: '10.0.0.5:7101,127.0.0.1:7101' });
     expect(second('10.0.0.5:7100')).toMatchObject({ bind: '10.0.0.5', announce: '10.0.0.5:7101' });
+    // The system does not list a bridge without containers.
+    expect(second('172.18.0.1:7100')).toMatchObject({ bind: '172.18.0.1' });
     expect(second('localhost:7100')).toMatchObject({ bind: '127.0.0.1', announce: 'localhost:7101' });
     expect(second('home.test:7100')).toMatchObject({ bind: '0.0.0.0', announce: 'home.test:7101' });
   });
