@@ -13,8 +13,8 @@ export const patience = { timeout: 180_000, interval: 100 };
 
 /** Prints those of the `host:port` in its arguments that accept a connection within two seconds. */
 const knock = `for (const to of process.argv.slice(1))
-  require('node:net').connect(to.split(':')[1], to.split(':')[0], () => console.log(to)).on('error', () => {}).unref();
-setTimeout(() => {}, 2000)`;
+  require('node:net').connect(to.split(':')[1], to.split(':')[0], () => console.log(to)).on('error', () => {});
+setTimeout(() => setImmediate(() => process.exit()), 2000)`;
 
 /** A cluster in containers as its owner sees it: by the command line, the API and the engine. */
 export class OwnedCluster {

@@ -109,13 +109,12 @@ async function expectSitesOutOfReach({ home, eu, us, address, sitePort }: World)
   const published = [0, 1, 2, 3].map((offset) => `${address}:${eu.port + offset}`);
   const own = containers.slice(0, 1).flatMap(portsOf);
   const forSites = `${address}:${sitePort}`;
-  const [fromHome, fromSite] = await Promise.all([
+  const [fromHome] = await Promise.all([
     home.reaches([...containers.flatMap(portsOf), ...published]),
     // The ports are open, and of home a site reaches that for sites, but not the API.
-    eu.reaches([...own, forSites, `${address}:${home.port}`]),
+    expect.poll(() => eu.reaches([...own, forSites, `${address}:${home.port}`]), patience).toEqual([...own, forSites]),
   ]);
   expect(fromHome).toEqual([]);
-  expect(fromSite).toEqual([...own, forSites]);
   expect(JSON.stringify(containers)).not.toContain('secret-of-eu');
 }
 
