@@ -109,12 +109,12 @@ async function expectSitesOutOfReach({ home, eu, us, address, sitePort }: World)
   const published = [0, 1, 2, 3].map((offset) => `${address}:${eu.port + offset}`);
   const own = containers.slice(0, 1).flatMap(portsOf);
   const forSites = `${address}:${sitePort}`;
-  const [fromHome] = await Promise.all([
-    home.reaches([...containers.flatMap(portsOf), ...published]),
-    // The ports are open, and of home a site reaches that for sites, but not the API.
-    expect.poll(() => eu.reaches([...own, forSites, `${address}:${home.port}`]), patience).toEqual([...own, forSites]),
-  ]);
-  expect(fromHome).toEqual([]);
+  const fromHome = home.reaches([...containers.flatMap(portsOf), ...published]);
+  // The ports are open, and of home a site reaches that for sites, but not the API.
+  await expect
+    .poll(() => eu.reaches([...own, forSites, `${address}:${home.port}`]), patience)
+    .toEqual([...own, forSites]);
+  expect(await fromHome).toEqual([]);
   expect(JSON.stringify(containers)).not.toContain('secret-of-eu');
 }
 
