@@ -2,7 +2,7 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { limits, logVersionOf } from '../model/settings.ts';
+import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
@@ -251,8 +251,13 @@ export class Membership {
     const left = member?.membership !== 'alive';
     if (others.length === 0) return this.#exit('there are no other nodes');
     if (left && this.#hosting.size === 0 && leader !== self) return this.#exit('it left');
-    if (nowMs - (this.#leavingSinceMs ?? nowMs) >= settings.leaveTimeoutMs)
-      return this.#exit('it left without waiting longer');
+    const leavingMs = nowMs - (this.#leavingSinceMs ?? nowMs);
+    if (leavingMs >= settings.leaveTimeoutMs) return this.#exit('it left without waiting longer');
+    // A longer timeout is only for the drain. The leader sends nothing more to a node that has left and does not vote,
+    // perhaps not even the commit of that.
+    const isDrained = member?.drain?.stopping === true && member.drain.done && this.#hosting.size === 0;
+    if (isDrained && leavingMs >= defaultSettings.leaveTimeoutMs && !this.#decisions.hearsQuorum())
+      return this.#exit('it is drained, and hears no leader any more');
     if (member?.drain?.stopping === true && others.every(({ drain }) => drain?.stopping === true))
       return this.#exit('all others stop, too');
     if (this.#isUndone()) return this.#stay();

@@ -67,3 +67,16 @@ test('a longer stop timeout gives all its time to the drain', () => {
   expect(cluster.hostOf('bound')).toBe(node);
   world.runUntil(() => world.host(node).state === 'off', 3_000, `${node} is gone`);
 });
+
+test('a drained node ends without waiting for its stop timeout when it does not learn that it has left', () => {
+  const cluster = new Cluster(
+    'unheard leave',
+    { nodes: 4, settings: stopSettingsOf(300) },
+    { agents: 1, ...calm },
+  ).begin();
+  const { world } = cluster;
+  const [node = ''] = followers(cluster);
+  world.stop(node);
+  world.runUntil(() => world.host(node).state === 'off', 10_000, `${node} is gone`);
+  expect(world.exits.at(-1)).toMatchObject({ node, code: 0, reason: 'it is drained, and hears no leader any more' });
+});
