@@ -66,6 +66,15 @@ const lightHttp = {
   },
 };
 
+/** The proxy's client would load this native package for a kind of login that is never switched on. */
+const noKerberos = {
+  name: 'no-kerberos',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^kerberos$/ }, ({ path }) => ({ path, namespace: 'absent' }));
+    onLoad({ filter: /.*/, namespace: 'absent' }, () => ({ contents: 'throw new Error("not bundled");' }));
+  },
+};
+
 /** Globals that CommonJS dependencies expect inside an ES module. */
 const commonJs = [
   "import { createRequire as $createRequire } from 'node:module';",
@@ -128,9 +137,7 @@ function bundles() {
       ...program,
       entryPoints: [`node/runtime/sites/${name}.ts`],
       outfile: `dist/${name}.mjs`,
-      // The proxy's client loads it only for a kind of login that is not used.
-      external: ['kerberos'],
-      plugins: [lightHttp],
+      plugins: [lightHttp, noKerberos],
       minifyWhitespace: true,
     })),
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
