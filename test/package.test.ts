@@ -132,7 +132,8 @@ describe('the packed package, in a project elsewhere', () => {
 
   test('the package has everything that it runs and exports, and no sources', () => {
     const rooms = new Set(files.map((file) => file.split('/').slice(1, 2).join()));
-    expect([...rooms].sort()).toEqual(['LICENSE', 'README.md', 'bin', 'dist', 'docker', 'package.json', 'scripts']);
+    const folders = ['bin', 'deploy', 'dist', 'docker', 'scripts'];
+    expect(rooms).toEqual(new Set(['LICENSE', 'README.md', 'package.json', ...folders]));
     expect(files.filter((file) => file.endsWith('.ts') && !file.endsWith('.d.ts'))).toEqual([]);
     expect(packedBytes).toBeLessThan(packedBytesMax);
   });
