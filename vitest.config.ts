@@ -13,7 +13,7 @@ const long = ['test/cluster/**/*.test.ts'];
 const storm = ['test/cluster/{storm,many-nodes}.test.ts'];
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */
 const longest =
-  /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients)\.test\.ts$/;
+  /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients|quickest|two-sites)\.test\.ts$/;
 /** So are these, but they take half the time in a worker that has already simulated a while and compiled that code. */
 const simulated = /\/sim\/(regressions|fresh-seeds)\.test\.ts$/;
 const minuteMs = 60_000;
@@ -49,8 +49,6 @@ const computing = {
   hookTimeout: 5 * minuteMs,
   // One for each core: every further worker would compile the same code again.
   maxWorkers: 2,
-  // Simulations make much garbage that dies young, and the other core is not free to help collect it.
-  execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64', '--no-parallel-scavenge'],
   sequence: { groupOrder: 2 },
 };
 
