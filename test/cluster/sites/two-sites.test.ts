@@ -63,13 +63,25 @@ async function logIn({ home, directory }: World): Promise<void> {
   expect((await fetch(`${home.admin}/api/v1/auth/token`, { method: 'POST', body })).status).toBe(200);
 }
 
-/** The six phases of the earlier system's test of its sites. Returns the line that us-1 has used. */
+const startEu = ({ eu, line }: World, nodes: number): Promise<string> =>
+  eu.conclave(['up', `${nodes}`, ...eu.startOptions], { HTTPS_PROXY: `http://eu:secret-of-eu@${line.host}` });
+
+/** Gives eu-1 the three voters and holders with which it survives the death of its leader. */
+async function growEu(world: World): Promise<void> {
+  const { home, eu } = world;
+  await startEu(world, 3);
+  const voters = async () => (await eu.get('/nodes')).nodes.filter(({ voter }: { voter: boolean }) => voter).length;
+  await expect.poll(voters, patience).toBe(3);
+  await expect.poll(async () => (await eu.get('/agents/trading-1')).holders.length, patience).toBe(3);
+  await eu.conclave(['nodes', 'wait', '--timeout', '120']);
+  await expect.poll(async () => (await siteAt(home, 'eu-1')).nodes.length, patience).toBe(3);
+}
+
+/** The six phases of the earlier system's test, in which each site is one container. Returns the line that us-1 has used. */
 async function runSixPhases(world: World): Promise<string> {
-  const { home, eu, us, line, address, sitePort } = world;
+  const { home, eu, us, address, sitePort } = world;
   // 1 to 3: the manager and the sites start. eu-1 has a cluster before it is invited; the one line starts that of us-1.
-  const euStarted = eu.conclave(['up', '3', ...eu.startOptions], {
-    HTTPS_PROXY: `http://eu:secret-of-eu@${line.host}`,
-  });
+  const euStarted = startEu(world, 1);
   // Its failure is reported where it is awaited.
   euStarted.catch(() => {});
   await home.conclave(['up', '3', ...home.startOptions, '--earlier-api', '--site-address', `${address}:${sitePort}`]);
@@ -98,7 +110,7 @@ async function runSixPhases(world: World): Promise<string> {
   await expect.poll(() => activeAt(home, 'us-1'), patience).toEqual(['analysis-1']);
   // 6: both sites are healthy, and home counts their nodes.
   for (const site of [eu, us]) expect((await fetch(`${site.admin}/health/ready`)).status).toBe(200);
-  expect([(await siteAt(home, 'eu-1')).nodes.length, (await siteAt(home, 'us-1')).nodes.length]).toEqual([3, 1]);
+  expect([(await siteAt(home, 'eu-1')).nodes.length, (await siteAt(home, 'us-1')).nodes.length]).toEqual([1, 1]);
   return usLine;
 }
 
@@ -173,6 +185,7 @@ describeWithDocker('home and two sites that can only dial out', () => {
     const usLine = await runSixPhases(world);
     console.log(`sites: the six phases took ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
 
+    await growEu(world);
     await home.insist('PUT', '/groups/desk', { type: 'trading', replicas: 1 });
     await expect.poll(async () => (await home.send('GET', '/agents/desk-1')).status, patience).toBe(200);
     // At home, at the site that will be cut off, and from home to the other site.
