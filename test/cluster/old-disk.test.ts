@@ -1,6 +1,8 @@
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import type { FleetNode } from '../../docker/fleet.ts';
+import { exitedEarly } from '../../node/cli/local-cluster/bring-up.ts';
 import { openStore } from '../../node/runtime/store/store.ts';
 import { Testbed } from './harness/testbed.ts';
 
@@ -61,7 +63,8 @@ test('a node that is put back from a snapshot is refused, rejoins by one command
     expect((await fleet.list())[0]?.exitCode).toBe(65);
     expect(await fleet.logs('node-1')).toMatch(/"code":65,.*node-1 is an older copy.*node-2 knows/);
 
-    expect(await fleet.logs('node-1')).toContain('conclave rejoin node-1');
+    const told = await exitedEarly(fleet, testbed.nodes[0] as FleetNode);
+    expect(told.message).toMatch(/older copy.*"conclave rejoin node-1"/);
     const rejoin = (...args: string[]) => testbed.conclave('rejoin', ...args);
     expect(await rejoin('node-1')).toMatchObject({ code: 1, err: expect.stringContaining('have no leader') });
     expect(await rejoin('--data', dataOf('node-3'))).toMatchObject({

@@ -269,7 +269,8 @@ export async function exitedEarly(fleet: Fleet, node: FleetNode): Promise<FleetE
 function plainLines(log: string): string {
   const lines = log.split('\n').map((line) => {
     try {
-      return (JSON.parse(line) as { msg?: string }).msg ?? line;
+      const { msg = line, reason } = JSON.parse(line) as { msg?: string; reason?: string };
+      return msg === 'ending' && reason ? `${msg}: ${reason}` : msg;
     } catch {
       return line;
     }
