@@ -14,8 +14,8 @@ import { OwnedCluster, patience, Ticker } from './owned-cluster.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const prefix = `test-sites-${process.pid}`;
-/** CI has 15 minutes: there the line is cut for as long as the steps take. */
-const cutMsMin = process.env.CI ? 0 : 30_000;
+/** The length of the fault, which outlasts every timeout and back-off of the link. */
+const cutMsMin = 30_000;
 const password = 'a password of this test';
 
 /** Home and eu-1 have three nodes, us-1 has one. eu-1 dials through a proxy, at which its line is cut. */
