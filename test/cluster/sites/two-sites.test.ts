@@ -80,24 +80,20 @@ async function growEu(world: World): Promise<void> {
 /** The six phases of the earlier system's test, in which each site is one container. Returns the line that us-1 has used. */
 async function runSixPhases(world: World): Promise<string> {
   const { home, eu, us, address, sitePort } = world;
-  // 1 to 3: the manager and the sites start. eu-1 has a cluster before it is invited; the one line starts that of us-1.
-  const euStarted = startEu(world, 1);
-  // Its failure is reported where it is awaited.
-  euStarted.catch(() => {});
-  await home.conclave(['up', '3', ...home.startOptions, '--earlier-api', '--site-address', `${address}:${sitePort}`]);
-  const joinAs = async (site: OwnedCluster, invite: string[], options: string[], started?: Promise<unknown>) => {
+  // 1 to 3: the manager and the sites start.
+  await Promise.all([
+    home.conclave(['up', '3', ...home.startOptions, '--earlier-api', '--site-address', `${address}:${sitePort}`]),
+    startEu(world, 1),
+    us.conclave(['up', '1', ...us.startOptions]),
+  ]);
+  const joinAs = async (site: OwnedCluster, invite: string[]) => {
     const typed = (await home.conclave(['site', 'invite', ...invite])).trim();
-    await started;
-    await site.conclave([...typed.split(' ').slice(2), '--code', 'yes', ...options]);
+    await site.conclave([...typed.split(' ').slice(2), '--code', 'yes']);
     return typed;
   };
   // us-1 is told only of the node that will be killed.
   const ofLeader = `${address}:${sitePort + (await home.leader()) - 1}`;
-  const [usLine] = await Promise.all([
-    joinAs(us, ['us-1', '--address', ofLeader], ['--nodes', '1', ...us.startOptions]),
-    joinAs(eu, ['eu-1'], [], euStarted),
-    logIn(world),
-  ]);
+  const [usLine] = await Promise.all([joinAs(us, ['us-1', '--address', ofLeader]), joinAs(eu, ['eu-1']), logIn(world)]);
   // 4: registration.
   const states = async () =>
     (await home.get('/sites')).sites.map(({ site, state }: SiteAnswer) => `${site} ${state}`).sort();
