@@ -1,12 +1,7 @@
-import { execFile } from 'node:child_process';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { connectEngine, EngineUnreachable } from '../../../docker/engine.ts';
 import { freePortsFrom } from '../../cluster.ts';
+import { commandLineIn, withDockerGateway } from '../../commands.ts';
 import type { Bench, Figure, Measured } from '../../figure.ts';
 
-const cli = fileURLToPath(new URL('../../../dist/cli.mjs', import.meta.url));
 const founders = 3;
 const repetitions = 7;
 
@@ -21,24 +16,11 @@ export const joinProcess: Figure = {
 export const joinContainer: Figure = {
   name: 'join_container_ms',
   unit: 'ms',
-  async measure(bench) {
-    try {
-      const network = await (await connectEngine()).createNetwork({ Name: `conclave-bench-${process.pid}-lan` });
-      bench.scratch.defer(() => network.remove());
-      return await measureJoins(bench, (await network.inspect()).IPAM?.Config?.[0]?.Gateway ?? '', '--docker');
-    } catch (error) {
-      if (!(error instanceof EngineUnreachable)) throw error;
-      bench.say(error.message);
-      return { values: [] };
-    }
-  },
+  measure: (bench) => withDockerGateway(bench, 'lan', (host) => measureJoins(bench, host, '--docker')),
 };
 
 async function measureJoins(bench: Bench, host: string, kind: '--processes' | '--docker'): Promise<Measured> {
-  const env = { ...process.env, CONCLAVE_HOME: join(bench.scratch.directory, `hosts${kind}`) };
-  const conclave = async (name: string, ...args: string[]): Promise<string> =>
-    (await promisify(execFile)(process.execPath, [cli, ...args, '--name', `bench-${process.pid}-${name}`], { env }))
-      .stdout;
+  const conclave = commandLineIn(bench, `hosts${kind}`);
   const hostsMax = founders + repetitions + 1;
   const portFirst = await freePortsFrom(2 * hostsMax);
   const portsOf = (at: number) => [

@@ -1,12 +1,7 @@
-import { execFile } from 'node:child_process';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { connectEngine, EngineUnreachable } from '../../../docker/engine.ts';
 import { freePortsFrom } from '../../cluster.ts';
+import { commandLineIn, withDockerGateway } from '../../commands.ts';
 import type { Bench, Figure, Measured } from '../../figure.ts';
 
-const cli = fileURLToPath(new URL('../../../dist/cli.mjs', import.meta.url));
 const nodes = 3;
 const repetitions = 5;
 
@@ -24,28 +19,11 @@ export const siteJoin: Figure = {
 export const siteJoinContainer: Figure = {
   name: 'site_join_container_s',
   unit: 's',
-  async measure(bench) {
-    try {
-      const network = await (await connectEngine()).createNetwork({ Name: `conclave-bench-${process.pid}-sites` });
-      bench.scratch.defer(() => network.remove());
-      return await measureJoins(bench, (await network.inspect()).IPAM?.Config?.[0]?.Gateway ?? '', '--docker');
-    } catch (error) {
-      if (!(error instanceof EngineUnreachable)) throw error;
-      bench.say(error.message);
-      return { values: [] };
-    }
-  },
+  measure: (bench) => withDockerGateway(bench, 'sites', (host) => measureJoins(bench, host, '--docker')),
 };
 
 async function measureJoins(bench: Bench, host: string, kind: '--processes' | '--docker'): Promise<Measured> {
-  const env = {
-    ...process.env,
-    CONCLAVE_HOME: join(bench.scratch.directory, `sites${kind}`),
-    CONCLAVE_SITE_PROXY: 'off',
-  };
-  const conclave = async (name: string, ...args: string[]): Promise<string> =>
-    (await promisify(execFile)(process.execPath, [cli, ...args, '--name', `bench-${process.pid}-${name}`], { env }))
-      .stdout;
+  const conclave = commandLineIn(bench, `sites${kind}`, { CONCLAVE_SITE_PROXY: 'off' });
   const port = await freePortsFrom(3 * nodes + 1);
   const endHome = bench.scratch.defer(() => conclave('home', 'down'));
   await conclave(
