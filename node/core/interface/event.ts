@@ -54,7 +54,7 @@ export type Event =
   | { type: 'linkOpened'; link: string }
   /** A site has dialled this node, and has proved the key that it is pinned to. `link` is unique in this process. */
   | { type: 'linkAccepted'; link: string; siteId: string }
-  /** Frames arrive whole and in order. An empty one is a sign of life, such as a part of a large frame. */
+  /** Frames arrive whole and in order. An empty one is a keep-alive: the host sends it while a large frame arrives. */
   | { type: 'linkFrame'; link: string; bytes: Uint8Array }
   /** A link has ended, or its dial has failed. */
   | { type: 'linkClosed'; link: string; reason: string }

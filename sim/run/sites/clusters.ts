@@ -7,8 +7,8 @@ import { SitesWorld } from '../../sites/sites-world.ts';
 import type { SharedTime } from '../../world/world.ts';
 import { Simulation } from '../simulation.ts';
 
-/** The names of the clusters, with the letter that the ids of their nodes begin with. */
-const letters = { home: 'h', 'eu-1': 'a', 'us-1': 'b' };
+/** The names of the clusters, with the prefix of their nodes' ids. */
+const idPrefixes = { home: 'h', 'eu-1': 'a', 'us-1': 'b' };
 
 /** A cluster among others: an ordinary simulation, with all its checkers. */
 export class NamedSimulation extends Simulation {
@@ -32,7 +32,7 @@ export function createClusters(
   const timeline = new Timeline();
   const trace = new Trace();
   const known = { envoy: counter, roamer: counter, crew: counter, ...programs };
-  const clusters = Object.entries(letters)
+  const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {
       return new NamedSimulation(name, { ...plan, nodes: sizes[at] as number }, known, { timeline, trace, letter });
