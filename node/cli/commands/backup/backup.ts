@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { BackupsAnswer, ScheduleAnswer } from '../../../api/routes/backup/backup-routes.ts';
 import { isS3, listBackups } from '../../../backup/stores/location.ts';
+import { scheduleLimits } from '../../../core/model/backup/schedule.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';
@@ -70,15 +71,21 @@ async function listHere(store: string): Promise<BackupsAnswer> {
   return { backups };
 }
 
+const schedulePath = '/backups/schedule';
+
+function endedText({ schedule }: ScheduleAnswer): string {
+  if (schedule === null) return 'There was no schedule. Nothing was changed.';
+  return `The schedule has ended. Its backups stay in ${printable(schedule.to)}.`;
+}
+
 function changeSchedule(client: Client, { off, ...options }: ScheduleOptions): Promise<ScheduleAnswer> {
-  const path = '/backups/schedule';
-  if (Object.keys(options).length === 0) return off ? client.delete(path) : client.get(path);
+  if (Object.keys(options).length === 0) return off ? client.delete(schedulePath) : client.get(schedulePath);
   const { every, timeZone, ...rest } = options;
   if (off || options.to === undefined || (every ?? options.cron) === undefined)
     throw new UsageError(
       'A schedule needs "--to" with "--cron" or "--every"; "--off" stands alone. Nothing was changed.',
     );
-  return client.put(path, { ...rest, every_ms: every, time_zone: timeZone });
+  return client.put(schedulePath, { ...rest, every_ms: every, time_zone: timeZone });
 }
 
 const takeHelp = `
@@ -135,7 +142,7 @@ export function registerBackup(program: Command, session: Session): void {
         });
       return session.withClient(async (client, { json }) => {
         const answer = {
-          ...(await client.get<ScheduleAnswer>('/backups/schedule')),
+          ...(await client.get<ScheduleAnswer>(schedulePath)),
           ...(await client.get<BackupsAnswer>('/backups')),
         };
         print(console, json, answer, () => scheduleText(answer) + (answer.schedule ? `\n${backupsText(answer)}` : ''));
@@ -152,7 +159,7 @@ function registerSchedule(backup: Command, session: Session): void {
     .option('--time-zone <name>', 'IANA time zone of these times (default: UTC)')
     .addOption(
       new Option('--every <duration>', 'an interval instead, such as 6h')
-        .argParser(duration(366))
+        .argParser(duration(366, scheduleLimits.everyMsMin / 1_000))
         .conflicts(['cron', 'timeZone']),
     )
     .option('--to <store>', 'an absolute path on the nodes, or an s3:// URL')
@@ -163,8 +170,10 @@ function registerSchedule(backup: Command, session: Session): void {
     .addHelpText('after', scheduleHelp)
     .action((options: ScheduleOptions) =>
       session.withClient(async (client, { json }) => {
+        // The answer to the removal is the same whether or not there was a schedule.
+        const before = options.off && !json ? await client.get<ScheduleAnswer>(schedulePath) : undefined;
         const answer = await changeSchedule(client, options);
-        print(session.console, json, answer, () => scheduleText(answer));
+        print(session.console, json, answer, () => (before ? endedText(before) : scheduleText(answer)));
       }),
     );
 }

@@ -145,7 +145,16 @@ describe('the schedule of backups', () => {
     expect((await here.conclave('backup', 'list', to, '--json')).json()).toMatchObject({
       backups: [{ location, bytes: 5 }],
     });
-    expect((await here.conclave('backup', 'schedule', '--off')).out).toContain('There is no schedule');
+    expect((await here.conclave('backup', 'schedule', '--off')).out).toBe(
+      `The schedule has ended. Its backups stay in ${to}.\n`,
+    );
+    expect(asked('setBackupSchedule').at(-1)).toEqual({ type: 'setBackupSchedule' });
+  });
+
+  it('says that "--off" changed nothing when there was no schedule', async () => {
+    here.node.answers = { backupSchedule: () => ({ cluster: 'c1' }) };
+    const ended = await here.conclave('backup', 'schedule', '--off');
+    expect([ended.code, ended.out]).toEqual([0, 'There was no schedule. Nothing was changed.\n']);
   });
 
   it.each([
@@ -156,6 +165,7 @@ describe('the schedule of backups', () => {
     [['--every', '1h', '--encrypt'], 'CONCLAVE_BACKUP_PASSPHRASE is not set'],
     [['--every', '1h', '--to', 'relative'], 'absolute path'],
     [['--every', '1h', '--to', 's3://bucket?endpoint=http://127.0.0.1:1'], 'AWS_ACCESS_KEY_ID'],
+    [['--every', '2s'], "'--every <duration>'.* from 5s to 366d"],
     [['--keep', '3'], '--cron'],
   ])('is refused with %j', async (options, reason) => {
     const refused = await here.conclave('backup', 'schedule', '--to', here.directory, ...options);
