@@ -20,6 +20,8 @@ export interface Candidate {
   readonly node: string;
   readonly name: string;
   readonly site: string;
+  /** The node's machine within its site. A node that names none counts as alone on its own. */
+  readonly machine?: string | undefined;
   /** Capability names, some with a version: `gpu`, `gpu=2.1`. */
   readonly capabilities: readonly string[];
   readonly draining: boolean;

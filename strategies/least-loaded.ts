@@ -45,12 +45,13 @@ export function fullnessWith(
 export const fullnessAfter = (candidate: Candidate, need: Need): number => fullnessWith(candidate, need, 1);
 
 /**
- * Prefers the node that is least full according to the reservations in the log, then the one with the least busy
- * processor. The log knows the agents exactly, while the gossiped load lags behind: in the other order, all agents of a
- * deployment would go to one idle node.
+ * Spreads the agents of a type. Among equally crowded nodes it prefers the one that is least full according to the
+ * reservations in the log, then the one with the least busy processor. The log knows the agents exactly, while the
+ * gossiped load lags behind: in the other order, all agents of a deployment would go to one idle node.
  */
 export const leastLoaded: Strategy = {
   name: 'least_loaded',
+  spreadsType: true,
   score: (candidate, need) => scoreOf(1 - fullnessAfter(candidate, need), 1 / (1 + busyCores(candidate))),
   why(candidate, need) {
     const { agents, capacity } = candidate;
@@ -59,3 +60,6 @@ export const leastLoaded: Strategy = {
     return `${agents} ${agents === 1 ? 'agent' : 'agents'}${full}, cpu ${busyCores(candidate).toFixed(2)}`;
   },
 };
+
+/** The scores of `least_loaded` without spreading: a strategy with a weight is a mix. */
+export const loadAlone = `${leastLoaded.name}=1`;

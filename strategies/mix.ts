@@ -14,11 +14,21 @@ export interface Mix {
   /** The text that a deployment gives: the name of a strategy, or names with weights. */
   readonly name: string;
   readonly parts: readonly Part[];
+  /** As in `Strategy`. */
+  readonly spreadsType?: boolean | undefined;
 }
 
 const weightForm = /^\d{1,6}(\.\d{1,6})?$/;
 
-export const alone = (strategy: Strategy): Mix => ({ name: strategy.name, parts: [{ strategy, weight: weightSum }] });
+export const alone = (strategy: Strategy): Mix => ({
+  name: strategy.name,
+  parts: [{ strategy, weight: weightSum }],
+  spreadsType: strategy.spreadsType,
+});
+
+/** Whether agents are kept apart from others of their type. An affinity to the own type asks for the opposite. */
+export const isSpreadByType = ({ spreadsType }: Mix, { agentType, affinities = [] }: Need): boolean =>
+  spreadsType === true && !affinities.some(({ kind, to, weight }) => kind === 'type' && to === agentType && weight > 0);
 
 /**
  * Scales weights to integers that add up to `weightSum`. The rounding difference goes to the largest remainders; of

@@ -5,7 +5,7 @@ import type { ReasonCode } from './reason.ts';
 export interface Ranked {
   node: string;
   name: string;
-  /** 0 to 100; higher is better. */
+  /** 0 to 100; higher is better. Where a type is spread, the score decides only among equally crowded nodes. */
   score: number;
   /** Explains the score by its parts. */
   why: string;
@@ -67,6 +67,8 @@ export interface Standing {
  */
 export interface Strategy {
   readonly name: string;
+  /** Whether nodes with fewer agents of the type come first, whatever their scores. A mix with weights ignores this. */
+  readonly spreadsType?: boolean;
   /** The score of the node by itself. */
   score?(candidate: Candidate, need: Need): number;
   /** The score that all nodes of a site share; only used for needs with `spread`. */

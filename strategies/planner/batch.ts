@@ -1,8 +1,9 @@
 import type { Candidate } from '../candidate.ts';
 import { whyInfeasible } from '../feasibility.ts';
+import { leastLoaded, loadAlone } from '../least-loaded.ts';
 import type { Need } from '../need.ts';
 import type { Ask, Planner } from './planner.ts';
-import { planRebalance, rebalanceRules } from './rebalance.ts';
+import { type MoveCost, planRebalance, rebalanceRules } from './rebalance.ts';
 import { swapBetween } from './swaps.ts';
 
 export interface BatchOptions {
@@ -50,6 +51,24 @@ const orders: readonly Order[] = [
   (a, b) => a.share - b.share || a.nodes - b.nodes,
 ];
 
+interface Attempt {
+  order: Order;
+  asks: ReadonlyMap<string, Ask>;
+}
+
+/**
+ * The ways to place a batch, the preferred one first. Spreading fills small nodes early, and those may be the only ones
+ * for some agents. So the last attempt goes by load alone: a node for every agent matters more than the spread.
+ */
+function* attemptsFor(asks: ReadonlyMap<string, Ask>): Generator<Attempt> {
+  for (const order of orders) yield { order, asks };
+  const spread = [...asks.values()].filter(({ strategy }) => strategy === leastLoaded.name);
+  if (spread.length === 0) return;
+  const byLoad = new Map(asks);
+  for (const ask of spread) byLoad.set(ask.agent, { ...ask, strategy: loadAlone });
+  yield { order: orders[0] as Order, asks: byLoad };
+}
+
 /**
  * Whether an agent has a limit per site. Such agents are not moved: each attempt would have to count the sites again.
  */
@@ -57,7 +76,7 @@ const isTied = ({ need }: Ask): boolean => need.spread?.skewMax !== undefined;
 
 class Batch {
   readonly #planner: Planner;
-  readonly #asks: ReadonlyMap<string, Ask>;
+  #asks: ReadonlyMap<string, Ask>;
   readonly #triesMax: number;
   #shiftsLeft = 0;
   #looksLeft = 0;
@@ -72,27 +91,26 @@ class Batch {
 
   /** Places the agents; returns those that found no node. */
   place(): Ask[] {
-    let best: Order | undefined;
+    const asked = this.#asks;
+    let best: Attempt | undefined;
     let unplaced: Ask[] = [];
-    let last: Order | undefined;
-    for (const order of orders) {
-      this.giveUp();
-      const left = this.#placeInOrder(order);
-      last = order;
+    let last: Attempt | undefined;
+    for (const attempt of attemptsFor(asked)) {
+      const left = this.#try(attempt);
+      last = attempt;
       if (best !== undefined && left.length >= unplaced.length) continue;
-      [best, unplaced] = [order, left];
+      [best, unplaced] = [attempt, left];
       // The order only matters when not all agents fit.
       if (left.length === 0) break;
     }
-    if (best !== undefined && last !== best) {
-      this.giveUp();
-      unplaced = this.#placeInOrder(best);
-    }
+    if (best !== undefined && last !== best) unplaced = this.#try(best);
     this.#evenOut();
-    return unplaced;
+    return unplaced.map(({ agent }) => asked.get(agent) as Ask);
   }
 
-  #placeInOrder(order: Order): Ask[] {
+  #try({ order, asks }: Attempt): Ask[] {
+    this.giveUp();
+    this.#asks = asks;
     this.#shiftsLeft = Math.min(shiftsMax, this.#triesMax);
     this.#looksLeft = looksPerTry * this.#triesMax;
     let left = this.#sorted(order).filter((ask) => this.#planner.place(ask)?.node === undefined);
@@ -228,11 +246,12 @@ class Batch {
    * placements may have changed which node that is.
    */
   #evenOut(): void {
-    const isEvened = ({ strategy }: Ask): boolean => strategy === 'least_loaded';
+    const isEvened = ({ strategy }: Ask): boolean => strategy === leastLoaded.name || strategy === loadAlone;
+    const costOf = (agent: string): MoveCost => ({ costS: 0, mayCrowd: this.#asks.get(agent)?.strategy === loadAlone });
     for (let round = 0; round < rounds; round++) {
       const there = Map.groupBy([...this.#asks.values()].filter(isEvened), ({ agent }) => this.#planner.nodeOf(agent));
       const agentsOn = ({ node }: Candidate): string[] => (there.get(node) ?? []).map(({ agent }) => agent);
-      const { moves } = planRebalance(this.#planner, () => ({ costS: 0 }), eveningRules, agentsOn);
+      const { moves } = planRebalance(this.#planner, costOf, eveningRules, agentsOn);
       const triesMax = Math.min(swapsMax, this.#triesMax);
       const swaps = swapBetween(this.#planner, () => this.#oneOfEach(isEvened), triesMax);
       if (moves.length + swaps === 0) return;

@@ -6,7 +6,7 @@ import type { Decision, Strategy } from '../strategy.ts';
 import { type Choice, Ranking } from './ranking.ts';
 import { type NodeProfile, Slot } from './slot.ts';
 
-/** Maximum number of nodes times rankings that a planner keeps, about 100 bytes each; others are computed again. */
+/** Maximum number of nodes times rankings that a planner keeps, 100 to 300 bytes each; others are computed again. */
 const cellsMaxDefault = 4_000_000;
 const rankingsMin = 16;
 
@@ -45,7 +45,7 @@ export class Planner {
   readonly #reservations = new Map<string, Reserved>();
   readonly #rankings = new Map<Need, Map<string, Kept>>();
   #rankingCount = 0;
-  /** The nodes in the order of their ids; undefined after a node was added, removed or moved to another site. */
+  /** The nodes in the order of their ids; undefined after a node was added, removed or moved to another place. */
   #sortedSlots: readonly Slot[] | undefined;
   #changes = 0;
   /** The node that changed last. The others follow by `older`. */
@@ -81,7 +81,7 @@ export class Planner {
   /** Adds a node or updates its profile; its reservations stay. */
   setNode(profile: NodeProfile): void {
     const slot = this.#slots.get(profile.node);
-    if (slot?.site !== profile.site) this.#sortedSlots = undefined;
+    if (slot?.site !== profile.site || slot.machine !== profile.machine) this.#sortedSlots = undefined;
     if (slot === undefined) this.#slots.set(profile.node, new Slot(profile));
     else {
       slot.become(profile);
@@ -139,6 +139,14 @@ export class Planner {
   /** As `choose`, with every node and its score or the reason for its rejection. Takes time for each node. */
   explain(ask: Ask): Decision | undefined {
     return this.#answer(ask, (ranking) => ranking.explain(ask.turn));
+  }
+
+  /** Whether a move would bring a placed agent closer to others of its type, which its strategy keeps apart. */
+  wouldCrowd({ agent, need, strategy }: Omit<Ask, 'turn'>, to: string): boolean {
+    const ranking = this.#rankingOf(need, strategy);
+    const from = this.#reservations.get(agent)?.slot;
+    const target = this.#slots.get(to);
+    return from !== undefined && target !== undefined && ranking?.wouldCrowd(from.rank, target.rank) === true;
   }
 
   #answer<T>({ need, strategy, holders = [] }: Ask, answer: (ranking: Ranking) => T): T | undefined {

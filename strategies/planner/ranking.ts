@@ -1,19 +1,22 @@
 import { byNode, type Candidate } from '../candidate.ts';
 import { type Filter, filtersFor } from '../feasibility.ts';
 import { byNearness, type WayOut, wayOut } from '../hint.ts';
-import { hasTurns, type Mix, nodeTotal, siteTotal, turnTotal, whyTotal } from '../mix.ts';
+import { hasTurns, isSpreadByType, type Mix, nodeTotal, siteTotal, turnTotal, whyTotal } from '../mix.ts';
 import type { Need, PlacementRequest } from '../need.ts';
 import { type Reason, type ReasonCode, reasonText } from '../reason.ts';
 import { shownScore } from '../score.ts';
 import { SiteSpread } from '../site-spread.ts';
 import type { Decision, Rejected, Rejections, SiteStanding, Standing } from '../strategy.ts';
 import { infeasible, ScoreTree } from './score-tree.ts';
+import { TypeSpread } from './type-spread.ts';
 
 /** The summary of a decision: the chosen node, the runners-up, and the number of rejected nodes by reason. */
 export interface Choice {
   node: string | undefined;
   /** 0 to 100; 0 when there is no node. */
   score: number;
+  /** Says that the spread of the type decided against the node with the best score; undefined when it did not. */
+  spreading?: string | undefined;
   next: readonly { node: string; score: number }[];
   /** Number of nodes that could take the agent. */
   feasible: number;
@@ -77,6 +80,8 @@ export class Ranking {
   /** Number of filters whose result depends on the node only. They come first. */
   readonly #fixedCount: number;
   readonly #hasTurns: boolean;
+  /** Only where agents are spread by type. Such a strategy has neither turns nor scores of sites. */
+  readonly #typeSpread: TypeSpread | undefined;
   readonly #sites: Site[] = [];
   readonly #places: Place[] = [];
   /** Number of nodes by `code`. */
@@ -91,6 +96,7 @@ export class Ranking {
     this.#filters = filtersFor(need);
     this.#fixedCount = this.#filters.filter(({ fixed }) => fixed).length;
     this.#hasTurns = hasTurns(mix);
+    this.#typeSpread = isSpreadByType(mix, need) ? new TypeSpread(need.agentType, candidates) : undefined;
     // Until a node is examined, it counts as rejected by the first filter.
     this.#counts = [0, candidates.length, ...this.#filters.slice(1).map(() => 0)];
     const ranks = [...candidates.keys()];
@@ -124,6 +130,12 @@ export class Ranking {
     }
     if (code === fits) site.scores.set(leaf, nodeTotal(this.#mix, candidate, this.#need));
     else if (before === fits) site.scores.set(leaf, infeasible);
+    this.#typeSpread?.update(rank, site.scores.scoreOf(leaf));
+  }
+
+  /** Whether the move of an agent from one node to another would bring agents closer together that are to be spread. */
+  wouldCrowd(from: number, to: number): boolean {
+    return this.#typeSpread?.wouldCrowd(from, to) === true;
   }
 
   #firstRejecting(candidate: Candidate, from: number): number {
@@ -148,18 +160,28 @@ export class Ranking {
       score: shownScore(total),
     }));
     const [first, ...next] = listed;
-    return { node: first?.node, score: first?.score ?? 0, next, ...this.#tally(sites) };
+    const spreading = this.#whySpread(picks[0], turn, sites);
+    return { node: first?.node, score: first?.score ?? 0, spreading, next, ...this.#tally(sites) };
+  }
+
+  #whySpread(chosen: Pick | undefined, turn: number, sites: SiteSpread): string | undefined {
+    if (this.#typeSpread === undefined || chosen === undefined) return undefined;
+    const { rank } = this.#bestByScore(turn, sites) as Pick;
+    return rank === chosen.rank ? undefined : this.#typeSpread.whyBefore(chosen.rank, rank);
   }
 
   /** The full decision: every node with its score or the reason for its rejection. */
   explain(turn: number): Decision {
     const sites = this.#spread();
-    const ranked = this.#all(turn, sites).map(({ rank, total, standing }) => {
+    const picks = this.#all(turn, sites);
+    picks.sort((a, b) => this.#typeSpread?.compare(a.rank, b.rank) || b.total - a.total || a.rank - b.rank);
+    const spreading = this.#whySpread(picks[0], turn, sites);
+    const ranked = picks.map(({ rank, total, standing }, at) => {
       const candidate = this.#candidates[rank] as Candidate;
-      const why = whyTotal(this.#mix, candidate, this.#need, standing);
-      return { node: candidate.node, name: candidate.name, score: total, why };
+      const scored = whyTotal(this.#mix, candidate, this.#need, standing);
+      const why = at === 0 && spreading !== undefined ? `${spreading}; ${scored}` : scored;
+      return { node: candidate.node, name: candidate.name, score: shownScore(total), why };
     });
-    ranked.sort((a, b) => b.score - a.score || byNode(a, b));
     const refused: { rejected: Rejected; way: WayOut | undefined }[] = [];
     for (const [rank, candidate] of this.#candidates.entries()) {
       const reason = this.#whyNot(rank, sites);
@@ -173,7 +195,7 @@ export class Ranking {
     return {
       strategy: this.#mix.name,
       node: ranked[0]?.node,
-      ranked: ranked.map((each) => ({ ...each, score: shownScore(each.score) })),
+      ranked,
       rejected: refused.map(({ rejected }) => rejected),
     };
   }
@@ -214,19 +236,33 @@ export class Ranking {
   /** The first nodes of the ranking. Each one is hidden until the next ones are found. */
   #first(turn: number, sites: SiteSpread): Pick[] {
     const picks: Pick[] = [];
-    const hidden: [place: Place, score: number][] = [];
+    const hidden: [rank: number, score: number][] = [];
     for (let best = this.#best(turn, sites); best !== undefined; best = this.#best(turn, sites)) {
       picks.push(best);
       if (picks.length === picksMax) break;
-      const place = this.#places[best.rank] as Place;
-      hidden.push([place, place.site.scores.scoreOf(place.leaf)]);
-      place.site.scores.show(place.leaf, infeasible);
+      const { site, leaf } = this.#places[best.rank] as Place;
+      hidden.push([best.rank, site.scores.scoreOf(leaf)]);
+      this.#show(best.rank, infeasible);
     }
-    for (const [{ site, leaf }, score] of hidden) site.scores.show(leaf, score);
+    for (const [rank, score] of hidden) this.#show(rank, score);
     return picks;
   }
 
+  #show(rank: number, score: number): void {
+    const { site, leaf } = this.#places[rank] as Place;
+    site.scores.show(leaf, score);
+    this.#typeSpread?.update(rank, score);
+  }
+
   #best(turn: number, sites: SiteSpread): Pick | undefined {
+    if (this.#typeSpread === undefined) return this.#bestByScore(turn, sites);
+    const isOpen = (site: string): boolean => sites.whyNot(site, this.#need) === undefined;
+    const open = sites === anywhere ? undefined : this.#sites.map(({ name }) => name).filter(isOpen);
+    const best = this.#typeSpread.first(open);
+    return best && { rank: best.rank, total: best.score };
+  }
+
+  #bestByScore(turn: number, sites: SiteSpread): Pick | undefined {
     let found: Pick | undefined;
     for (const site of this.#sites) {
       if (sites.whyNot(site.name, this.#need) !== undefined) continue;
@@ -244,7 +280,7 @@ export class Ranking {
     return sites === anywhere ? 0 : siteTotal(this.#mix, sites.standing(name));
   }
 
-  #tally(sites: SiteSpread): Omit<Choice, 'node' | 'score' | 'next'> {
+  #tally(sites: SiteSpread): Omit<Choice, 'node' | 'score' | 'spreading' | 'next'> {
     this.#lastRejections ??= this.#rejections();
     let spread = 0;
     for (const site of this.#sites) {

@@ -1,5 +1,5 @@
 import type { Candidate } from '../candidate.ts';
-import { fullnessWith } from '../least-loaded.ts';
+import { fullnessWith, leastLoaded, loadAlone } from '../least-loaded.ts';
 import type { Need } from '../need.ts';
 import type { Planner } from './planner.ts';
 import { Scales } from './scales.ts';
@@ -27,6 +27,8 @@ const gainPerCostS = 0.05;
 export interface MoveCost {
   /** Measured time for which the agent's tasks would wait, s. */
   costS: number;
+  /** Whether the agent's strategy does not spread its type, so that the agent may join others of the type. */
+  mayCrowd?: boolean | undefined;
   /** Why the agent must stay, whatever a move would gain; `counted` follows the number of agents with that reason. */
   stays?: { why: string; counted: string } | undefined;
 }
@@ -49,6 +51,9 @@ export interface RebalancePlan {
 
 /** Returns the agents of a node that may be moved. */
 type AgentsOn = (candidate: Candidate) => Iterable<string>;
+
+/** Where an agent would go, or why it stays. */
+type Target = Pick<Move, 'to' | 'gain'> | string;
 
 class Rebalance {
   readonly #planner: Planner;
@@ -92,15 +97,17 @@ class Rebalance {
    * the target is determined once per need.
    */
   #bestFrom(from: Candidate): Move | undefined {
-    const targets = new Map<Need, Pick<Move, 'to' | 'gain'> | string>();
+    const spreadTargets = new Map<Need, Target>();
+    const otherTargets = new Map<Need, Target>();
     let best: Move | undefined;
     let most = 0;
     for (const agent of this.#agentsOn(from)) {
       if (this.#moves.has(agent)) continue;
-      const { costS, stays } = this.#costOf(agent);
+      const { costS, stays, mayCrowd = false } = this.#costOf(agent);
+      const targets = mayCrowd ? otherTargets : spreadTargets;
       const need = this.#planner.needOf(agent) as Need;
       let target = stays?.counted ?? targets.get(need);
-      if (target === undefined) targets.set(need, (target = this.#target(agent, from, need)));
+      if (target === undefined) targets.set(need, (target = this.#target(agent, from, need, mayCrowd)));
       const worth = typeof target === 'string' ? 0 : target.gain - costS * gainPerCostS;
       if (typeof target === 'string') this.#stays.set(agent, target);
       else if (worth <= 0) this.#stays.set(agent, 'would cost more than they gain');
@@ -112,13 +119,22 @@ class Rebalance {
     return best;
   }
 
-  /** Where the agent would go, or why it stays. */
-  #target(agent: string, from: Candidate, need: Need): Pick<Move, 'to' | 'gain'> | string {
+  /** The emptiest node. If the agent would crowd its type there, the node on which a new agent would be placed. */
+  #target(agent: string, from: Candidate, need: Need, mayCrowd: boolean): Target {
+    const strategy = leastLoaded.name;
+    const isAllowed = (to: string): boolean => mayCrowd || !this.#planner.wouldCrowd({ agent, need, strategy }, to);
+    const emptiest = this.#targetBy(loadAlone, agent, from, need);
+    if (typeof emptiest === 'string' || isAllowed(emptiest.to)) return emptiest;
+    const apart = this.#targetBy(strategy, agent, from, need);
+    return typeof apart !== 'string' && isAllowed(apart.to) ? apart : 'would come closer to others of their type';
+  }
+
+  #targetBy(strategy: string, agent: string, from: Candidate, need: Need): Target {
     const planner = this.#planner;
     // While the agent is on its site it counts there, which alone could prevent the move.
     const isSpread = need.spread?.skewMax !== undefined;
     if (isSpread) planner.release(agent);
-    const { node: to } = planner.choose({ agent, need, strategy: 'least_loaded', turn: 0 }) ?? {};
+    const { node: to } = planner.choose({ agent, need, strategy, turn: 0 }) ?? {};
     if (isSpread) planner.reserve(agent, from.node, need);
     if (to === undefined) return 'fit on no other node';
     const gain = this.#gain(from, to, need);
@@ -153,8 +169,9 @@ function staysText(reasons: Iterable<string>): string {
 
 /**
  * Plans moves that even out how full the nodes are: agents move one by one from the fullest node to the emptiest one
- * that can take them, as long as the gain exceeds the cost. No agent moves twice. The planner is left in the state
- * after all moves. `agentsOn`: the agents that may move, if these are only a few.
+ * that can take them, as long as the gain exceeds the cost. No agent moves twice, and no move undoes the spread of a
+ * type. The planner is left in the state after all moves. `agentsOn`: the agents that may move, if these are only a
+ * few.
  */
 export function planRebalance(
   planner: Planner,

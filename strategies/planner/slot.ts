@@ -6,6 +6,7 @@ export type NodeProfile = Omit<Candidate, 'holdsState' | 'agents' | 'used' | 'po
 
 /** The optional fields of a profile: a new profile may lack what the last one had. */
 const unset = {
+  machine: undefined,
   measured: undefined,
   degraded: undefined,
   silent: undefined,
@@ -21,6 +22,7 @@ export class Slot extends Usage implements Candidate {
   node = '';
   name = '';
   site = '';
+  machine: string | undefined;
   capabilities: readonly string[] = [];
   draining = false;
   agentsMax = 0;

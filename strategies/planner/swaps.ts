@@ -54,6 +54,8 @@ function swap(planner: Planner, [one, mine]: Side, [other, theirs]: Side): boole
     fullnessWith(other, difference(mine.need.resources, theirs.need.resources), 1),
   );
   if (after >= before - gainMin) return false;
+  const isOneType = mine.need.agentType === theirs.need.agentType;
+  if (!isOneType && (planner.wouldCrowd(mine, other.node) || planner.wouldCrowd(theirs, one.node))) return false;
   planner.release(mine.agent);
   planner.release(theirs.agent);
   const fits = whyInfeasible(one, theirs.need) === undefined && whyInfeasible(other, mine.need) === undefined;

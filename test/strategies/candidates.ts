@@ -31,6 +31,7 @@ export const anyCandidates: fc.Arbitrary<Candidate[]> = fc.uniqueArray(
     node: fc.string({ minLength: 1, maxLength: 3 }),
     name: fc.string({ minLength: 1 }),
     site: fc.constantFrom('eu', 'us', 'asia'),
+    machine: often(fc.constantFrom('', 'one', 'two')),
     capabilities: offered,
     draining: fc.integer({ min: 0, max: 9 }).map((dice) => dice === 0),
     agents: fc.nat(6),

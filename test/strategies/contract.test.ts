@@ -8,7 +8,7 @@ import { strategies } from '../../strategies/registry.ts';
 import { scoreMax } from '../../strategies/score.ts';
 import type { Ranked } from '../../strategies/strategy.ts';
 import { anyCandidates, anyRequest, request } from './candidates.ts';
-import { feasibleNodes } from './feasible.ts';
+import { byCrowding, feasibleNodes } from './feasible.ts';
 
 const mixes = ['least_loaded=0.7,affinity_based=0.3', [...strategies.keys()].map((name) => `${name}=1`).join(',')];
 const alike: [string, Mix][] = [...strategies].map(([name, strategy]) => [name, alone(strategy)]);
@@ -44,13 +44,15 @@ describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
     });
   });
 
-  test('nodes are ranked by score, 0 to 100, and equal scores by node id', () => {
+  test('nodes are ranked by the spread of the type if any, then by score, 0 to 100, then by node id', () => {
     always((asked, candidates) => {
       const { ranked } = decide(asked, candidates);
       for (const [at, { score, node }] of ranked.entries()) {
         expect(score >= 0 && score <= 100).toBe(true);
         const before = ranked[at - 1] as Ranked;
-        if (at > 0) expect(before.score > score || (before.score === score && before.node < node)).toBe(true);
+        if (at === 0) continue;
+        const crowding = byCrowding(name, asked, candidates)(before.node, node);
+        expect(crowding || score - before.score || (before.node < node ? -1 : 1)).toBeLessThan(0);
       }
     });
   });

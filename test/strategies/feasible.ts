@@ -59,3 +59,29 @@ export function feasibleNodes(request: PlacementRequest, nodes: readonly Candida
       onSite(node.site) + 1 - least <= (request.spread?.skewMax ?? 1e9),
   );
 }
+
+/**
+ * Compares nodes by the agents of the type on them, on their machines and on their sites, counted anew for every
+ * comparison. All nodes are equal for a strategy or a request that does not spread.
+ */
+export function byCrowding(strategy: string, request: PlacementRequest, nodes: readonly Candidate[]) {
+  const { agentType, affinities = [] } = request;
+  const gathers = affinities.some(({ kind, to, weight }) => `${kind} ${to}` === `type ${agentType}` && weight > 0);
+  const countsOf = (id: string): number[] => {
+    const own = nodes.find(({ node }) => node === id) as Candidate;
+    const onSite = nodes.filter(({ site, draining }) => site === own.site && !draining);
+    const onMachine = own.machine ? onSite.filter(({ machine }) => machine === own.machine) : [own];
+    return [[own], onMachine, onSite].map((some) =>
+      some.reduce((sum, { byType }) => sum + (byType?.get(agentType) ?? 0), 0),
+    );
+  };
+  return (a: string, b: string): number => {
+    if (strategy !== 'least_loaded' || gathers) return 0;
+    const others = countsOf(b);
+    return (
+      countsOf(a)
+        .map((count, level) => count - (others[level] as number))
+        .find((more) => more !== 0) ?? 0
+    );
+  };
+}

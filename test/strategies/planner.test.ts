@@ -10,7 +10,7 @@ import type { NodeProfile } from '../../strategies/planner/slot.ts';
 import { strategies } from '../../strategies/registry.ts';
 import { shownScore } from '../../strategies/score.ts';
 import { anyCandidates, anyRequest } from './candidates.ts';
-import { feasibleNodes, isEligible } from './feasible.ts';
+import { byCrowding, feasibleNodes, isEligible } from './feasible.ts';
 
 /** The planner's knowledge in the simplest form, computed anew for every question. */
 class Ledger {
@@ -51,7 +51,8 @@ function searched(mix: Mix, request: PlacementRequest, candidates: readonly Cand
     const ofSite = request.spread ? siteTotal(mix, { count: onSite(candidate.site), least, most }) : 0;
     return [candidate.node, nodeTotal(mix, candidate, request) + ofSite + turnTotal(mix, turnsUntil, able.length)];
   });
-  return totals.sort(([, a], [, b]) => b - a);
+  const crowding = byCrowding(mix.name, request, candidates);
+  return totals.sort(([one, a], [other, b]) => crowding(one, other) || b - a);
 }
 
 type Step =
@@ -63,6 +64,7 @@ type Step =
 const names = Array.from({ length: 9 }, (_, i) => `n${i}`);
 const all = [...strategies.keys()];
 const anyStrategy = fc.oneof(
+  fc.constant('least_loaded'),
   fc.constantFrom(...all),
   fc
     .tuple(
@@ -131,6 +133,7 @@ function checkChoice(planner: Planner, ledger: Ledger, ask: Ask): void {
   expect(choice?.node).toBe(first?.node);
   expect(choice?.score).toBe(first?.score ?? 0);
   expect(choice?.next).toEqual([second, third].filter((each) => each !== undefined));
+  expect(choice?.spreading).toBe(/^(spreads type .*); \d+ agent/.exec(expected.ranked[0]?.why ?? '')?.[1]);
   expect(choice?.feasible).toBe(expected.ranked.length);
   const counts = Object.values(choice?.rejected ?? {});
   expect(counts.reduce((a, b) => a + b, 0)).toBe(expected.rejected.length);

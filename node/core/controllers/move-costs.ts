@@ -1,3 +1,4 @@
+import { leastLoaded } from '../../../strategies/least-loaded.ts';
 import type { MoveCost } from '../../../strategies/planner/rebalance.ts';
 import { isOpen } from '../model/branch.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -54,6 +55,7 @@ export function moveCostsOf(
     const agent = agents.get(id);
     const pauseMs = Math.min(agent?.lastMove?.pauseMs ?? ordinaryMs, pauseMsMax);
     cost = { costS: pauseMs / 1_000, stays: agent === undefined ? fixed('it is gone') : whyStays(agent) };
+    if (agent !== undefined && agent.strategy !== leastLoaded.name) cost.mayCrowd = true;
     costs.set(id, cost);
     return cost;
   };

@@ -192,5 +192,6 @@ function whyStays(
 function scoresText({ ranked: [best, ...others] }: Decision, host: NodeId, name: string): string {
   const own = others.find(({ node }) => node === host);
   if (best === undefined || own === undefined) return '';
+  if (own.score > best.score) return ' (to spread the agents of its type)';
   return ` (score ${best.score.toFixed(2)}, ${name} has ${own.score.toFixed(2)})`;
 }

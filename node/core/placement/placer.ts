@@ -272,12 +272,12 @@ export class Placer {
 const expectedMark = '?';
 
 function decisionOf(
-  { node, score, next, feasible, rejected }: Choice,
+  { node, score, spreading = '', next, feasible, rejected }: Choice,
   strategy: string,
   nameOf: (node: NodeId) => string,
 ): Decision {
   const best = node === undefined ? [] : [{ node, score }, ...next];
-  const ranked = best.map((each) => ({ ...each, name: nameOf(each.node), why: '' }));
+  const ranked = best.map((each, at) => ({ ...each, name: nameOf(each.node), why: at === 0 ? spreading : '' }));
   const count = Object.values(rejected).reduce((sum, each) => sum + each, 0);
   return {
     strategy,

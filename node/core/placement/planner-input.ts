@@ -14,11 +14,12 @@ export function profileSeen(
   silent: boolean,
   degraded = false,
 ): NodeProfile {
-  const { name, site, capabilities, agentsMax } = profile;
+  const { name, site, machine, capabilities, agentsMax } = profile;
   return {
     node,
     name,
     site,
+    machine,
     capabilities,
     agentsMax,
     draining: drain !== undefined,

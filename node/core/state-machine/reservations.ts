@@ -54,9 +54,9 @@ function registrantsOf({ placement, migration, gaveWay }: Placed): string[] {
 
 /** A node as strategies see it, from the log alone: what gossip says differs from node to node. */
 export function candidateOf({ node, profile, drain }: PlaceableMember, usage: Usage): Candidate {
-  const { name, site, capabilities, agentsMax } = profile;
-  const seen = { node, name, site, capabilities, agentsMax, draining: drain !== undefined, cpu: 0, holdsState: false };
-  return withUsage({ ...seen, ...offerOf(profile), agents: 0 }, usage);
+  const { name, site, machine, capabilities, agentsMax } = profile;
+  const seen = { node, name, site, machine, capabilities, agentsMax, draining: drain !== undefined };
+  return withUsage({ ...seen, ...offerOf(profile), cpu: 0, holdsState: false, agents: 0 }, usage);
 }
 
 type Taken = Pick<Usage, 'agents' | 'used' | 'portsUsed' | 'byType' | 'agentIds'>;

@@ -90,3 +90,8 @@ test('decisions are as old as this node has known them, and never older than the
   // Older than any requested time.
   expect(ages.of(2, 40_000)).toBeGreaterThan(10_000);
 });
+
+test('only agents with the default strategy are kept apart from others of their type', () => {
+  const of = costsOf({ a: {}, b: { strategy: 'round_robin' }, c: { strategy: 'least_loaded=1' } });
+  expect(['a', 'b', 'c'].filter((agent) => of(agent).mayCrowd)).toEqual(['b', 'c']);
+});

@@ -19,6 +19,7 @@ interface Node {
   agentsMax: number;
   taints: string[];
   capabilities: string[];
+  machine?: string;
 }
 
 interface Wanted extends Constraints {
@@ -49,9 +50,9 @@ class Log {
     const node = Object.assign(this.#of(name), changes);
     const capacity = [{ name: 'memory', amount: node.memory }];
     const offer = { labels: [], taints: node.taints, dedicated: [], capacity };
-    const { capabilities, agentsMax } = node;
+    const { capabilities, agentsMax, machine } = node;
     const boot = (this.state.members.get(name)?.boot ?? 0) + 1;
-    const profile = { name, addresses: [], site: 's', capabilities, admin: '', agentsMax, offer };
+    const profile = { name, addresses: [], site: 's', machine, capabilities, admin: '', agentsMax, offer };
     const joined = this.apply({ kind: 'memberJoin', node: name, boot, start: `${name}-${boot}`, profile });
     if (!joined.ok) throw new Error(joined.error.message);
   }
@@ -371,4 +372,23 @@ describe('agents that wait for a node, in the log', () => {
     log.join('n2', { memory: 500 });
     expect(reasons()[0]).toBe('n2 can take it: it is placed there next');
   });
+});
+
+test('the explanation says that the spread over machines outweighs a better score', () => {
+  const log = new Log({ machine: 'a' }, { machine: 'a' }, { machine: 'b' });
+  for (const [agent, type, host] of [
+    ['x', 't', 'n1'],
+    ['y', 't', 'n2'],
+    ['z', 't', 'n3'],
+    ['db', 'db', 'n3'],
+    ['w', 't', 'n1'],
+  ] as const) {
+    log.create(agent, { type });
+    log.place(agent, host);
+  }
+  expect(log.explain('w')).toMatch(/^n3 would be chosen now \(to spread the agents of its type\)\. It stays on n1/);
+  const placer = new Placer(log.state, loads, () => false);
+  placer.look();
+  const [first] = placer.decide(log.agent('w'), { isWhole: false }).ranked;
+  expect(first).toMatchObject({ node: 'n3', why: 'spreads type t: 1 on this machine, 2 on the machine of n1' });
 });

@@ -56,8 +56,8 @@ export const harmless: readonly Mutant[] = [
     file: 'strategies/planner/ranking.ts',
     edits: [
       {
-        from: 'ranked.sort((a, b) => b.score - a.score || byNode(a, b));',
-        to: 'ranked.sort((a, b) => b.score - a.score || byNode(b, a));',
+        from: 'b.total - a.total || a.rank - b.rank);',
+        to: 'b.total - a.total || b.rank - a.rank);',
       },
     ],
     harmless: true,

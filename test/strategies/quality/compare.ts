@@ -78,7 +78,7 @@ export function compareRebalance(seed: string): Moved {
     planner.candidates().map(({ byType }) => byType?.get(need.agentType) ?? 0),
   );
   const kinds = problem.kinds.map((kind, k) => ({ ...kind, count: (now[k] ?? []).reduce((a, b) => a + b, 0) }));
-  const { moves } = planRebalance(planner, () => ({ costS: 0 }));
+  const { moves } = planRebalance(planner, () => ({ costS: 0, mayCrowd: true }));
   const after = new Scales(planner.candidates()).evenness();
   const apart = Math.max(after.most - after.mean, after.mean - after.least) / after.mean;
   const movesBest = fewestMoves({ ...problem, kinds }, now, rebalanceRules.stopAt);

@@ -1,5 +1,6 @@
 import { Random } from '../../../sim/engine/random.ts';
 import { filtersFor } from '../../../strategies/feasibility.ts';
+import { loadAlone } from '../../../strategies/least-loaded.ts';
 import type { Need } from '../../../strategies/need.ts';
 import { type Ask, Planner } from '../../../strategies/planner/planner.ts';
 import type { NodeProfile } from '../../../strategies/planner/slot.ts';
@@ -89,12 +90,13 @@ export function randomProblem(seed: string): Problem {
   return { nodes, kinds: kinds.filter((kind) => kind.count > 0) };
 }
 
-export function asksOf({ kinds }: Problem): Ask[] {
+/** The solver knows only load, so agents are not spread by type unless `strategy` says so. */
+export function asksOf({ kinds }: Problem, strategy = loadAlone): Ask[] {
   return kinds.flatMap(({ need, count }) =>
     Array.from({ length: count }, (_, i) => ({
       agent: `${need.agentType}/${i}`,
       need,
-      strategy: 'least_loaded',
+      strategy,
       turn: 0,
     })),
   );

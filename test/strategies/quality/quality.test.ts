@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { batchTriesMax } from '../../../node/core/placement/first-reservations.ts';
-import { comparePlacement, compareRebalance, isGood, isKnown } from './compare.ts';
+import { placeBatch } from '../../../strategies/planner/batch.ts';
+import { planRebalance } from '../../../strategies/planner/rebalance.ts';
+import { comparePlacement, compareRebalance, isGood, isKnown, tolerance } from './compare.ts';
+import { asksOf, grownProblem, plannerFor, randomProblem } from './problem.ts';
 
 /** The first problems of those in `run.ts`. */
 const seeds = (count: number): string[] => Array.from({ length: count }, (_, i) => `problem ${i}`);
@@ -24,5 +27,27 @@ describe('placement quality beside a solver', () => {
     const worse = solved.filter(({ moves, movesBest = 0 }) => moves > 1.2 * Math.round(movesBest));
     expect(worse.length, JSON.stringify(worse)).toBeLessThanOrEqual(0.05 * solved.length);
     for (const { apart, seed } of solved) expect(apart, seed).toBeLessThanOrEqual(0.1 + 1e-6);
+  });
+});
+
+describe('the quality of the default strategy, which spreads types, beside placement by load alone', () => {
+  test('spreading leaves at most 5 % more agents without a node', () => {
+    for (const seed of seeds(20)) {
+      const problem = randomProblem(seed);
+      const unplaced = (strategy?: string): number =>
+        placeBatch(plannerFor(problem), asksOf(problem, strategy), { triesMax: batchTriesMax }).length;
+      const spread = unplaced('least_loaded');
+      if (spread > 0) expect(spread, seed).toBeLessThanOrEqual(tolerance * unplaced());
+    }
+  });
+
+  test('a rebalance that keeps the spread still makes equal nodes even', () => {
+    for (const seed of seeds(10)) {
+      const problem = grownProblem(seed);
+      const planner = plannerFor({ ...problem, nodes: problem.nodes.slice(0, problem.old) });
+      for (const ask of asksOf(problem, 'least_loaded')) planner.place(ask);
+      for (const node of problem.nodes.slice(problem.old)) planner.setNode(node);
+      expect(planRebalance(planner, () => ({ costS: 0 })).end, seed).toBe('even');
+    }
   });
 });
