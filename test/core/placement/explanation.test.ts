@@ -50,7 +50,7 @@ class Log {
     const node = Object.assign(this.#of(name), changes);
     const capacity = [{ name: 'memory', amount: node.memory }];
     const offer = { labels: [], taints: node.taints, dedicated: [], capacity };
-    const { capabilities, agentsMax, machine } = node;
+    const { capabilities, agentsMax, machine = '' } = node;
     const boot = (this.state.members.get(name)?.boot ?? 0) + 1;
     const profile = { name, addresses: [], site: 's', machine, capabilities, admin: '', agentsMax, offer };
     const joined = this.apply({ kind: 'memberJoin', node: name, boot, start: `${name}-${boot}`, profile });

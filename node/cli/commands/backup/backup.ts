@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { BackupsAnswer, ScheduleAnswer } from '../../../api/routes/backup/backup-routes.ts';
 import { isS3, listBackups } from '../../../backup/stores/location.ts';
-import { scheduleLimits } from '../../../core/model/backup/schedule.ts';
+import type { scheduleLimits } from '../../../core/model/backup/schedule.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';
@@ -24,6 +24,9 @@ interface ScheduleOptions {
   partial?: boolean;
   off?: boolean;
 }
+
+/** The command line takes only types from the core; this type keeps the two limits equal. */
+const everyMsMin: (typeof scheduleLimits)['everyMsMin'] = 5_000;
 
 const timeText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;
 
@@ -159,7 +162,7 @@ function registerSchedule(backup: Command, session: Session): void {
     .option('--time-zone <name>', 'IANA time zone of these times (default: UTC)')
     .addOption(
       new Option('--every <duration>', 'an interval instead, such as 6h')
-        .argParser(duration(366, scheduleLimits.everyMsMin / 1_000))
+        .argParser(duration(366, everyMsMin / 1_000))
         .conflicts(['cron', 'timeZone']),
     )
     .option('--to <store>', 'an absolute path on the nodes, or an s3:// URL')

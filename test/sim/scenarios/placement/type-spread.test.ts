@@ -22,7 +22,7 @@ class Restarted extends Cluster {
     world.restart(this.empty);
     this.settle();
     const used = new Set(world.instances().map(({ node }) => node));
-    expect(world.nodes.filter((node) => !used.has(node))).toEqual([this.empty]);
+    if (used.size !== 3 || used.has(this.empty)) throw world.failure('the restarted node is not the only empty one');
   }
 
   /** Crashes a node, and waits until its agents run on other nodes. */
