@@ -9,6 +9,7 @@ import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts'
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
 import type { Event, EventOf, EventType } from './interface/event.ts';
+import type { NodeCodeType } from './interface/flow-operations.ts';
 import type { Done, LeaderView, Operation, Outcome } from './interface/operation.ts';
 import { isTaskAsk } from './interface/operation-check.ts';
 import { Outbox } from './interface/outbox.ts';
@@ -30,6 +31,7 @@ import { RemovedNodes } from './membership/removed-nodes.ts';
 import type { ScheduledBackups } from './model/backup/schedule.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
+import type { NodeCode } from './model/flows/node-code.ts';
 import { pastStates } from './model/inspection.ts';
 import type { Registrant } from './model/registrants/registrant.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
@@ -38,6 +40,8 @@ import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
 import { Restores } from './requests/backup/restores.ts';
+import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
+import { Queries } from './requests/flows/queries.ts';
 import { HubParts } from './requests/hub/parts.ts';
 import { isUrgent, validate } from './requests/operation-table.ts';
 import { Operator } from './requests/operator.ts';
@@ -167,6 +171,7 @@ export class Node {
   readonly #restores: Restores;
   readonly #requests: Requests;
   readonly #hub: HubParts;
+  readonly #queries: Queries;
   readonly #backups: Backups;
   readonly #hold = new MessageHold();
   readonly #membership: Membership;
@@ -232,6 +237,7 @@ export class Node {
     const operator = new Operator(context, decisions, manager, views, this.#fitness);
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
+    this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder);
     const preview = manager.preview.bind(manager);
     this.#sites = new Sites({
@@ -243,7 +249,18 @@ export class Node {
       ask: this.#ask,
       builtinTypes: init.builtinTypes,
     });
-    const parts = { context, decisions, peers, hosting, views, operator, autonomy, hub: this.#hub, sites: this.#sites };
+    const parts = {
+      context,
+      decisions,
+      peers,
+      hosting,
+      views,
+      operator,
+      autonomy,
+      hub: this.#hub,
+      sites: this.#sites,
+      queries: this.#queries,
+    };
     this.#backups = this.#createBackups();
     const forBackups = { backups: this.#backups, restores: this.#restores };
     this.#requests = new Requests({ ...parts, ...forBackups, keys: this.#keys, events: this.#taskEvents });
@@ -313,6 +330,11 @@ export class Node {
   isPlacedAt(agent: string, url: string): boolean {
     const { registrant = '', lost } = this.#decisions.state.agents.get(agent)?.placement ?? {};
     return lost === undefined && this.registrant(registrant)?.url === url;
+  }
+
+  /** The types whose code is part of the node's program, as far as this node has applied the log. */
+  nodeCodeTypes(code: NodeCode): NodeCodeType[] {
+    return nodeCodeTypes(this.#decisions.state, code);
   }
 
   /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */
@@ -400,6 +422,7 @@ export class Node {
     this.#backups.tick();
     this.#requests.tick();
     this.#hub.tick();
+    this.#queries.tick();
     this.#restores.uploads.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
@@ -497,6 +520,7 @@ export class Node {
         );
       }
     },
+    agentQueried: (event) => this.#queries.onAnswered(event),
     callServed: ({ request, outcome }) => this.#hub.nodeCalls.onServed(request, outcome),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),

@@ -101,6 +101,7 @@ export class LiveHost {
         this.#gather({ type: 'taskRan', agent, epoch, task, ok, value, state, outputs }),
       returned: (agent, epoch, tasks) => this.#gather({ type: 'tasksReturned', agent, epoch, tasks }),
       progress: (agent, epoch, task, value) => this.#gather({ type: 'taskProgress', agent, epoch, task, value }),
+      queried: (request, answer) => this.#gather({ type: 'agentQueried', request, answer }),
       prepared: (agent, migration, reason) => this.dispatch({ type: 'agentPrepared', agent, migration, reason }),
       failed: (agent, epoch, reason, innocent, atRest) =>
         this.dispatch({ type: 'agentFailed', agent, epoch, reason, innocent, atRest }),
@@ -360,6 +361,8 @@ export class LiveHost {
         return this.#runner.keep?.(effect.threads);
       case 'runTask':
         return this.#runner.run(effect.agent, effect.epoch, effect.task, effect.payload, effect);
+      case 'queryAgent':
+        return this.#runner.query?.(effect.agent, effect.epoch, effect.request, effect.question);
       case 'recallTasks':
         return this.#runner.recall(effect.agent, effect.epoch);
       case 'cancelTask':

@@ -1,4 +1,5 @@
-import type { TypeRuntime } from '../core/model/type-capability.ts';
+import { nodeCodeOf } from '../core/model/flows/node-code.ts';
+import type { RunnableCode } from '../core/model/version-change.ts';
 import type { Runner, RunnerEvents } from './runner/ports.ts';
 import { instanceKey } from './runner/runner-instances.ts';
 
@@ -8,6 +9,8 @@ export interface Runners {
   /** Undefined if the operator allows no containers. */
   containers: Runner | undefined;
   remote?: Runner;
+  /** Runs the agents whose code is part of the node's program. */
+  nodeCode?: Runner;
 }
 
 /**
@@ -17,19 +20,20 @@ export interface Runners {
 export function createRunnerByKind(events: RunnerEvents, create: (events: RunnerEvents) => Runners): Runner {
   /** The runner of each instance that was started and has neither been stopped nor failed. */
   const runnerOf = new Map<string, Runner>();
-  const { workers, processes, containers, remote } = create({
+  const { workers, processes, containers, remote, nodeCode } = create({
     ...events,
     failed(agent, epoch, ...rest) {
       runnerOf.delete(instanceKey(agent, epoch));
       events.failed(agent, epoch, ...rest);
     },
   });
-  const all = [workers, processes, containers, remote].filter((runner) => runner !== undefined);
+  const all = [workers, processes, containers, remote, nodeCode].filter((runner) => runner !== undefined);
 
-  const runnerFor = ({ interpreter, container, remote: isRemote }: TypeRuntime) => {
+  const runnerFor = ({ interpreter, container, remote: isRemote, source }: RunnableCode) => {
     if (isRemote) return remote;
     if (container !== undefined) return containers;
-    return interpreter === undefined ? workers : processes;
+    if (interpreter !== undefined) return processes;
+    return nodeCodeOf(source) === undefined ? workers : nodeCode;
   };
 
   const stop = (agent: string, epoch: number): void => {
@@ -53,6 +57,9 @@ export function createRunnerByKind(events: RunnerEvents, create: (events: Runner
     },
     run(agent, epoch, ...task) {
       runnerOf.get(instanceKey(agent, epoch))?.run(agent, epoch, ...task);
+    },
+    query(agent, epoch, ...query) {
+      runnerOf.get(instanceKey(agent, epoch))?.query?.(agent, epoch, ...query);
     },
     recall(agent, epoch) {
       runnerOf.get(instanceKey(agent, epoch))?.recall(agent, epoch);

@@ -127,6 +127,7 @@ export class ConsensusNode implements SimNode {
     agentFailed: () => {},
     seen: () => {},
     networksAllowed: () => {},
+    agentQueried: () => {},
     callServed: () => {},
     registrantProbed: () => {},
     agentPrepared: () => {},

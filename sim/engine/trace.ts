@@ -128,6 +128,7 @@ export class Trace {
     linkAccepted: ({ link }) => this.#mixText(link),
     linkFrame: ({ bytes }) => this.#mixWord(hashBytes(bytes)),
     linkClosed: ({ link }) => this.#mixText(link),
+    agentQueried: ({ answer }) => this.#mixWord(hashBytes(answer)),
     callServed: ({ request }) => this.#mixText(request),
     registrantProbed: ({ registrant, failure }) => this.#mixText(`${registrant} ${failure?.reason ?? ''}`),
   };
@@ -154,6 +155,7 @@ export class Trace {
     dialHome: ({ link }) => this.#mixText(link),
     sendFrame: ({ bytes }) => this.#mixWord(hashBytes(bytes)),
     closeLink: ({ link }) => this.#mixText(link),
+    queryAgent: ({ request }) => this.#mixText(request),
     serveCall: ({ request }) => this.#mixText(request),
     probeRegistrant: ({ registrant }) => this.#mixWord(registrant.since),
     runTask: (effect: EffectOf<'runTask'>) => {

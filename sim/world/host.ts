@@ -424,6 +424,7 @@ export class Host {
         this.#dismiss(effect.node);
       },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
+      queryAgent: nothing,
       serveCall: (effect) => this.#echo(effect),
       keepKeys: (effect) => this.#keepKeys(effect),
       dialHome: (effect) => links()?.dial(id, effect),

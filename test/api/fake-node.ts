@@ -445,6 +445,8 @@ const defaults: Required<Answers> = {
   },
   forkDelete: ({ agent, fork }) => ({ agent, fork }),
   inboxes: () => ({ inboxes: [], subscribers: [] }),
+  nodeCodeTypes: () => [],
+  query: () => new Uint8Array(),
   nextStep: ({ agent }) => ({ agent }),
   nodeCall: () => ({ status: 200, headers: {}, body: toBytes('[]') }),
   kvPut: ({ key }) => ({ key, index: 43 }),

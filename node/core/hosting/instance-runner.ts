@@ -31,6 +31,7 @@ export class InstanceRunner implements TaskRunner {
   /** Counts refused tasks while a new version of the code is watched. */
   readonly refusals: Refusals;
   #isReady = false;
+  #starts = 0;
   /** The epoch in which the running code was started. */
   #startEpoch: number | undefined;
   /** The epoch by which the runner knows the running code now. */
@@ -65,6 +66,11 @@ export class InstanceRunner implements TaskRunner {
     return this.#isReady;
   }
 
+  /** How often the code was started. */
+  get starts(): number {
+    return this.#starts;
+  }
+
   get isSuspended(): boolean {
     return this.#isSuspended;
   }
@@ -78,6 +84,7 @@ export class InstanceRunner implements TaskRunner {
   start(from: (() => Uint8Array[]) | undefined, change: VersionChange | undefined): void {
     this.#isReady = false;
     if (this.#isSuspended) return;
+    this.#starts += 1;
     const { agent, agentType, epoch, source, interpreter, container, isolation, version, branch } = this.#assignment;
     this.#startEpoch = epoch;
     this.#runnerEpoch = epoch;

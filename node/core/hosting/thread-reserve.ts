@@ -1,4 +1,5 @@
 import type { Context } from '../interface/context.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { isThread } from '../model/type-capability.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -58,7 +59,7 @@ export class ThreadReserve {
    * threads, or when this node is being drained.
    */
   #wanted(): number | undefined {
-    const inThreads = [...this.#state.types.values()].filter(isThread);
+    const inThreads = [...this.#state.types.values()].filter((type) => isThread(type) && !nodeCodeOf(type.source));
     if (inThreads.length === 0) return undefined;
     const apart = inThreads.filter(({ isolation }) => isolation !== 'type');
     if (apart.length === 0) return 0;

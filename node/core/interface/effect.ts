@@ -101,6 +101,8 @@ export type Effect =
       trace?: TraceContext;
       span?: SpanNumber | undefined;
     }
+  /** Passes a question to code of the node's program. The host feeds `agentQueried`, unless the instance ends before. */
+  | { type: 'queryAgent'; agent: string; epoch: number; request: string; question: string }
   /** Takes back those tasks of an instance that its code has not begun. */
   | { type: 'recallTasks'; agent: string; epoch: number }
   /** Asks the code to give up a running task. The effect does not wait for writes, since it promises nothing. */
@@ -151,6 +153,7 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'renewAgent',
   'keepThreads',
   'runTask',
+  'queryAgent',
   'recallTasks',
   'cancelTask',
   'progress',

@@ -47,6 +47,7 @@ export type Event =
       trace?: TraceContext | undefined;
       requester?: RequesterLine | undefined;
     }
+  | { type: 'agentQueried'; request: string; answer: Uint8Array }
   | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }
   /** The ring of a `keepKeys` effect is on disk. */
   | { type: 'keysKept'; ring: KeyRing }

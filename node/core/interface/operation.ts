@@ -36,6 +36,7 @@ import type { WebhookProgress } from '../model/webhook.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
+import type { FlowOperation, FlowResults } from './flow-operations.ts';
 import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
@@ -154,6 +155,7 @@ export type Operation =
   | SiteOperation
   | TaskOperation
   | HubOperation
+  | FlowOperation
   | MoveOperation
   | CutOperation
   | ScheduleOperation
@@ -461,6 +463,7 @@ export interface Results
     CutResults,
     ScheduleResults,
     HubResults,
+    FlowResults,
     RegistrantResults,
     RestoreResults,
     SiteResults {

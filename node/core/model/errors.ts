@@ -139,6 +139,51 @@ const definitions = {
     'there is no agent of that name',
     (d) => `There is no agent "${d.agent}". Nothing was changed. "conclave status" lists the agents.`,
   ),
+  flowUnknown: define<{ flow: string }>(
+    404,
+    'there is no flow of that name',
+    (d) => `There is no flow "${d.flow}". Nothing was changed. "conclave flows" lists the flows.`,
+  ),
+  flowAmbiguous: define<{ flow: string; types: string[] }>(
+    409,
+    'several types have a flow of that name',
+    (d) =>
+      `The types ${d.types.join(', ')} each have a flow "${d.flow}". Nothing was changed. Write "${d.types[0]}:${d.flow}".`,
+  ),
+  runUnknown: define<{ flow: string; run: string }>(
+    404,
+    'the flow has no run with that id',
+    (d) =>
+      `The flow "${d.flow}" has no run "${d.run}", or has forgotten it. Nothing was changed. "conclave runs" lists the runs.`,
+  ),
+  runExists: define<{ flow: string; run: string }>(
+    409,
+    'a run with that id has another input',
+    (d) => `There is a run "${d.run}" of "${d.flow}" with another input. Nothing was changed. Choose another id.`,
+  ),
+  /** `reason` ends a sentence, and says what to do. */
+  runRefuses: define<{ run: string; reason: string }>(
+    409,
+    "the run's state does not allow the request",
+    (d) => `The run "${d.run}" is unchanged: ${d.reason}.`,
+  ),
+  approvalUnknown: define<{ approval: string }>(
+    404,
+    'no run asks for an approval with that id',
+    (d) =>
+      `No run asks for the approval "${d.approval}". Nothing was changed. "conclave approvals" lists the open ones.`,
+  ),
+  approvalAnswered: define<{ approval: string; answer: string }>(
+    409,
+    'the approval has another answer already',
+    (d) => `The approval "${d.approval}" ${d.answer}. Nothing was changed. "conclave approvals" lists the open ones.`,
+  ),
+  journalFull: define<{ agent: string; bytesMax: number }>(
+    429,
+    'the agent keeps as many unfinished runs as it can',
+    (d) =>
+      `The unfinished runs of "${d.agent}" take ${d.bytesMax} bytes. No run was started. Wait until some have ended, or deploy more agents of the type.`,
+  ),
   agentExists: define<{ agent: string }>(
     409,
     'the name of the new agent is taken',

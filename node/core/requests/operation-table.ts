@@ -38,6 +38,8 @@ import { changeAccounts } from './accounts.ts';
 import { backupChecks } from './backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
+import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
+import { checkQuery, type Queries } from './flows/queries.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
@@ -71,6 +73,7 @@ export interface Parts {
   hostAsks: HostAsks;
   backups: Backups;
   hub: HubParts;
+  queries: Queries;
   keys: KeyRotation;
   restores: Restores;
   sites: Sites;
@@ -521,6 +524,20 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'readsAgent',
     isUrgent: true,
     handle: ifThere((operation, { hub }, { request }, done) => hub.stepWaits.add(request, operation, done)),
+  },
+  nodeCodeTypes: {
+    ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
+      ok: true,
+      result: nodeCodeTypes(decisions.state, code),
+    })),
+    isUrgent: true,
+  },
+  query: {
+    check: checkQuery,
+    target: hostOf,
+    does: 'readsAgent',
+    isUrgent: true,
+    handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
   },
   nodeCall: {
     check: checkNodeCall,

@@ -79,6 +79,8 @@ export interface RunnerEvents {
    * container engine. `atRest`: the instance had begun no task, so no task was the cause.
    */
   failed(agent: string, epoch: number, reason: string, innocent: boolean, atRest: boolean): void;
+  /** The answer to `query`. It follows the events of all steps that it has seen. */
+  queried?(request: string, answer: Uint8Array): void;
   /** What `prepare` asked for is ready or, if `reason` is not empty, cannot be prepared. */
   prepared(agent: string, migration: number, reason: string): void;
 }
@@ -131,6 +133,8 @@ export interface Runner {
    */
   prepare(what: Omit<StartedInstance, 'epoch' | 'state' | 'more' | 'change'> & { migration: number }): void;
   release(agent: string, migration: number): void;
+  /** Asks the code a question. Only code of the node's program answers questions. */
+  query?(agent: string, epoch: number, request: string, question: string): void;
   /** Keeps this many idle threads ready for new agents. Runners that use no threads do not have this method. */
   keep?(threads: number): void;
   stopAll(): Promise<void>;

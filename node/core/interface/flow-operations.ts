@@ -1,0 +1,24 @@
+import type { NodeCode } from '../model/flows/node-code.ts';
+import type { NodeId } from '../wire/message.ts';
+import type { Consistency } from './consistency.ts';
+
+/** A type whose code is part of the node's program, with its agents from the oldest to the youngest. */
+export interface NodeCodeType {
+  type: string;
+  source: string;
+  /** `created`: log index. `host`: undefined unless the agent answers. */
+  agents: { id: string; created: number; host: NodeId | undefined }[];
+}
+
+export type FlowOperation =
+  | { type: 'nodeCodeTypes'; code: NodeCode; consistency?: Consistency }
+  /**
+   * Asks the code of such an agent a question, without a step. The code may take its time. The answer is linearizable:
+   * it leaves when all steps that it has seen are durable, and the holders have confirmed the epoch.
+   */
+  | { type: 'query'; agent: string; question: string; ttlMs: number };
+
+export interface FlowResults {
+  nodeCodeTypes: NodeCodeType[];
+  query: Uint8Array;
+}

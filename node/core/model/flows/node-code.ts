@@ -1,0 +1,20 @@
+/**
+ * Some types have code that is part of the node's program: the journal of flows, and the store of blobs. Their agents
+ * need no thread. The source of such a type begins with a line that names the code and carries its settings.
+ */
+export const nodeCodes = ['flows', 'blobs'] as const;
+export type NodeCode = (typeof nodeCodes)[number];
+
+const markOf = (code: NodeCode): string => `//conclave:${code} `;
+
+/** The part of the node's program that runs the agents of this source; undefined for users' own modules. */
+export const nodeCodeOf = (source: string): NodeCode | undefined =>
+  nodeCodes.find((code) => source.startsWith(markOf(code)));
+
+/** The second line is for a program that takes the source for a module. */
+export const nodeCodeSource = (code: NodeCode, settings: object): string =>
+  `${markOf(code)}${JSON.stringify(settings)}\nthrow new Error('this runtime has no ${code}');`;
+
+/** The settings in a source from `nodeCodeSource`, not validated. Throws `SyntaxError` if they are no JSON. */
+export const settingsIn = (source: string): unknown =>
+  JSON.parse(source.slice(source.indexOf(' ') + 1).split('\n', 1)[0] ?? '');

@@ -1,0 +1,24 @@
+import type { NodeCodeType } from '../../interface/flow-operations.ts';
+import { type Check, checkConsistency } from '../../interface/operation-check.ts';
+import { type NodeCode, nodeCodeOf, nodeCodes } from '../../model/flows/node-code.ts';
+import { isAnswering } from '../../state-machine/agent-silence.ts';
+import type { ClusterState } from '../../state-machine/cluster-state.ts';
+
+export const checkNodeCodeTypes: Check = (f) => (nodeCodes.includes(f.code as NodeCode) ? checkConsistency(f) : 'code');
+
+/** The types that run this part of the node's program. All nodes list the agents of a type in the same order. */
+export function nodeCodeTypes(state: ClusterState, code: NodeCode): NodeCodeType[] {
+  const types = [...state.types.values()].filter(({ source }) => nodeCodeOf(source) === code);
+  return types.map(({ type, source }) => ({
+    type,
+    source,
+    agents: state.agents
+      .ofType(type)
+      .map((agent) => ({
+        id: agent.id,
+        created: agent.created,
+        host: isAnswering(state, agent) ? agent.placement?.host : undefined,
+      }))
+      .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),
+  }));
+}
