@@ -1,5 +1,5 @@
 // Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
-const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sim|strategies|test|timeline|web)/';
+const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
 
 /** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
 const orders = {
@@ -22,6 +22,7 @@ const orders = {
     'backup',
     'requests',
   ],
+  'node/flows': ['model', 'journal', 'hosting', 'service'],
   'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],
   'node/cli': ['local-cluster', 'output', 'client', 'rolling', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [
@@ -45,6 +46,10 @@ const orders = {
     'worker-process',
     'webhook',
     'backup',
+    'node-code',
+    'blobs',
+    'gateway',
+    'flows',
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'sites', 'what-if', 'cluster', 'api-document'],
@@ -123,7 +128,10 @@ module.exports = {
       comment: 'The runtime, the API and the simulator are hosts of the same core and do not know each other.',
       severity: 'error',
       from: { path: '^(node/runtime|node/api|sim)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/store|node/backup|consensus|strategies|timeline)/' },
+      to: {
+        path: ours,
+        pathNot: '^($1|node/core|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
+      },
     },
     {
       name: 'backup-knows-core-only',
@@ -131,6 +139,20 @@ module.exports = {
       severity: 'error',
       from: { path: '^node/backup/' },
       to: { path: ours, pathNot: '^node/(backup|core)/' },
+    },
+    {
+      name: 'flows-know-core-only',
+      comment: 'The runtime and the simulator run the same journal.',
+      severity: 'error',
+      from: { path: '^node/flows/' },
+      to: { path: ours, pathNot: '^node/(flows|core)/' },
+    },
+    {
+      name: 'sdk-takes-types-only',
+      comment: 'What users import has nothing of the node in it.',
+      severity: 'error',
+      from: { path: '^sdk/' },
+      to: { path: ours, pathNot: '^sdk/', dependencyTypesNot: ['type-only'] },
     },
     {
       name: 'store-knows-core-only',
@@ -171,7 +193,7 @@ module.exports = {
       name: 'main-stays-inside',
       severity: 'error',
       from: { path: '^node/main\\.ts$' },
-      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup)/|consensus/|strategies/)' },
+      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows)/|consensus/|strategies/)' },
     },
     {
       name: 'nobody-knows-main',
@@ -190,7 +212,10 @@ module.exports = {
       name: 'cli-stays-outside',
       severity: 'error',
       from: { path: '^node/cli/' },
-      to: { path: ours, pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/recover|node/restore|sim)/' },
+      to: {
+        path: ours,
+        pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/flows|node/recover|node/restore|sdk|sim)/',
+      },
     },
     {
       name: 'outside-takes-types-only',
@@ -221,7 +246,7 @@ module.exports = {
       name: 'pure-without-builtins',
       comment: 'No I/O, no clock and no randomness of their own: those come in as events.',
       severity: 'error',
-      from: { path: '^(consensus|strategies|node/core)/' },
+      from: { path: '^(consensus|strategies|node/core|node/flows)/' },
       to: { dependencyTypes: ['core'] },
     },
     {

@@ -1,0 +1,150 @@
+import { mayBegin } from '../journal/budget.ts';
+import type { Journal } from '../journal/journal.ts';
+import {
+  addPiece,
+  beginTry,
+  closeOperation,
+  codeOf,
+  endRun,
+  openOperation,
+  requestStep,
+} from '../journal/lifecycle.ts';
+import { isStep, type Operation, type Run } from '../journal/run.ts';
+import type { Callees } from './callees.ts';
+import type { Flushes } from './flushes.ts';
+import type { Executor, ExecutorOrder, ExecutorReport } from './ports.ts';
+
+export interface ExecutionParts {
+  journal: Journal;
+  flushes: Flushes;
+  callees: Callees;
+}
+
+/** A try of a step, with the requests that it has made of models: how many of each are answered or under way. */
+export interface Try {
+  step: Operation;
+  requests: Set<string>;
+}
+
+/** Begins the idempotency keys of a run's steps. A forgotten run's id may be used again, and its keys may not. */
+export const keyPrefixOf = (run: Run): string => `${run.id}:${codeOf(`${run.agent} ${run.start.atMs}`)}:`;
+
+/**
+ * One call of a run's function in an executor. The executor learns only what is durable, so nothing that follows from a
+ * step can begin before a majority of the holders has the step.
+ */
+export class Execution {
+  readonly number: number;
+  readonly run: Run;
+  readonly executor: Executor;
+  /** The steps that work, by key. */
+  readonly tries = new Map<string, Try>();
+  readonly #parts: ExecutionParts;
+  /** The steps that the executor waits to begin. */
+  readonly #requested = new Set<Operation>();
+  /** How many of the run's outcomes are on their way to the executor, and how many orders in all. */
+  #outcomeCount = 0;
+  #orderCount = 0;
+  #isIdle = false;
+  #isDropped = false;
+  readonly #retries: number;
+
+  constructor(number: number, run: Run, executor: Executor, parts: ExecutionParts) {
+    this.number = number;
+    this.run = run;
+    this.executor = executor;
+    this.#parts = parts;
+    this.#retries = run.retries;
+    const { id, flow, input, atMs: startedMs } = run.start;
+    const operations = [...run.operations.values()]
+      .filter(({ approval }) => !approval?.isForBudget)
+      .map(({ key, kind, name, closed }) => ({ key, kind, name, isClosed: closed !== undefined }));
+    const about = { run: id, flow, input, startedMs, keyPrefix: keyPrefixOf(run), isBudgeted: run.isBudgeted };
+    this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
+  }
+
+  /** Whether the function waits, and nothing is on its way to it. */
+  get isIdle(): boolean {
+    return this.#isIdle;
+  }
+
+  /** Whether the run has ended. A retry may have followed within the same step of the agent. */
+  get isOver(): boolean {
+    return this.run.end !== undefined || this.run.retries !== this.#retries;
+  }
+
+  /** Passes on new outcomes, and lets the steps begin that may. */
+  advance(): void {
+    const { run, number: execution } = this;
+    for (const { key, closed } of run.outcomes.slice(this.#outcomeCount)) {
+      const outcome = closed?.error ? { error: closed.error } : { value: closed?.value ?? '' };
+      this.#order({ type: 'outcome', execution, key, ...outcome });
+    }
+    this.#outcomeCount = run.outcomes.length;
+    for (const step of this.#requested) {
+      if (step.dueMs !== undefined || !mayBegin(run, step)) continue;
+      this.#requested.delete(step);
+      beginTry(this.#parts.journal, run, step);
+      this.#noteTry(step);
+      this.#order({ type: 'go', execution, key: step.key, try: step.tries, failures: step.failures });
+    }
+  }
+
+  onReport(report: ExecutorReport): void {
+    const { journal } = this.#parts;
+    const { run } = this;
+    if (this.isOver) return;
+    this.#isIdle = report.type === 'idle' && report.seen === this.#orderCount;
+    if (report.type === 'idle') return;
+    if (report.type === 'open') return this.#onOpen(report);
+    if (report.type === 'end') {
+      const { error, value = '', cause } = report;
+      return endRun(
+        journal,
+        run,
+        error ? { status: 'failed', error, ...(cause && { cause }) } : { status: 'succeeded', value },
+      );
+    }
+    const { step } = this.tries.get(report.key) ?? {};
+    if (step === undefined) return;
+    if (report.type === 'piece') return addPiece(journal, run, step, report.text);
+    this.tries.delete(step.key);
+    if (report.type === 'done') return closeOperation(journal, run, step, { value: report.value });
+    const { key, error, again } = report;
+    if (again === undefined) return closeOperation(journal, run, step, { error });
+    journal.write(run, { t: 'threw', key, error, dueMs: journal.nowMs() + again.afterMs, counts: again.counts });
+    this.#requested.add(step);
+  }
+
+  #onOpen({ key, operation: spec }: Extract<ExecutorReport, { type: 'open' }>): void {
+    const { journal, callees } = this.#parts;
+    const { run } = this;
+    const isNew = !run.operations.has(key);
+    if (isNew) openOperation(journal, run, key, spec, (call) => callees.choose(run, call));
+    const step = run.operations.get(key);
+    if (step === undefined || !isStep(step) || step.closed !== undefined) return;
+    if (isNew && step.isBegun) return this.#noteTry(step);
+    this.#requested.add(step);
+    requestStep(journal, run, step);
+    journal.changed.add(run);
+  }
+
+  drop(reason: string): void {
+    this.#isDropped = true;
+    this.executor.send({ type: 'drop', execution: this.number, reason });
+  }
+
+  #noteTry(step: Operation): void {
+    this.tries.set(step.key, { step, requests: new Set() });
+  }
+
+  #order(order: ExecutorOrder): void {
+    this.#orderCount += 1;
+    this.#isIdle = false;
+    this.#sendWhenDurable(order);
+  }
+
+  #sendWhenDurable(order: ExecutorOrder): void {
+    this.#parts.flushes.whenDurable(() => this.#isDropped || this.executor.send(order));
+  }
+}

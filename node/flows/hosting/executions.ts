@@ -1,0 +1,219 @@
+import { failRun } from '../journal/lifecycle.ts';
+import type { Run } from '../journal/run.ts';
+import { flowLimits } from '../model/limits.ts';
+import { Execution, type ExecutionParts } from './execution.ts';
+import type { Executor, ExecutorReport, FlowPorts } from './ports.ts';
+
+export interface ExecutionTimes {
+  /** A function that waits stays in its executor for this long, since a replay costs more than a short wait. */
+  lingerMs: number;
+  /** An executor without executions ends after this time. */
+  executorIdleMs: number;
+}
+
+export const executionTimes: ExecutionTimes = { lingerMs: 1_000, executorIdleMs: 5_000 };
+
+interface ExecutionsInit extends ExecutionParts {
+  ports: FlowPorts;
+  times: ExecutionTimes;
+  /** The journal has new records that no task has written. `isUrgent`: a reader or another run may wait for them. */
+  settle(isUrgent: boolean): void;
+}
+
+interface OpenExecutor {
+  key: string;
+  executor: Executor;
+  executions: Set<Execution>;
+  cancelTimer: (() => void) | undefined;
+}
+
+/** The runs of one flow. */
+interface Lane {
+  queued: Set<Run>;
+  count: number;
+  /** The executions that only wait, each with the timer of its suspension. */
+  idle: Map<Execution, () => void>;
+}
+
+/** One for each version of the code that has work, and for each run that is suspected of crashing its executor. */
+const executorsMax = 8;
+/** How many queued runs are passed over because their executor has to wait. */
+const passedOverMax = 16;
+const restartMs = 200;
+
+/** Decides which runs are in executors: those that have something to do, as many of a flow as its `parallel` allows. */
+export class Executions {
+  readonly #init: ExecutionsInit;
+  readonly #byRun = new Map<Run, Execution>();
+  readonly #byNumber = new Map<number, { execution: Execution; open: OpenExecutor }>();
+  readonly #executors = new Map<string, OpenExecutor>();
+  readonly #lanes = new Map<string, Lane>();
+  #count = 0;
+  /** Set during the pause after a crash. */
+  #cancelPause: (() => void) | undefined;
+
+  constructor(init: ExecutionsInit) {
+    this.#init = init;
+  }
+
+  /** The number of runs that execute or wait for their turn. */
+  get busy(): number {
+    return this.#lanes.values().reduce((sum, { queued, count, idle }) => sum + queued.size + count - idle.size, 0);
+  }
+
+  get(number: number): Execution | undefined {
+    return this.#byNumber.get(number)?.execution;
+  }
+
+  all(): Iterable<Execution> {
+    return this.#byRun.values();
+  }
+
+  activityOf(run: Run): 'running' | 'waiting' | undefined {
+    const execution = this.#byRun.get(run);
+    return execution && (execution.isIdle ? 'waiting' : 'running');
+  }
+
+  /** A run has new records. */
+  review(run: Run): void {
+    const execution = this.#byRun.get(run);
+    if (execution?.isOver) this.#drop(execution, run.end?.error?.message ?? 'The run has ended.');
+    else if (execution !== undefined) {
+      execution.advance();
+      return this.#noteIdle(execution);
+    }
+    if (run.isRunnable) this.#laneOf(run).queued.add(run);
+    else this.#lanes.get(run.start.flow)?.queued.delete(run);
+  }
+
+  /** Begins the queued runs that have room. A run that only waits gives its place up. */
+  beginQueued(): void {
+    if (this.#cancelPause !== undefined) return;
+    for (const lane of this.#lanes.values()) {
+      let passedOver = 0;
+      for (const run of lane.queued) {
+        const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
+        const [idle] = lane.idle.keys();
+        if (isFull() && idle !== undefined) this.#suspend(idle);
+        if (isFull()) break;
+        if (!this.#begin(run, lane) && ++passedOver >= passedOverMax) break;
+      }
+    }
+  }
+
+  stop(reason: string): void {
+    this.#cancelPause?.();
+    for (const execution of this.#byRun.values()) this.#drop(execution, reason);
+    for (const open of this.#executors.values()) this.#close(open);
+  }
+
+  #laneOf({ start: { flow } }: Run): Lane {
+    const lane = this.#lanes.get(flow) ?? { queued: new Set<Run>(), count: 0, idle: new Map() };
+    this.#lanes.set(flow, lane);
+    return lane;
+  }
+
+  #begin(run: Run, lane: Lane): boolean {
+    const open = this.#executorFor(run);
+    if (open === undefined) return false;
+    open.cancelTimer?.();
+    open.cancelTimer = undefined;
+    const execution = new Execution(++this.#count, run, open.executor, this.#init);
+    open.executions.add(execution);
+    lane.queued.delete(run);
+    lane.count += 1;
+    this.#byRun.set(run, execution);
+    this.#byNumber.set(execution.number, { execution, open });
+    execution.advance();
+    return true;
+  }
+
+  #executorFor({ id, crashes, start: { code } }: Run): OpenExecutor | undefined {
+    const key = crashes < flowLimits.crashesBeforeAlone ? code.blob : `${code.blob} ${id}`;
+    const known = this.#executors.get(key);
+    if (known !== undefined) return known;
+    if (this.#executors.size >= executorsMax) {
+      const unused = this.#executors.values().find(({ executions }) => executions.size === 0);
+      if (unused === undefined) return undefined;
+      this.#close(unused);
+    }
+    const executor = this.#init.ports.openExecutor(code, {
+      report: (report) => this.#onReport(open, report),
+      broken: (reason) => this.#onBroken(open, reason),
+    });
+    const open: OpenExecutor = { key, executor, executions: new Set(), cancelTimer: undefined };
+    this.#executors.set(key, open);
+    return open;
+  }
+
+  #onReport(from: OpenExecutor, report: ExecutorReport): void {
+    const { execution, open } = this.#byNumber.get(report.execution) ?? {};
+    if (execution === undefined || open !== from) return;
+    execution.onReport(report);
+    this.#noteIdle(execution);
+    // Most steps are short, and then need one flush and not two.
+    this.#init.settle(!(report.type === 'open' && execution.tries.has(report.key)));
+  }
+
+  #noteIdle(execution: Execution): void {
+    const { idle } = this.#laneOf(execution.run);
+    if (execution.isIdle === idle.has(execution)) return;
+    idle.get(execution)?.();
+    idle.delete(execution);
+    if (!execution.isIdle) return;
+    const { ports, times, settle } = this.#init;
+    const suspend = (): void => {
+      this.#suspend(execution);
+      settle(false);
+    };
+    idle.set(execution, ports.later(times.lingerMs, suspend));
+  }
+
+  #suspend(execution: Execution): void {
+    this.#drop(execution, 'The run waits.');
+    this.#init.journal.write(execution.run, { t: 'suspended' });
+  }
+
+  #drop(execution: Execution, reason: string): void {
+    const { open } = this.#byNumber.get(execution.number) ?? {};
+    const lane = this.#laneOf(execution.run);
+    lane.idle.get(execution)?.();
+    lane.idle.delete(execution);
+    lane.count -= 1;
+    this.#byRun.delete(execution.run);
+    this.#byNumber.delete(execution.number);
+    execution.drop(reason);
+    open?.executions.delete(execution);
+    if (open?.executions.size !== 0) return;
+    open.cancelTimer = this.#init.ports.later(this.#init.times.executorIdleMs, () => this.#close(open));
+  }
+
+  #close(open: OpenExecutor): void {
+    open.cancelTimer?.();
+    this.#executors.delete(open.key);
+    open.executor.close();
+  }
+
+  /** Any run that worked may be the cause. Each is replayed, and one that keeps crashing ends up alone, and fails. */
+  #onBroken(open: OpenExecutor, reason: string): void {
+    const { journal, ports, settle } = this.#init;
+    ports.print(`The executor of the flows has ended, and its runs go on in another: ${reason}`);
+    for (const execution of open.executions) {
+      const { run, isIdle } = execution;
+      this.#drop(execution, reason);
+      journal.write(run, { t: isIdle ? 'suspended' : 'crashed' });
+      if (run.crashes < flowLimits.crashesMax) continue;
+      const message = `The run has crashed its executor ${run.crashes} times: ${reason}`.slice(
+        0,
+        flowLimits.textLengthMax,
+      );
+      failRun(journal, run, { name: 'Crashed', message });
+    }
+    this.#close(open);
+    this.#cancelPause ??= ports.later(restartMs, () => {
+      this.#cancelPause = undefined;
+      settle(false);
+    });
+    settle(true);
+  }
+}

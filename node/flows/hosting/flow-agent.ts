@@ -1,0 +1,266 @@
+import { commandTaskId, isCommandTask } from '../../core/hub/inbox-name.ts';
+import { isId } from '../../core/interface/operation-check.ts';
+import { ConclaveError, toErrorBody } from '../../core/model/errors.ts';
+import { answeredLateBy, isReplyTask, readMessageId } from '../../core/model/message-id.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
+import { isTimerTask } from '../../core/tasks/mail.ts';
+import { obey } from '../journal/commands.ts';
+import { Journal, type JournalInit } from '../journal/journal.ts';
+import { codeOf, fireDue, keepAnswer } from '../journal/lifecycle.ts';
+import { isEnvelope, onReply, peerOf, pingLostCalls, type Reply, receive, takeMessages } from '../journal/links.ts';
+import type { Run } from '../journal/run.ts';
+import { Schedules } from '../journal/schedules.ts';
+import { Views } from '../journal/views.ts';
+import type { Manifest } from '../model/manifest.ts';
+import type { ModelCall } from '../model/model-call.ts';
+import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
+import type { Command, CommandResult, Query } from '../model/requests.ts';
+import { Callees } from './callees.ts';
+import { keyPrefixOf, type Try } from './execution.ts';
+import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
+import { Flushes, isFlush } from './flushes.ts';
+import { Followers } from './followers.ts';
+import type { FlowPorts } from './ports.ts';
+
+export interface FlowAgentInit extends Omit<JournalInit, 'nowMs'> {
+  /** The version that new runs get. */
+  manifest: Manifest;
+  ports: FlowPorts;
+  times?: ExecutionTimes | undefined;
+}
+
+const cleanPrefix = commandTaskId('clean:');
+const lookEveryMs = 5_000;
+
+/**
+ * A flow agent on its host. Its state is the journal of its runs, and its tasks are commands of users, notes of other
+ * runs, its timer, and its own flushes. None of them waits for users' code, which runs in executors.
+ */
+export class FlowAgent implements NodeAgent {
+  readonly #manifest: Manifest;
+  readonly #ports: FlowPorts;
+  readonly #journal: Journal;
+  readonly #flushes: Flushes;
+  readonly #callees: Callees;
+  readonly #executions: Executions;
+  readonly #views: Views;
+  readonly #followers: Followers;
+  readonly #schedules: Schedules;
+  /** The time of the agent's timer; undefined if this instance has not set it, or it has fired. */
+  #timerMs: number | undefined;
+  /** The end of each run that `ports.ended` was told of, or that an earlier instance saw. */
+  readonly #toldEnds = new WeakSet<object>();
+  /** Model answers that wait to be durable. */
+  readonly #keeping = new Set<(isKept: boolean) => void>();
+  #agentsSeen = '';
+  #isCleaning = false;
+  #isStopped = false;
+  #cancelLook: (() => void) | undefined;
+
+  constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
+    const journal = new Journal({ ...init, nowMs: ports.nowMs });
+    const flushes = new Flushes(init.agent, ports);
+    const callees = new Callees(journal, ports);
+    const settle = (isUrgent: boolean): void => this.#settle(isUrgent);
+    this.#manifest = manifest;
+    this.#ports = ports;
+    this.#journal = journal;
+    this.#flushes = flushes;
+    this.#callees = callees;
+    this.#executions = new Executions({ journal, flushes, callees, ports, times, settle });
+    this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
+    this.#followers = new Followers(journal, this.#views, flushes, ports);
+    const isOldest = () => ports.types().find(({ type }) => type === init.type)?.agents[0]?.id === init.agent;
+    this.#schedules = new Schedules(journal, manifest, isOldest);
+  }
+
+  restore(bytes: Uint8Array): void {
+    this.#journal.restore(bytes);
+  }
+
+  start(): void {
+    this.#journal.endRestore();
+    for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#toldEnds.add(end);
+    this.#review();
+    // The first step sets the timer and sends the notes that wait.
+    this.#flushes.request();
+  }
+
+  run(task: string, payload: Uint8Array): NodeAgentStep {
+    const journal = this.#journal;
+    if (task.startsWith(cleanPrefix)) return { result: null, change: journal.log.clean() };
+    const outcome = isFlush(task) ? null : this.#handle(task, fromBytes(payload));
+    if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
+    this.#schedules.fire();
+    this.#review();
+    const send = takeMessages(journal);
+    journal.changed.clear();
+    const result = isFlush(task) ? this.#flushes.onStep(task) : outcome;
+    const change = journal.log.take();
+    return { result, change, send, timers: this.#nextTimer() };
+  }
+
+  stepped(): void {
+    const journal = this.#journal;
+    this.#followers.answerReady();
+    if (journal.log.isWritten) journal.forgetOld();
+    if (journal.log.needsCleaning) this.#clean();
+    if (journal.callsAt.size > 0) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
+  }
+
+  query(question: string, answer: (bytes: Uint8Array) => void): void {
+    this.#followers.ask(JSON.parse(question) as Query, answer);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelLook?.();
+    this.#flushes.stop();
+    this.#followers.stop();
+    this.#executions.stop('The agent is moved, upgraded or deleted. The step is tried again where the agent goes on.');
+    for (const done of this.#keeping) done(false);
+  }
+
+  // ---- tasks ----
+
+  /** Tasks are told apart by their ids, which no client can choose. */
+  #handle(task: string, text: string): unknown {
+    const journal = this.#journal;
+    if (isCommandTask(task)) return this.#obey(JSON.parse(text) as Command);
+    if (isTimerTask(task)) {
+      this.#timerMs = undefined;
+      fireDue(journal);
+      return null;
+    }
+    // The link has sent the notes of a dead-lettered message again.
+    if (answeredLateBy(task) !== undefined) return null;
+    if (isReplyTask(task)) return this.#onReply(JSON.parse(text) as Reply);
+    const message: unknown = readMessageId(task) && JSON.parse(text);
+    if (isEnvelope(message)) return { receipt: receive(journal, message), busy: this.#executions.busy };
+    const flow = this.#manifest.flows[0]?.name ?? '';
+    const run = isId(task) ? task : codeOf(task);
+    const started = obey(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
+    return started instanceof ConclaveError ? started : { flow, run };
+  }
+
+  #obey(command: Command): CommandResult {
+    const obeyed = obey(this.#journal, this.#manifest, command);
+    if (obeyed instanceof ConclaveError) return { ok: false, error: toErrorBody(obeyed) };
+    this.#review();
+    return { ok: true, run: this.#views.summary(obeyed.run), isNew: obeyed.isNew };
+  }
+
+  #onReply(reply: Reply): null {
+    const link = onReply(this.#journal, reply);
+    if (link !== undefined && reply.ok) this.#callees.onReport(peerOf(link)?.agent ?? '', reply.result.busy);
+    return null;
+  }
+
+  /** The agent has one timer, for the earliest of its times. One that fires for nothing does no harm. */
+  #nextTimer(): TimerSetting[] {
+    const atMs = Math.ceil(Math.min(this.#journal.nextDueMs(), this.#schedules.nextMs));
+    if (atMs >= (this.#timerMs ?? Number.POSITIVE_INFINITY)) return [];
+    this.#timerMs = atMs;
+    return [{ name: 'due', atMs, task: null }];
+  }
+
+  #clean(): void {
+    if (this.#isCleaning) return;
+    this.#isCleaning = true;
+    const task = `${cleanPrefix}${this.#ports.unique()}`;
+    this.#ports.ask(
+      { type: 'task', agent: this.#journal.agent, task, payload: toBytes('null'), ttlMs: 30_000 },
+      ({ ok }) => {
+        this.#isCleaning = false;
+        if (ok && !this.#isStopped && this.#journal.log.needsCleaning) this.#clean();
+      },
+    );
+  }
+
+  // ---- changes ----
+
+  /** Lets executors and followers know of the runs that have changed. That may change further runs. */
+  #review(): void {
+    const { changed } = this.#journal;
+    do {
+      for (const run of changed) {
+        changed.delete(run);
+        this.#executions.review(run);
+        this.#followers.onChanged(run.id);
+        this.#tellEnd(run);
+      }
+      this.#executions.beginQueued();
+    } while (changed.size > 0);
+  }
+
+  #tellEnd(run: Run): void {
+    const { end } = run;
+    if (end === undefined || this.#toldEnds.has(end)) return;
+    this.#toldEnds.add(end);
+    const { print, ended } = this.#ports;
+    if (end.status === 'failed') print(`The run ${run.id} of ${run.start.flow} has failed: ${end.error?.message}`);
+    const detail = ended && this.#views.detail(run);
+    if (detail !== undefined) this.#flushes.whenDurable(() => ended?.(detail));
+  }
+
+  #settle(isUrgent: boolean): void {
+    this.#review();
+    if (this.#journal.log.isWritten) return;
+    if (isUrgent) this.#flushes.request();
+    else this.#flushes.requestSoon();
+  }
+
+  #lookForLostCalls(): void {
+    const agents = new Set(
+      this.#ports.types().flatMap((type) => type.agents.map(({ id, created }) => `${id} ${created}`)),
+    );
+    const seen = [...agents].join();
+    if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, (agent, created) => agents.has(`${agent} ${created}`));
+    this.#agentsSeen = seen;
+    const isWaiting = this.#journal.callsAt.size > 0;
+    this.#cancelLook = isWaiting ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls()) : undefined;
+    this.#settle(true);
+  }
+
+  // ---- calls of models ----
+
+  /** See `BeginModelCall`. A request without the header belongs to a step only if no other one works. */
+  beginModelCall(header: string | undefined, request: string): ModelCall | 'over' | undefined {
+    if (header === undefined) {
+      const working = [...this.#executions.all()].flatMap(({ run, tries }) =>
+        [...tries.values()].map((one) => ({ run, one })),
+      );
+      const [only] = working;
+      return only !== undefined && working.length === 1 ? this.#modelCall(only.run, only.one, request) : undefined;
+    }
+    const [number, key = ''] = header.split('/');
+    const execution = this.#executions.get(Number(number));
+    const working = execution?.tries.get(key);
+    return execution && working ? this.#modelCall(execution.run, working, request) : 'over';
+  }
+
+  /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */
+  #modelCall(run: Run, { step, requests }: Try, hash: string): ModelCall {
+    let occurrence = 0;
+    while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
+    const request = `${hash}.${occurrence}`;
+    requests.add(request);
+    const journal = this.#journal;
+    return {
+      run: run.id,
+      flow: run.start.flow,
+      key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
+      kept: step.answers?.get(request),
+      traceparent: run.start.traceparent,
+      abandon: () => void requests.delete(request),
+      keep: (answer, usage, done) => {
+        if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);
+        if (!step.answers?.has(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
+        this.#keeping.add(done);
+        this.#flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
+        this.#settle(true);
+      },
+    };
+  }
+}

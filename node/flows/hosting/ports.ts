@@ -1,0 +1,43 @@
+import type { Outcome, TaskOperation } from '../../core/interface/operation.ts';
+import type { FlowType } from '../model/directory.ts';
+import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
+import type { Code } from '../model/manifest.ts';
+import type { Value } from '../model/value.ts';
+import type { RunDetail } from '../model/views.ts';
+
+/** What a flow agent tells an executor, which has loaded its code by itself. */
+export type ExecutorOrder = Exclude<ToExecutor<Value>, { type: 'load' | 'ping' }>;
+export type ExecutorReport = Exclude<FromExecutor<Value>, { type: 'loaded' | 'unloadable' | 'pong' }>;
+
+/** A process that calls the functions of one version of the code. Messages keep their order for each execution. */
+export interface Executor {
+  send(order: ExecutorOrder): void;
+  /** No events follow. */
+  close(): void;
+}
+
+/** Neither is called from within a call of the executor. */
+export interface ExecutorEvents {
+  report(report: ExecutorReport): void;
+  /** The executor has ended by itself. */
+  broken(reason: string): void;
+}
+
+/** What a flow agent needs of its host: the live node, or the simulator. */
+export interface FlowPorts {
+  /** The wall clock, whole ms since 1970. */
+  nowMs(): number;
+  /** Returns the function that cancels the call. */
+  later(afterMs: number, run: () => void): () => void;
+  /** Letters and digits that no other call on any node returns. */
+  unique(): string;
+  /** Gives the node a task. `done` is not called from within this call. */
+  ask(task: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
+  /** The deployed types, as far as this node has applied the log. */
+  types(): readonly FlowType[];
+  openExecutor(code: Code, events: ExecutorEvents): Executor;
+  /** Adds a line to the agent's output. */
+  print(line: string): void;
+  /** A run has ended, durably. The call is left out if the agent leaves the node at that moment. */
+  ended?: ((run: RunDetail) => void) | undefined;
+}

@@ -1,0 +1,258 @@
+import { type Timed, TimeHeap } from '../../core/primitives/time-heap.ts';
+import { flowLimits } from '../model/limits.ts';
+import { RecordLog, type RecordLogLimits } from './record-log.ts';
+import type { CursorRecord, JournalRecord, RunRecord, RunStart } from './records.ts';
+import { type Link, type Operation, Run } from './run.ts';
+
+export interface JournalInit {
+  agent: string;
+  type: string;
+  /** The wall clock, ms since 1970. */
+  nowMs(): number;
+  limits?: Partial<RecordLogLimits & Record<'finishedBytesMax', number>> | undefined;
+}
+
+/** The time of an operation, or the end of a link's pause. It names the run, so that it keeps none in memory. */
+interface Due extends Timed {
+  run: string;
+  key: string;
+  isLink?: true;
+}
+
+/**
+ * The runs of one flow agent, and the indexes into them. Every change is a record: `write` applies it at once, and the
+ * agent's next step stores it. This class decides nothing but what to forget.
+ */
+export class Journal {
+  readonly agent: string;
+  readonly type: string;
+  readonly nowMs: () => number;
+  readonly log: RecordLog;
+  /** By id, from the oldest. */
+  readonly runs = new Map<string, Run>();
+  /** By code; answered ones stay as long as their run. */
+  readonly approvals = new Map<string, { run: Run; operation: Operation }>();
+  readonly cursors = new Map<string, CursorRecord & { serial: number; bytes: number }>();
+  /** The links that have notes and no message under way. */
+  readonly sendable = new Set<Link>();
+  /** The messages under way. */
+  readonly inFlight = { count: 0, bytes: 0 };
+  /** The number of calls without an answer, by the agent that works on them. */
+  readonly callsAt = new Map<string, number>();
+  /** The runs with new records. The agent clears this. */
+  readonly changed = new Set<Run>();
+  readonly #finishedBytesMax: number;
+  /** From the one that ended first. */
+  readonly #finished = new Set<Run>();
+  #finishedBytes = 0;
+  #unfinishedBytes = 0;
+  #dues = new TimeHeap<Due>();
+  #dueCount = 0;
+  #dueSizeMax = 1_000;
+  #serial = 0;
+  /** Cursors that an unwritten one replaces. */
+  #replaced: { serial: number; bytes: number }[] = [];
+  #restoring: Map<number, Run> | undefined = new Map();
+
+  constructor({ agent, type, nowMs, limits }: JournalInit) {
+    this.agent = agent;
+    this.type = type;
+    this.nowMs = nowMs;
+    this.log = new RecordLog(limits);
+    this.#finishedBytesMax = limits?.finishedBytesMax ?? flowLimits.finishedBytesMax;
+  }
+
+  get unfinishedBytes(): number {
+    return this.#unfinishedBytes;
+  }
+
+  // ---- records ----
+
+  restore(stored: Uint8Array): void {
+    this.log.restore(stored, (serial, record, bytes) => this.#restoreRecord(serial, record, bytes));
+  }
+
+  #restoreRecord(serial: number, record: JournalRecord, bytes: number): void {
+    this.#serial = Math.max(this.#serial, serial);
+    if (record.t === 'cursor') return this.#setCursor(serial, record, bytes);
+    if (record.t === 'started') this.#restoring?.set(serial, this.#add(serial, record));
+    const run = this.#restoring?.get(serial);
+    // Cleaning has removed the beginning of the run.
+    if (run === undefined) this.log.forget(serial, bytes);
+    else this.#apply(run, record, bytes);
+  }
+
+  endRestore(): void {
+    this.log.endRestore();
+    this.#restoring = undefined;
+  }
+
+  startRun(start: RunStart): Run {
+    const record = { t: 'started', atMs: this.nowMs(), ...start } as const;
+    const run = this.#add(++this.#serial, record);
+    this.write(run, record);
+    return run;
+  }
+
+  write(run: Run, record: RunRecord): void {
+    this.#apply(run, record, this.log.append(run.serial, record));
+  }
+
+  writeCursor(cursor: Omit<CursorRecord, 't'>): void {
+    const record = { t: 'cursor', ...cursor } as const;
+    const serial = ++this.#serial;
+    this.#setCursor(serial, record, this.log.append(serial, record));
+  }
+
+  #setCursor(serial: number, record: CursorRecord, bytes: number): void {
+    const before = this.cursors.get(record.flow);
+    if (before !== undefined) this.#replaced.push(before);
+    this.cursors.set(record.flow, { ...record, serial, bytes });
+  }
+
+  #add(serial: number, record: Extract<RunRecord, { t: 'started' }>): Run {
+    // A restore also finds forgotten runs that are not cleaned yet.
+    const earlier = this.runs.get(record.id);
+    if (earlier !== undefined) this.#forget(earlier);
+    const run = new Run(serial, this.agent, record);
+    this.runs.set(run.id, run);
+    return run;
+  }
+
+  #apply(run: Run, record: RunRecord, bytes: number): void {
+    if (record.t === 'delivered') this.#countInFlight(run.link(record.link), -1);
+    this.#countBytes(run, -1);
+    run.apply(record);
+    run.bytes += bytes;
+    this.#countBytes(run, 1);
+    this.#index(run, record);
+    this.changed.add(run);
+  }
+
+  #index(run: Run, record: RunRecord): void {
+    switch (record.t) {
+      case 'opened': {
+        const operation = run.operation(record.key);
+        if (record.approval !== undefined) this.approvals.set(record.approval.code, { run, operation });
+        this.#countCall(operation, 1);
+        return this.#plan(run, operation);
+      }
+      case 'threw':
+        return this.#plan(run, run.operation(record.key));
+      case 'closed':
+        return run.end === undefined ? this.#countCall(run.operation(record.key), -1) : undefined;
+      case 'ended':
+        this.#finished.add(run);
+        for (const operation of run.open()) this.#countCall(operation, -1);
+        return;
+      case 'retried':
+        this.#finished.delete(run);
+        for (const operation of run.open()) this.#countCall(operation, 1);
+        for (const operation of run.open()) this.#plan(run, operation);
+        return;
+      case 'sent':
+        this.sendable.delete(run.link(record.link));
+        return this.#countInFlight(run.link(record.link), 1);
+      case 'noted':
+      case 'delivered':
+        return this.#offer(run.link(record.link));
+    }
+  }
+
+  #offer(link: Link): void {
+    if (link.inFlight === undefined && link.notes.length > 0) this.sendable.add(link);
+    else this.sendable.delete(link);
+  }
+
+  #countBytes(run: Run, sign: 1 | -1): void {
+    if (run.end === undefined) this.#unfinishedBytes += sign * run.bytes;
+    else this.#finishedBytes += sign * run.bytes;
+  }
+
+  #countInFlight({ inFlight }: Link, sign: 1 | -1): void {
+    this.inFlight.count += sign;
+    this.inFlight.bytes += sign * (inFlight?.bytes ?? 0);
+  }
+
+  #countCall({ child }: Operation, sign: 1 | -1): void {
+    if (child === undefined) return;
+    const count = (this.callsAt.get(child.agent) ?? 0) + sign;
+    if (count > 0) this.callsAt.set(child.agent, count);
+    else this.callsAt.delete(child.agent);
+  }
+
+  // ---- time ----
+
+  #plan(run: Run, { key, dueMs }: Operation): void {
+    if (dueMs !== undefined) this.#push({ atMs: dueMs, run: run.id, key });
+  }
+
+  /** Keeps a link from sending for a while. A restore ends the pause. */
+  pause(link: Link, forMs: number): void {
+    this.sendable.delete(link);
+    this.#push({ atMs: this.nowMs() + forMs, run: link.run.id, key: link.name, isLink: true });
+  }
+
+  /** An operation that closes early leaves its entry behind, so the heap is weeded whenever it has doubled. */
+  #push(due: Omit<Due, 'sequence'>): void {
+    this.#dues.push({ ...due, sequence: ++this.#dueCount });
+    if (this.#dues.size < this.#dueSizeMax) return;
+    const all = this.#dues;
+    this.#dues = new TimeHeap();
+    for (let one = all.pop(); one !== undefined; one = all.pop()) if (this.#stands(one)) this.#dues.push(one);
+    this.#dueSizeMax = 1_000 + 2 * this.#dues.size;
+  }
+
+  #stands({ atMs, run: id, key, isLink }: Due): boolean {
+    const run = this.runs.get(id);
+    if (isLink || run === undefined) return run?.links.has(key) === true;
+    const operation = run.operations.get(key);
+    return run.end === undefined && operation?.dueMs === atMs && operation.closed === undefined;
+  }
+
+  #nextDue(): Due | undefined {
+    for (let due = this.#dues.peek(); due !== undefined && !this.#stands(due); due = this.#dues.peek())
+      this.#dues.pop();
+    return this.#dues.peek();
+  }
+
+  /** When an operation is due next, or a finished run expires. */
+  nextDueMs(): number {
+    const [oldest] = this.#finished;
+    const expiresMs = (oldest?.end?.atMs ?? Number.POSITIVE_INFINITY) + flowLimits.finishedKeptMs;
+    // An expired run that is still here waits for its notes to be delivered.
+    const forgetMs = expiresMs > this.nowMs() ? expiresMs : Number.POSITIVE_INFINITY;
+    return Math.min(this.#nextDue()?.atMs ?? Number.POSITIVE_INFINITY, forgetMs);
+  }
+
+  /** The next operation whose time has come. Links whose pause is over may send again. */
+  takeDue(): { run: Run; operation: Operation } | undefined {
+    for (let due = this.#nextDue(); due !== undefined && due.atMs <= this.nowMs(); due = this.#nextDue()) {
+      this.#dues.pop();
+      const run = this.runs.get(due.run) as Run;
+      if (!due.isLink) return { run, operation: run.operation(due.key) };
+      this.#offer(run.link(due.key));
+    }
+    return undefined;
+  }
+
+  // ---- forgetting ----
+
+  /** Forgets the finished runs that are too old or too many. Call it only when all records are written. */
+  forgetOld(): void {
+    for (const { serial, bytes } of this.#replaced.splice(0)) this.log.forget(serial, bytes);
+    const keptFromMs = this.nowMs() - flowLimits.finishedKeptMs;
+    for (const run of this.#finished) {
+      if (this.#finishedBytes <= this.#finishedBytesMax && (run.end?.atMs ?? 0) > keptFromMs) return;
+      if (run.links.values().every(({ notes }) => notes.length === 0)) this.#forget(run);
+    }
+  }
+
+  #forget(run: Run): void {
+    this.runs.delete(run.id);
+    this.#finished.delete(run);
+    this.#countBytes(run, -1);
+    for (const { approval } of run.operations.values()) if (approval) this.approvals.delete(approval.code);
+    this.log.forget(run.serial, run.bytes);
+  }
+}

@@ -1,0 +1,219 @@
+import { textHash } from '../../core/primitives/text-hash.ts';
+import type { Failure, OperationSpec, Outcome } from '../model/executor-protocol.ts';
+import { flowLimits } from '../model/limits.ts';
+import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
+import type { Usage } from '../model/usage.ts';
+import type { Value } from '../model/value.ts';
+import type { StreamEvent } from '../model/views.ts';
+import { askPermit, passPermits, permitOf, releasePermit, releasePermits, spentText, tellParent } from './budget.ts';
+import type { Journal } from './journal.ts';
+import type { Child, Opening, RunEnd } from './records.ts';
+import { isStep, type Operation, type Run, streamOf } from './run.ts';
+
+/** The decisions about a run, from its first operation to its end. */
+
+/** The flow that a call means, and the agent that is to run it. */
+export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: RunSettings };
+
+const budgetExceeded = 'BudgetExceeded';
+/** The most operations that one step of the agent closes because their time has come. */
+const dueMax = 1_000;
+
+/** 64 bits, as letters and digits. */
+export const codeOf = (text: string): string =>
+  [text, `${text.length} ${text}.`].map((part) => textHash(part).toString(36).padStart(7, '0')).join('');
+
+const codeIn = (run: Run, key: string): string => codeOf(`${run.agent} ${run.id} ${run.start.atMs} ${key}`);
+
+function write(journal: Journal, run: Run, opening: Opening): Operation {
+  journal.write(run, { t: 'opened', atMs: journal.nowMs(), ...opening });
+  return run.operation(opening.key);
+}
+
+/** `calleeOf` returns the reason if there is no such flow. */
+export function openOperation(
+  journal: Journal,
+  run: Run,
+  key: string,
+  spec: OperationSpec<Value>,
+  calleeOf: (call: Extract<OperationSpec<Value>, { kind: 'call' }>) => Callee | Failure,
+): void {
+  if (endIfTooLarge(journal, run)) return;
+  const { kind, name } = spec;
+  const timeoutMs = 'timeoutMs' in spec ? spec.timeoutMs : undefined;
+  const dueMs =
+    timeoutMs === undefined ? (spec.kind === 'sleep' ? spec.untilMs : undefined) : journal.nowMs() + timeoutMs;
+  const opening = { key, kind, name, ...(dueMs !== undefined && { dueMs }) };
+  if (spec.kind === 'call') openCall(journal, run, opening, spec.input, calleeOf(spec));
+  else if (spec.kind === 'approval')
+    write(journal, run, { ...opening, approval: { code: codeIn(run, key), details: spec.details } });
+  else write(journal, run, { ...opening, ...(isStep(spec) && !run.isBudgeted && { isBegun: true }) });
+  if (kind === 'event') takeSignal(journal, run, name);
+}
+
+function openCall(journal: Journal, run: Run, opening: Opening, input: Value, callee: Callee | Failure): void {
+  if ('message' in callee) return closeOperation(journal, run, write(journal, run, opening), { error: callee });
+  const { key } = opening;
+  const { agent, type, created, flow, code, settings } = callee;
+  const root = run.start.parent === undefined ? run.id.slice(0, 100) : run.id.slice(0, run.id.lastIndexOf('.'));
+  const id = `${root}.${codeIn(run, key)}`;
+  write(journal, run, { ...opening, child: { agent, run: id, type, created } });
+  const parent = { agent: run.agent, run: run.id, key, isBudgeted: run.isBudgeted };
+  const { traceparent } = run.start;
+  const start = { id, flow, code, input, parent, ...settingsOf(settings), ...(traceparent && { traceparent }) };
+  journal.write(run, { t: 'noted', link: key, note: { kind: 'start', start } });
+}
+
+/** Ends a run that has reached a limit of the journal, since the agent's state has one. */
+export function endIfTooLarge(journal: Journal, run: Run): boolean {
+  const { operationsMax, runBytesMax, unfinishedBytesHardMax } = flowLimits;
+  let message: string | undefined;
+  if (run.operations.size >= operationsMax)
+    message = `A run has at most ${operationsMax} operations. Split it with run.call.`;
+  else if (run.bytes > runBytesMax)
+    message = `The journal of a run has at most ${runBytesMax} bytes. Split it with run.call.`;
+  else if (journal.unfinishedBytes > unfinishedBytesHardMax) {
+    message = `The unfinished runs of ${run.agent} take more than ${unfinishedBytesHardMax} bytes. Deploy more agents, and retry the run.`;
+  }
+  if (message !== undefined) failRun(journal, run, { name: 'LimitExceeded', message });
+  return message !== undefined;
+}
+
+export function closeOperation(journal: Journal, run: Run, operation: Operation, outcome: Outcome<Value>): void {
+  if (operation.closed !== undefined) return;
+  journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
+  if (isStep(operation)) releasePermit(journal, run, permitOf(run, operation), operation.usage);
+  else if (operation.child !== undefined) releasePermits(journal, run, operation.key);
+  reviewBudget(journal, run);
+}
+
+/** An executor waits to begin a step. */
+export function requestStep(journal: Journal, run: Run, step: Operation): void {
+  if (!run.isBudgeted) return;
+  askPermit(journal, run, permitOf(run, step));
+  reviewBudget(journal, run);
+}
+
+export function beginTry(journal: Journal, run: Run, step: Operation): void {
+  const isRestart = step.hasPieces === true;
+  journal.write(run, { t: 'tried', key: step.key });
+  if (isRestart) tellParent(journal, run, { kind: 'stream', event: { type: 'restarted', ...streamOf(run, step) } });
+}
+
+export function addPiece(journal: Journal, run: Run, step: Operation, text: string): void {
+  if (endIfTooLarge(journal, run)) return;
+  journal.write(run, { t: 'piece', key: step.key, text });
+  tellParent(journal, run, { kind: 'stream', event: { type: 'piece', ...streamOf(run, step), text } });
+}
+
+export function addStreamEvent(journal: Journal, run: Run, event: StreamEvent): void {
+  if (run.end !== undefined || endIfTooLarge(journal, run)) return;
+  journal.write(run, { t: 'streamed', event });
+  tellParent(journal, run, { kind: 'stream', event });
+}
+
+export function keepAnswer(
+  journal: Journal,
+  run: Run,
+  kept: { key: string; request: string; answer: Value; usage: Usage },
+): void {
+  journal.write(run, { t: 'answered', ...kept });
+  tellParent(journal, run, { kind: 'usage', usage: kept.usage });
+  reviewBudget(journal, run);
+  endIfTooLarge(journal, run);
+}
+
+/** Gives the oldest event of this name to the oldest operation that waits for one. */
+export function takeSignal(journal: Journal, run: Run, name: string): void {
+  const [signal, sent] = run.signals?.entries().find(([, each]) => each?.name === name) ?? [];
+  if (signal === undefined || sent === undefined) return;
+  const waiting = run.open().find((operation) => operation.kind === 'event' && operation.name === name);
+  if (waiting === undefined) return;
+  journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: waiting.key, signal, value: sent.value });
+}
+
+export interface ApprovalAnswer {
+  approved: boolean;
+  /** Null after the timeout. */
+  by: string | null;
+  comment?: string;
+}
+
+export function answerApproval(journal: Journal, run: Run, approval: Operation, answer: ApprovalAnswer): void {
+  if (approval.approval?.isForBudget && answer.approved) journal.write(run, { t: 'raised' });
+  else if (approval.approval?.isForBudget) {
+    const message = `The run has used ${spentText(run)}, and ${answer.by} has refused more.`;
+    failRun(journal, run, { name: budgetExceeded, message });
+  }
+  closeOperation(journal, run, approval, { value: JSON.stringify(answer) });
+}
+
+/** Passes on permits. If a step waits and the budget is spent, the run asks a person or fails. */
+export function reviewBudget(journal: Journal, run: Run): void {
+  if (run.end !== undefined || !run.permits?.size || !passPermits(journal, run)) return;
+  const used = `The run has used ${spentText(run)}.`;
+  if (run.start.budget?.onLimit !== 'ask') {
+    return failRun(journal, run, { name: budgetExceeded, message: `${used} A retry allows as much again.` });
+  }
+  if (run.open().some(({ approval }) => approval?.isForBudget)) return;
+  const key = `budget:${run.operations.size}`;
+  const approval = {
+    code: codeIn(run, key),
+    details: JSON.stringify({ usage: run.usage }),
+    isForBudget: true,
+  } as const;
+  write(journal, run, { key, kind: 'approval', name: `${used} Allow as much again?`, approval });
+}
+
+/** Ends the sleeps, waits and pauses whose time has come. */
+export function fireDue(journal: Journal): void {
+  for (let count = 0; count < dueMax; count++) {
+    const due = journal.takeDue();
+    if (due === undefined) return;
+    const { run, operation } = due;
+    if (isStep(operation)) journal.write(run, { t: 'woke', key: operation.key });
+    else if (operation.kind === 'approval') answerApproval(journal, run, operation, { approved: false, by: null });
+    else if (operation.kind === 'sleep') closeOperation(journal, run, operation, { value: '' });
+    else {
+      const error = { name: 'TimeoutError', message: `The event "${operation.name}" did not come in time.` };
+      closeOperation(journal, run, operation, { error });
+    }
+  }
+}
+
+/** The runs that this one called and still waits for are cancelled. */
+export function endRun(journal: Journal, run: Run, end: RunEnd): void {
+  if (run.end !== undefined) return;
+  journal.write(run, { t: 'ended', atMs: journal.nowMs(), ...end });
+  const reason = `The run that called it has ${end.status === 'cancelled' ? 'been cancelled' : 'ended'}.`;
+  for (const { key, child } of run.open()) {
+    if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'cancel', reason } });
+  }
+  releasePermits(journal, run);
+  const outcome = end.error === undefined ? { value: end.value } : { error: end.error };
+  tellParent(journal, run, { kind: 'end', round: run.round, ...outcome });
+}
+
+export const failRun = (journal: Journal, run: Run, error: Failure): void =>
+  endRun(journal, run, { status: 'failed', error });
+
+export const cancelRun = (journal: Journal, run: Run, message: string): void =>
+  endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
+
+/**
+ * Lets a run that failed or was cancelled go on. The operation whose failure ended it is opened again, unless the
+ * function has done something about that failure: a replay has to take the same way.
+ */
+export function retryRun(journal: Journal, run: Run): void {
+  const { cause = '', error } = run.end ?? {};
+  const failed = run.operations.get(cause);
+  const isLast = failed?.closed?.error !== undefined && failed.closed.operations === run.operations.size;
+  // A call that found no flow has no run to retry, so only a new run of the caller can make it.
+  const isReopened = isLast && (failed.kind !== 'call' || failed.child !== undefined);
+  if (error?.name === budgetExceeded && failed === undefined) journal.write(run, { t: 'raised' });
+  journal.write(run, { t: 'retried', atMs: journal.nowMs(), ...(isReopened && { reopened: cause }) });
+  for (const { key, kind, name, child } of run.open()) {
+    if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'retry', round: run.retries } });
+    if (kind === 'event') takeSignal(journal, run, name);
+  }
+}

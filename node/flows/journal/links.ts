@@ -1,0 +1,158 @@
+import { isObject } from '../../core/primitives/plain-json.ts';
+import type { Sending } from '../../core/tasks/agent-outputs.ts';
+import { flowLimits } from '../model/limits.ts';
+import { bytesOf } from '../model/value.ts';
+import { askPermit, grantPermit, releasePermit, tellParent } from './budget.ts';
+import type { Journal } from './journal.ts';
+import { addStreamEvent, cancelRun, closeOperation, retryRun, reviewBudget } from './lifecycle.ts';
+import { type Note, toParent } from './records.ts';
+import type { Link, Run } from './run.ts';
+
+/**
+ * Notes between a run and one that it called travel as messages between their agents. A message is given up after ten
+ * minutes, and a call may take days, so each link numbers its notes and sends them until they are answered.
+ */
+
+/** The task of a message. `link`: the receiver's name for it; `first`: the number of the first note. */
+interface Envelope {
+  'conclave.notes': { from: string; run: string; link: string; first: number; notes: Note[] };
+}
+
+/** `gone`: the agent does not have the run. `full`: it has no room for the run now. */
+export type Receipt = 'heard' | 'gone' | 'full';
+
+/** The task that brings the answer to a message. `busy`: the number of runs that the receiver has to execute. */
+export type Reply = { reply: { run: string; link: string } } & (
+  | { ok: true; result: { receipt: Receipt; busy: number } }
+  | { ok: false; error: { code: string } }
+);
+
+/** All messages under way fit into the half of an agent's mailbox that the tasks of clients may fill. */
+const inFlightMax = 48;
+const inFlightBytesMax = 192 * 1024;
+const messageBytesMax = 48 * 1024;
+const pauseMs = 1_000;
+
+export const isEnvelope = (task: unknown): task is Envelope => isObject(task) && 'conclave.notes' in task;
+
+/** The other end of a link. */
+export function peerOf({ run, name }: Link): { agent: string; run: string; link: string } | undefined {
+  const { parent } = run.start;
+  if (name === toParent) return parent && { agent: parent.agent, run: parent.run, link: parent.key };
+  const child = run.operations.get(name)?.child;
+  return child && { agent: child.agent, run: child.run, link: toParent };
+}
+
+/** The messages for the agent's next step. */
+export function takeMessages(journal: Journal): Sending[] {
+  const messages: Sending[] = [];
+  for (const link of journal.sendable) {
+    const peer = peerOf(link);
+    const { notes, bytes } = nextNotes(link);
+    const { inFlight } = journal;
+    if (inFlight.count >= inFlightMax || (inFlight.count > 0 && inFlight.bytes + bytes > inFlightBytesMax)) break;
+    if (peer === undefined) continue;
+    const { run, name, delivered: first } = link;
+    journal.write(run, { t: 'sent', link: name, count: notes.length, bytes });
+    const task: Envelope = { 'conclave.notes': { from: run.id, run: peer.run, link: peer.link, first, notes } };
+    messages.push({ to: peer.agent, task, key: `${run.serial}:${name}`, reply: { run: run.id, link: name } });
+  }
+  return messages;
+}
+
+function nextNotes(link: Link): { notes: Note[]; bytes: number } {
+  const notes: Note[] = [];
+  let bytes = 0;
+  for (const note of link.notes) {
+    const more = bytesOf(note);
+    if (notes.length > 0 && bytes + more > messageBytesMax) break;
+    notes.push(note);
+    bytes += more;
+  }
+  return { notes, bytes };
+}
+
+/** Returns the link that the answer is for. */
+export function onReply(journal: Journal, answer: Reply): Link | undefined {
+  const run = journal.runs.get(answer.reply.run);
+  const link = run?.links.get(answer.reply.link);
+  if (run === undefined || link?.inFlight === undefined) return undefined;
+  const receipt = answer.ok ? answer.result.receipt : answer.error.code === 'agentUnknown' ? 'gone' : undefined;
+  const count = receipt === 'heard' ? link.inFlight.count : receipt === 'gone' ? link.notes.length : 0;
+  journal.write(run, { t: 'delivered', link: link.name, count });
+  if (count === 0) journal.pause(link, pauseMs);
+  if (receipt !== 'gone' || run.end !== undefined) return link;
+  if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
+  else {
+    const message = `The agent ${peerOf(link)?.agent} no longer has the run that was called.`;
+    closeOperation(journal, run, run.operation(link.name), { error: { name: 'RunLost', message } });
+  }
+  return link;
+}
+
+export function receive(journal: Journal, envelope: Envelope): Receipt {
+  const { from, run: id, link: name, first, notes } = envelope['conclave.notes'];
+  let run = journal.runs.get(id);
+  const [opening] = notes;
+  if (run === undefined && opening?.kind === 'start') {
+    if (journal.unfinishedBytes > flowLimits.unfinishedBytesMax) return 'full';
+    run = journal.startRun(opening.start);
+  }
+  const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
+  // A user may have given the id of a forgotten run to a new one.
+  if (run === undefined || peer?.run !== from) return 'gone';
+  const { heard } = run.link(name);
+  // Only a restore of one of the two agents leaves a gap.
+  if (first > heard) return 'gone';
+  const news = notes.slice(heard - first);
+  if (news.length > 0) journal.write(run, { t: 'heard', link: name, count: news.length });
+  for (const note of news) hear(journal, run, name, note);
+  reviewBudget(journal, run);
+  return 'heard';
+}
+
+function hear(journal: Journal, run: Run, link: string, note: Note): void {
+  switch (note.kind) {
+    case 'start':
+    case 'ping':
+      return;
+    case 'cancel':
+      return cancelRun(journal, run, note.reason);
+    case 'retry':
+      journal.write(run, { t: 'round', round: note.round });
+      return run.end?.error === undefined ? undefined : retryRun(journal, run);
+    case 'grant':
+      return grantPermit(journal, run, note.permit);
+    case 'stream':
+      return addStreamEvent(journal, run, note.event);
+    case 'usage':
+      journal.write(run, { t: 'used', key: link, usage: note.usage });
+      return tellParent(journal, run, note);
+    case 'permit':
+      return askPermit(journal, run, note.permit, link);
+    case 'release':
+      return releasePermit(journal, run, note.permit, note.cost);
+    case 'end':
+      return onChildEnded(journal, run, link, note);
+  }
+}
+
+/** A failure does not count if this run has ended or was retried since the call: the child is then retried as well. */
+function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Note, { kind: 'end' }>): void {
+  const call = run.operation(link);
+  if (end.error === undefined) closeOperation(journal, run, call, { value: end.value });
+  else if (run.end === undefined && end.round >= call.round) closeOperation(journal, run, call, { error: end.error });
+}
+
+/** Asks after the runs that were called at agents which seem to be deleted: such a run would never answer. */
+export function pingLostCalls(journal: Journal, exists: (agent: string, created: number) => boolean): void {
+  for (const run of journal.runs.values()) {
+    if (run.end !== undefined) continue;
+    for (const { name, notes } of run.links.values()) {
+      const { child, closed } = run.operations.get(name) ?? {};
+      if (child === undefined || closed !== undefined || notes.length > 0 || exists(child.agent, child.created))
+        continue;
+      journal.write(run, { t: 'noted', link: name, note: { kind: 'ping' } });
+    }
+  }
+}

@@ -1,0 +1,107 @@
+import type { Failure, OperationKind, Outcome } from '../model/executor-protocol.ts';
+import type { Code, RunSettings } from '../model/manifest.ts';
+import type { Usage } from '../model/usage.ts';
+import type { Value } from '../model/value.ts';
+import type { EndStatus, RunAddress, StreamEvent } from '../model/views.ts';
+
+/**
+ * What a journal stores, and what journals send each other. Both are formats: later versions have to read them. A record
+ * states a decision, so applying it decides nothing, and a later version can decide otherwise without a migration.
+ */
+
+export interface RunStart extends RunSettings {
+  id: string;
+  flow: string;
+  code: Code;
+  input: Value;
+  by?: string;
+  labels?: Record<string, string>;
+  traceparent?: string;
+  /** `key`: the parent's call. `isBudgeted`: the parent or one above it has a budget. */
+  parent?: RunAddress & { key: string; isBudgeted: boolean };
+}
+
+/** `created`: the log index of the agent's creation. */
+export interface Child extends RunAddress {
+  type: string;
+  created: number;
+}
+
+export type RunEnd = { status: EndStatus; cause?: string } & Outcome<Value>;
+
+/** What a run tells the run that called it, or one that it called. */
+export type Note =
+  | { kind: 'start'; start: RunStart }
+  | { kind: 'cancel'; reason: string }
+  /** An operator has retried the parent. `round` tells the ends before that from the next one. */
+  | { kind: 'retry'; round: number }
+  | { kind: 'grant'; permit: string }
+  /** Finds out whether the child still exists. */
+  | { kind: 'ping' }
+  | { kind: 'stream'; event: StreamEvent }
+  | { kind: 'usage'; usage: Usage }
+  | { kind: 'permit'; permit: string }
+  | { kind: 'release'; permit: string; cost: Usage }
+  | ({ kind: 'end'; round: number } & Outcome<Value>);
+
+/** The name of a run's link to its parent. A link to a child has the key of the call as its name. */
+export const toParent = 'parent';
+
+export interface Opening {
+  key: string;
+  kind: OperationKind;
+  name: string;
+  dueMs?: number;
+  /** The first try of a step has begun already. */
+  isBegun?: true;
+  child?: Child;
+  approval?: { code: string; details: Value; isForBudget?: true };
+}
+
+/** `asked`: the permit waits for this run's budget; `held`: for that of a run above it. */
+export type PermitState = 'asked' | 'held' | 'granted';
+
+export type RunRecord =
+  | ({ t: 'started'; atMs: number } & RunStart)
+  | ({ t: 'opened'; atMs: number } & Opening)
+  | { t: 'tried'; key: string }
+  | { t: 'piece'; key: string; text: string }
+  /** An event of a stream below this run. */
+  | { t: 'streamed'; event: StreamEvent }
+  | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }
+  /** The pause of a step between two tries is over. */
+  | { t: 'woke'; key: string }
+  /** `signal`: the id of the event that the operation has taken. */
+  | ({ t: 'closed'; atMs: number; key: string; signal?: string } & Outcome<Value>)
+  | { t: 'answered'; key: string; request: string; answer: Value; usage: Usage }
+  /** A run below this one has called a model. */
+  | { t: 'used'; key: string; usage: Usage }
+  | { t: 'signalled'; name: string; id: string; value: Value }
+  /** `link`: the call through which the permit was asked for; missing for a step of this run. */
+  | { t: 'permit'; permit: string; state: PermitState; link?: string }
+  | { t: 'released'; permit: string; cost: Usage }
+  /** The run may spend its budget once more. */
+  | { t: 'raised' }
+  /** The function waits and no executor has it. */
+  | { t: 'suspended' }
+  | { t: 'crashed' }
+  | ({ t: 'ended'; atMs: number } & RunEnd)
+  /** `reopened`: the failed operation, which is tried again. */
+  | { t: 'retried'; atMs: number; reopened?: string }
+  | { t: 'round'; round: number }
+  | { t: 'noted'; link: string; note: Note }
+  /** The first `count` notes of the link are in a message. */
+  | { t: 'sent'; link: string; count: number; bytes: number }
+  /** The message has its answer. `count` notes need not be sent again. */
+  | { t: 'delivered'; link: string; count: number }
+  | { t: 'heard'; link: string; count: number };
+
+/** Every time of a flow's schedule up to `throughMs` has fired or was skipped. `schedule` names expression and zone. */
+export interface CursorRecord {
+  t: 'cursor';
+  flow: string;
+  schedule: string;
+  throughMs: number;
+}
+
+export type JournalRecord = RunRecord | CursorRecord;

@@ -1,0 +1,227 @@
+import type { Failure, Outcome } from '../model/executor-protocol.ts';
+import { approvalIdOf } from '../model/requests.ts';
+import { noUsage, sumOf, type Usage } from '../model/usage.ts';
+import type { Value } from '../model/value.ts';
+import type { RunEvent } from '../model/views.ts';
+import type { Note, Opening, PermitState, RunEnd, RunRecord, RunStart } from './records.ts';
+
+type RecordOf<T extends RunRecord['t']> = Extract<RunRecord, { t: T }>;
+
+/** Something that a run has asked for. */
+export interface Operation extends Omit<Opening, 'dueMs'> {
+  atMs: number;
+  dueMs?: number | undefined;
+  tries: number;
+  /** The failed tries that count against the retries of a step, and the last failure. */
+  failures: number;
+  lastFailure?: Failure;
+  /** Of a call: the run's `retries` when the child was last retried. */
+  round: number;
+  /** How often an operator's retry has opened it again after a failure. */
+  reopenings: number;
+  hasPieces?: boolean;
+  usage: Usage;
+  /** The answers of models, by request. */
+  answers?: Map<string, Value> | undefined;
+  /** `operations`: how many the run had by then. */
+  closed?: ({ atMs: number; operations: number } & Outcome<Value>) | undefined;
+}
+
+/** The notes between two runs, in one run. Notes are numbered from 0 in each direction, so each takes effect once. */
+export interface Link {
+  run: Run;
+  name: string;
+  /** The notes behind the `delivered` ones. */
+  notes: Note[];
+  delivered: number;
+  inFlight: { count: number; bytes: number } | undefined;
+  heard: number;
+}
+
+export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
+
+/** The state of one run: what its records add up to. */
+export class Run {
+  /** Names the run in the lines of the journal. */
+  readonly serial: number;
+  readonly agent: string;
+  readonly start: RunStart & { atMs: number };
+  readonly operations = new Map<string, Operation>();
+  /** The closed operations of the function, in the order in which a replay has to learn of them. */
+  outcomes: Operation[] = [];
+  readonly events: RunEvent[];
+  readonly links = new Map<string, Link>();
+  /** Events that were sent to the run, by id; `undefined` once an operation has taken one. */
+  signals: Map<string, { name: string; value: Value } | undefined> | undefined;
+  permits: Map<string, { state: PermitState; link: string | undefined }> | undefined;
+  usage = noUsage;
+  /** The highest cost of one step so far, here or below. */
+  largestCost = noUsage;
+  /** How many times the run may spend its budget. */
+  allowance = 1;
+  isSuspended = false;
+  /** Executors that crashed with this run since it last made progress. */
+  crashes = 0;
+  retries = 0;
+  /** The parent's `retries`, as far as it has told. */
+  round = 0;
+  end: (RunEnd & { atMs: number }) | undefined;
+  /** The size of its records. */
+  bytes = 0;
+
+  constructor(serial: number, agent: string, start: RecordOf<'started'>) {
+    this.serial = serial;
+    this.agent = agent;
+    this.start = start;
+    this.events = [{ type: 'started', atMs: start.atMs }];
+  }
+
+  get id(): string {
+    return this.start.id;
+  }
+
+  get isBudgeted(): boolean {
+    return this.start.budget !== undefined || this.start.parent?.isBudgeted === true;
+  }
+
+  /** Whether the function has something to do. */
+  get isRunnable(): boolean {
+    return this.end === undefined && !this.isSuspended;
+  }
+
+  /** The operations that are not closed. */
+  open(): Operation[] {
+    return [...this.operations.values()].filter(({ closed }) => closed === undefined);
+  }
+
+  link(name: string): Link {
+    let link = this.links.get(name);
+    if (link === undefined) {
+      link = { run: this, name, notes: [], delivered: 0, inFlight: undefined, heard: 0 };
+      this.links.set(name, link);
+    }
+    return link;
+  }
+
+  /** Throws if the journal has no such operation, which only damage can cause. */
+  operation(key: string): Operation {
+    const operation = this.operations.get(key);
+    if (operation === undefined) throw new Error(`the journal of run ${this.id} has no operation ${key}`);
+    return operation;
+  }
+
+  apply(record: RunRecord): void {
+    (appliers[record.t] as (run: Run, record: RunRecord) => void)(this, record);
+  }
+}
+
+export const streamOf = (run: Run, { key, name }: Operation) => ({ stream: `${run.id}/${key}`, name });
+
+function use(run: Run, operation: Operation, usage: Usage): void {
+  operation.usage = sumOf(operation.usage, usage);
+  run.usage = sumOf(run.usage, usage);
+}
+
+const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void } = {
+  started: () => {},
+  opened(run, { t: _, ...opening }) {
+    const { atMs, key, kind, name, approval, isBegun } = opening;
+    run.operations.set(key, {
+      ...opening,
+      tries: isBegun ? 1 : 0,
+      failures: 0,
+      round: 0,
+      reopenings: 0,
+      usage: noUsage,
+    });
+    const id = approval && { approval: approvalIdOf(run.agent, approval.code) };
+    run.events.push({ type: 'opened', atMs, key, kind, name, ...id });
+  },
+  tried(run, { key }) {
+    const step = run.operation(key);
+    step.tries += 1;
+    if (step.hasPieces) run.events.push({ type: 'restarted', ...streamOf(run, step) });
+    step.hasPieces = false;
+  },
+  piece(run, { key, text }) {
+    const step = run.operation(key);
+    step.hasPieces = true;
+    run.events.push({ type: 'piece', ...streamOf(run, step), text });
+  },
+  streamed: (run, { event }) => void run.events.push(event),
+  threw(run, { key, error, dueMs, counts }) {
+    const step = run.operation(key);
+    step.lastFailure = error;
+    step.dueMs = dueMs;
+    if (counts) step.failures += 1;
+  },
+  woke(run, { key }) {
+    run.operation(key).dueMs = undefined;
+    run.isSuspended = false;
+  },
+  closed(run, { t: _, key, signal, ...outcome }) {
+    const operation = run.operation(key);
+    const { kind, name } = operation;
+    const { atMs, error } = outcome;
+    operation.closed = { ...outcome, operations: run.operations.size };
+    run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }) });
+    if (signal !== undefined) run.signals?.set(signal, undefined);
+    if (operation.approval?.isForBudget) return;
+    run.outcomes.push(operation);
+    run.isSuspended = false;
+    run.crashes = 0;
+  },
+  answered(run, { key, request, answer, usage }) {
+    const step = run.operation(key);
+    step.answers ??= new Map();
+    step.answers.set(request, answer);
+    use(run, step, usage);
+  },
+  used: (run, { key, usage }) => use(run, run.operation(key), usage),
+  signalled(run, { name, id, value }) {
+    run.signals ??= new Map();
+    run.signals.set(id, { name, value });
+  },
+  permit(run, { permit, state, link }) {
+    run.permits ??= new Map();
+    run.permits.set(permit, { state, link });
+    if (state === 'granted' && link === undefined) run.isSuspended = false;
+  },
+  released(run, { permit, cost }) {
+    run.permits?.delete(permit);
+    const { tokens, usd } = run.largestCost;
+    run.largestCost = { tokens: Math.max(tokens, cost.tokens), usd: Math.max(usd, cost.usd) };
+  },
+  raised: (run) => void (run.allowance += 1),
+  suspended: (run) => void (run.isSuspended = true),
+  crashed: (run) => void (run.crashes += 1),
+  ended(run, { t: _, ...end }) {
+    run.end = end;
+    run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
+  },
+  retried(run, { atMs, reopened }) {
+    run.end = undefined;
+    run.isSuspended = false;
+    run.crashes = 0;
+    run.retries += 1;
+    run.events.push({ type: 'retried', atMs });
+    if (reopened !== undefined) {
+      const operation = run.operation(reopened);
+      run.outcomes = run.outcomes.filter((other) => other !== operation);
+      operation.reopenings += 1;
+      // The same answers of the model would lead to the same failure.
+      Object.assign(operation, { closed: undefined, failures: 0, answers: undefined, dueMs: undefined });
+    }
+    for (const operation of run.open()) operation.round = run.retries;
+  },
+  round: (run, { round }) => void (run.round = round),
+  noted: (run, { link, note }) => void run.link(link).notes.push(note),
+  sent: (run, { link, count, bytes }) => void (run.link(link).inFlight = { count, bytes }),
+  delivered(run, { link: name, count }) {
+    const link = run.link(name);
+    link.notes.splice(0, count);
+    link.delivered += count;
+    link.inFlight = undefined;
+  },
+  heard: (run, { link, count }) => void (run.link(link).heard += count),
+};

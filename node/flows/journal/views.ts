@@ -1,0 +1,166 @@
+import { flowLimits } from '../model/limits.ts';
+import { type Answers, approvalIdOf, type Query, type RunFilter } from '../model/requests.ts';
+import { bytesOf } from '../model/value.ts';
+import {
+  type ApprovalView,
+  type EventPage,
+  type OperationView,
+  type RunDetail,
+  type RunStatus,
+  type RunSummary,
+  runStatuses,
+} from '../model/views.ts';
+import { limitOf } from './budget.ts';
+import type { Journal } from './journal.ts';
+import type { Operation, Run } from './run.ts';
+
+const blobsListedMax = 10_000;
+const blobInLine = /(?<!\\)"blob":"([^"]+)"/g;
+
+/** The first items, as many as fit into an answer. */
+function pageOf<T>(items: Iterable<T>, limit: number): T[] {
+  const page: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    bytes += bytesOf(item);
+    if (page.length >= limit || (page.length > 0 && bytes > flowLimits.pageBytesMax)) break;
+    page.push(item);
+  }
+  return page;
+}
+
+const isOlder = (a: { startedMs: number; id: string }, b: typeof a): boolean =>
+  a.startedMs < b.startedMs || (a.startedMs === b.startedMs && a.id < b.id);
+
+/** Answers the queries about a journal. */
+export class Views {
+  readonly #journal: Journal;
+  readonly #activityOf: (run: Run) => 'running' | 'waiting' | undefined;
+
+  /** `activityOf`: what the run does in its executor, if it is in one. */
+  constructor(journal: Journal, activityOf: (run: Run) => 'running' | 'waiting' | undefined) {
+    this.#journal = journal;
+    this.#activityOf = activityOf;
+  }
+
+  answer(query: Query): Answers[Query['kind']] {
+    if (query.kind === 'runs') return this.#runs(query.filter, Math.min(query.limit, flowLimits.listedMax));
+    if (query.kind === 'approvals') return pageOf(this.#approvals(), Math.min(query.limit, flowLimits.listedMax));
+    if (query.kind === 'counts') return this.#counts();
+    if (query.kind === 'blobs') return this.#blobs(query.after ?? '');
+    const run = this.#journal.runs.get(query.run);
+    if (run === undefined) return null;
+    if (query.kind === 'events') return this.#events(run, query.after);
+    return query.kind === 'run' ? this.detail(run) : this.summary(run);
+  }
+
+  summary(run: Run): RunSummary {
+    const { id, flow, atMs: startedMs, by, parent, labels } = run.start;
+    const { end, agent, usage } = run;
+    const current = end ? undefined : run.operations.values().find(({ closed }) => closed === undefined);
+    return {
+      id,
+      flow,
+      type: this.#journal.type,
+      agent,
+      status: this.#statusOf(run),
+      startedMs,
+      usage,
+      operations: run.operations.size,
+      ...(end && { endedMs: end.atMs }),
+      ...(end?.error && { error: end.error }),
+      ...(by !== undefined && { startedBy: by }),
+      ...(parent && { parent: { agent: parent.agent, run: parent.run } }),
+      ...(current && { current: { kind: current.kind, name: current.name } }),
+      ...(labels && { labels }),
+    };
+  }
+
+  detail(run: Run): RunDetail {
+    const { input, traceparent } = run.start;
+    const budget = limitOf(run);
+    const latest = [...run.operations.values()].reverse().values();
+    return {
+      ...this.summary(run),
+      input,
+      position: run.events.length,
+      steps: pageOf(
+        latest.map((operation) => operationView(run, operation)),
+        flowLimits.listedMax,
+      ).reverse(),
+      ...(run.end?.value !== undefined && { result: run.end.value }),
+      ...(budget && { budget }),
+      ...(traceparent && { traceparent }),
+    };
+  }
+
+  #statusOf(run: Run): RunStatus {
+    return run.end?.status ?? this.#activityOf(run) ?? (run.isRunnable ? 'queued' : 'waiting');
+  }
+
+  #events(run: Run, after: number): EventPage {
+    const events = pageOf(run.events.slice(after, after + flowLimits.listedMax), flowLimits.listedMax);
+    return { events, isOver: run.end !== undefined && after + events.length >= run.events.length };
+  }
+
+  #runs({ flow, statuses, isRoot, label, before }: RunFilter, limit: number): RunSummary[] {
+    const keyOf = ({ start }: Run) => ({ startedMs: start.atMs, id: start.id });
+    const passes = (run: Run): boolean =>
+      (flow === undefined || run.start.flow === flow) &&
+      (!isRoot || run.start.parent === undefined) &&
+      (label === undefined || run.start.labels?.[label[0]] === label[1]) &&
+      (before === undefined || isOlder(keyOf(run), before)) &&
+      (statuses === undefined || statuses.includes(this.#statusOf(run)));
+    const runs = [...this.#journal.runs.values()].filter(passes);
+    runs.sort((a, b) => b.start.atMs - a.start.atMs || (a.id < b.id ? 1 : -1));
+    return pageOf(
+      runs.values().map((run) => this.summary(run)),
+      limit,
+    );
+  }
+
+  *#approvals(): Iterable<ApprovalView> {
+    const { agent, type, approvals } = this.#journal;
+    for (const [code, { run, operation }] of approvals) {
+      const { name: question, atMs: askedMs, dueMs, approval, closed } = operation;
+      if (closed !== undefined || run.end !== undefined) continue;
+      const about = { id: approvalIdOf(agent, code), flow: run.start.flow, type, run: run.id };
+      yield { ...about, question, details: approval?.details ?? '', askedMs, ...(dueMs !== undefined && { dueMs }) };
+    }
+  }
+
+  #counts(): Answers['counts'] {
+    const counts = Object.fromEntries([...runStatuses, 'approvals'].map((key) => [key, 0])) as Answers['counts'];
+    for (const run of this.#journal.runs.values()) counts[this.#statusOf(run)] += 1;
+    for (const { run, operation } of this.#journal.approvals.values()) {
+      if (run.end === undefined && operation.closed === undefined) counts.approvals += 1;
+    }
+    return counts;
+  }
+
+  /** Reads the stored lines, since a restore brings back every run that they still have. */
+  #blobs(after: string): Answers['blobs'] {
+    const all = new Set<string>();
+    for (const line of this.#journal.log.linesWith('"blob":"')) {
+      for (const [, blob = ''] of line.matchAll(blobInLine)) if (blob > after) all.add(blob);
+    }
+    return { blobs: [...all].sort().slice(0, blobsListedMax), isLast: all.size <= blobsListedMax };
+  }
+}
+
+function operationView(run: Run, operation: Operation): OperationView {
+  const { key, kind, name, atMs: openedMs, dueMs, tries, usage, closed, child, approval } = operation;
+  const error = closed === undefined ? operation.lastFailure : closed.error;
+  return {
+    key,
+    kind,
+    name,
+    openedMs,
+    tries,
+    usage,
+    ...(closed ? { closedMs: closed.atMs } : dueMs !== undefined && { dueMs }),
+    ...(error && { error }),
+    ...(child && { child: { agent: child.agent, run: child.run, type: child.type } }),
+    ...(approval && { approval: approvalIdOf(run.agent, approval.code) }),
+  };
+}

@@ -1,0 +1,49 @@
+import type { NodeCodeType } from '../../core/interface/flow-operations.ts';
+import { type ConclaveError, errors } from '../../core/model/errors.ts';
+import { textHash } from '../../core/primitives/text-hash.ts';
+import { type FlowSpec, type Manifest, manifestIn } from './manifest.ts';
+
+export type FlowAgentEntry = NodeCodeType['agents'][number];
+
+/** A deployed type of flows, with its agents from the oldest to the youngest. */
+export interface FlowType {
+  type: string;
+  manifest: Manifest;
+  agents: FlowAgentEntry[];
+}
+
+export interface FoundFlow extends FlowType {
+  flow: FlowSpec;
+}
+
+/** Reads the manifests of the types that a node lists, each version once. */
+export class Directory {
+  #manifests = new Map<string, Manifest | string>();
+
+  /** Leaves out types without agents: the log keeps their code, but they run nothing. */
+  read(types: readonly NodeCodeType[]): FlowType[] {
+    const known = this.#manifests;
+    this.#manifests = new Map(types.map(({ source }) => [source, known.get(source) ?? manifestIn(source)]));
+    return types.flatMap(({ type, source, agents }) => {
+      const manifest = this.#manifests.get(source);
+      return typeof manifest === 'object' && agents.length > 0 ? [{ type, manifest, agents }] : [];
+    });
+  }
+}
+
+/** A name means the main flow of the type of that name, else `<type>:<flow>`, else the only flow of that name. */
+export function findFlow(types: readonly FlowType[], name: string): FoundFlow | ConclaveError {
+  const all = types.flatMap((type) => type.manifest.flows.map((flow) => ({ ...type, flow })));
+  const exact = all.find(({ type }) => type === name) ?? all.find(({ type, flow }) => `${type}:${flow.name}` === name);
+  if (exact !== undefined) return exact;
+  const named = all.filter(({ flow }) => flow.name === name);
+  if (named.length > 1) return errors.flowAmbiguous({ flow: name, types: named.map(({ type }) => type) });
+  return named[0] ?? errors.flowUnknown({ flow: name });
+}
+
+/**
+ * The agents in the order in which they are preferred for a run's id. With rendezvous hashing, a new agent changes the
+ * order of no others.
+ */
+export const rankedFor = (run: string, agents: readonly FlowAgentEntry[]): FlowAgentEntry[] =>
+  agents.toSorted((a, b) => textHash(`${run} ${b.id}`) - textHash(`${run} ${a.id}`));

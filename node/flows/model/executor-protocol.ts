@@ -1,0 +1,82 @@
+import type { FlowSpec, RunSettings } from './manifest.ts';
+
+/**
+ * The messages between a node and an executor, one JSON object a line, on the executor's standard input and
+ * output. What users' code prints goes to the error stream. `V` is the form of users' JSON: text on the way,
+ * and a `Value` in the node.
+ *
+ * Deployed Python code carries its own side of this protocol, so later versions have to keep it.
+ */
+
+export interface Failure {
+  name: string;
+  message: string;
+}
+
+/** Something that a run asks for. The executor gives it a key, which has to be the same in each replay. */
+export type OperationSpec<V> =
+  | { kind: 'step' | 'stream'; name: string }
+  /** `settings`: present if the flow is in the caller's own code; otherwise `name` is that of a deployed flow. */
+  | { kind: 'call'; name: string; input: V; settings?: RunSettings }
+  | { kind: 'approval'; name: string; details: V; timeoutMs?: number }
+  | { kind: 'event'; name: string; timeoutMs?: number }
+  /** Has `timeoutMs`, or `untilMs` since 1970. */
+  | { kind: 'sleep'; name: string; timeoutMs?: number; untilMs?: number };
+
+export type OperationKind = OperationSpec<string>['kind'];
+
+/** An approval's value is `{ approved, by, comment }`, with `by: null` after its timeout. */
+export type Outcome<V> = { value: V; error?: undefined } | { error: Failure; value?: undefined };
+
+/** `execution` numbers one call of a run's function. */
+export type ToExecutor<V> =
+  /** Comes first. The executor sets the variables, and then loads the code: `file` in Node, its own program in Python. */
+  | { type: 'load'; protocol: 1; file: string; variables: Record<string, string> }
+  | {
+      type: 'begin';
+      execution: number;
+      run: string;
+      flow: string;
+      input: V;
+      startedMs: number;
+      /** With an operation's key behind it, this is the idempotency key of a step. */
+      keyPrefix: string;
+      /** Whether even the first try of a new step has to wait for `go`. */
+      isBudgeted: boolean;
+      /** The operations that earlier executions have opened. The outcomes that they have follow, in their order. */
+      operations: { key: string; kind: OperationKind; name: string; isClosed: boolean }[];
+    }
+  /** The operation is over, durably. The executor lets the function go on until it waits, and then takes the next. */
+  | ({ type: 'outcome'; execution: number; key: string } & Outcome<V>)
+  /** The step may begin its try with this number. `failures`: the earlier tries that count against its retries. */
+  | { type: 'go'; execution: number; key: string; try: number; failures: number }
+  /** The execution is over: the executor aborts its steps with the reason, and never lets the function go on. */
+  | { type: 'drop'; execution: number; reason: string }
+  /** An executor that does not answer is ended. It also has to end when its input does. */
+  | { type: 'ping' };
+
+export type FromExecutor<V> =
+  /** The main flow comes first. */
+  | { type: 'loaded'; flows: FlowSpec[] }
+  | { type: 'unloadable'; reason: string }
+  | { type: 'pong' }
+  /**
+   * Sent for each new operation, and for each step that `begin` listed as not closed. A new step of a run without a
+   * budget begins its first try at once; every other try waits for `go`.
+   */
+  | { type: 'open'; execution: number; key: string; operation: OperationSpec<V> }
+  | { type: 'piece'; execution: number; key: string; text: string }
+  /** A step has its result. The function goes on only after the `outcome`. */
+  | { type: 'done'; execution: number; key: string; value: V }
+  /** A try has failed. With `again`, a `go` follows after that time; otherwise an `outcome`. */
+  | { type: 'threw'; execution: number; key: string; error: Failure; again?: { afterMs: number; counts: boolean } }
+  /** No step works, and the function waits for its operations. `seen`: the number of `outcome` and `go` so far. */
+  | { type: 'idle'; execution: number; seen: number }
+  /** The function has ended. `cause`: the key of the operation whose failure it threw. */
+  | ({ type: 'end'; execution: number; cause?: string } & Outcome<V>);
+
+/**
+ * An executor adds this header to the requests that a step sends to the model gateway. Its value is
+ * `<execution>/<key>`.
+ */
+export type StepHeader = 'x-conclave-step';

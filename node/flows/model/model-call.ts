@@ -1,0 +1,31 @@
+import type { Usage } from './usage.ts';
+import type { Value } from './value.ts';
+
+/** One request of a step to the model gateway. */
+export interface ModelCall {
+  run: string;
+  flow: string;
+  /** The same in each try of the step, on any node, and different for every other request. */
+  key: string;
+  /** The answer that an earlier try has paid for. The gateway then asks no provider. */
+  kept: Value | undefined;
+  /** The trace of the run, if it has one. */
+  traceparent: string | undefined;
+  /**
+   * Keeps a finished answer beside the run, and counts its cost, also after the try has ended. `done` follows when the
+   * answer is durable, or with false when the agent has left this node.
+   */
+  keep(answer: Value, usage: Usage, done: (isKept: boolean) => void): void;
+  /** The request has no answer to keep, so a repetition in this try is the same call. */
+  abandon(): void;
+}
+
+/**
+ * Finds the call that a request of an agent is. `step`: the header `x-conclave-step`; `request`: a hash of path and body.
+ * `over`: the step that sent the request works no longer. Undefined: the request comes from no step.
+ */
+export type BeginModelCall = (
+  agent: string,
+  step: string | undefined,
+  request: string,
+) => ModelCall | 'over' | undefined;

@@ -1,0 +1,29 @@
+import type { StateChange } from '../../core/model/state-change.ts';
+import type { AgentOutputs } from '../../core/tasks/agent-outputs.ts';
+
+/** What a task has done. The change may only follow from the state after the step before. */
+export interface NodeAgentStep extends Partial<AgentOutputs> {
+  /** JSON. */
+  result: unknown;
+  change: StateChange | undefined;
+  /** Why the task is refused. The step has no change then. */
+  refusal?: string;
+}
+
+/**
+ * An instance of code that is part of the node's program. It runs in the node's event loop, so no call may take long.
+ * It reports its changes itself, and thus needs no checkpoint of its whole state after each task.
+ */
+export interface NodeAgent {
+  /** Takes the next bytes of the stored state, before anything else. A new agent has none. */
+  restore(bytes: Uint8Array): void;
+  /** The state is complete. */
+  start(): void;
+  /** An exception ends the instance, and the node restarts it from its last step. */
+  run(task: string, payload: Uint8Array): NodeAgentStep;
+  /** `answer` is called at most once, and never before `run` has returned all changes that the answer shows. */
+  query(question: string, answer: (bytes: Uint8Array) => void): void;
+  /** The runner has reported the last step. */
+  stepped?(): void;
+  stop(): void;
+}

@@ -1,0 +1,68 @@
+import type { ErrorBody } from '../../core/model/errors.ts';
+import type { BlobRef, Value } from './value.ts';
+import type { ApprovalView, EventPage, RunDetail, RunStatus, RunSummary } from './views.ts';
+
+/**
+ * A change that a user asks of a flow agent: the payload of a task whose id is from `commandTaskId`. Each command can be
+ * repeated under another task id without a second effect.
+ */
+export type Command =
+  | {
+      kind: 'start';
+      run: string;
+      flow: string;
+      input: Value;
+      by: string;
+      labels?: Record<string, string>;
+      traceparent?: string;
+    }
+  /** `id`: a repeated event has the same one. */
+  | { kind: 'signal'; run: string; name: string; id: string; value: Value }
+  | { kind: 'answer'; approval: string; approved: boolean; by: string; comment?: string }
+  | { kind: 'cancel'; run: string; by: string }
+  /** `endedMs`: the end that the user saw, so that a repeated request does not retry a later failure. */
+  | { kind: 'retry'; run: string; endedMs: number };
+
+/** `isNew`: false if the command had taken effect before. */
+export type CommandResult = { ok: true; run: RunSummary; isNew: boolean } | { ok: false; error: ErrorBody };
+
+export interface RunFilter {
+  flow?: string;
+  statuses?: RunStatus[];
+  /** Leaves out the runs that other runs called. */
+  isRoot?: boolean;
+  label?: [name: string, value: string];
+  /** Runs are listed from the newest; this is the last one of the page before. */
+  before?: { startedMs: number; id: string };
+}
+
+/** `waitMs`: how long the agent may wait for the end of the run, or for an event. */
+export type Query =
+  | { kind: 'run'; run: string; waitMs?: number }
+  | { kind: 'summary'; run: string }
+  | { kind: 'events'; run: string; after: number; waitMs: number }
+  | { kind: 'runs'; filter: RunFilter; limit: number }
+  /** Oldest first. */
+  | { kind: 'approvals'; limit: number }
+  | { kind: 'counts' }
+  /** All blobs that the journal refers to, in pages. */
+  | { kind: 'blobs'; after?: BlobRef };
+
+/** `null`: the agent has no such run. */
+export interface Answers {
+  run: RunDetail | null;
+  summary: RunSummary | null;
+  events: EventPage | null;
+  runs: RunSummary[];
+  approvals: ApprovalView[];
+  counts: Record<RunStatus | 'approvals', number>;
+  blobs: { blobs: BlobRef[]; isLast: boolean };
+}
+
+/** The id of an approval begins with the name of its agent, so that any node knows where to send the answer. */
+export const approvalIdOf = (agent: string, code: string): string => `${agent}.${code}`;
+
+export function readApprovalId(id: string): { agent: string; code: string } {
+  const dot = id.lastIndexOf('.');
+  return { agent: id.slice(0, Math.max(0, dot)), code: id.slice(dot + 1) };
+}

@@ -1,0 +1,98 @@
+import type { Failure, OperationKind } from './executor-protocol.ts';
+import type { Budget } from './manifest.ts';
+import type { Usage } from './usage.ts';
+import type { Value } from './value.ts';
+
+export const endStatuses = ['succeeded', 'failed', 'cancelled'] as const;
+export type EndStatus = (typeof endStatuses)[number];
+/** `queued`: the flow's `parallel` leaves no room yet. `waiting`: the run only waits for its operations. */
+export const runStatuses = ['queued', 'running', 'waiting', ...endStatuses] as const;
+export type RunStatus = (typeof runStatuses)[number];
+
+export interface RunAddress {
+  agent: string;
+  run: string;
+}
+
+/** Times are the wall clock of the agent's host, ms since 1970. */
+export interface RunSummary {
+  id: string;
+  flow: string;
+  type: string;
+  agent: string;
+  status: RunStatus;
+  startedMs: number;
+  endedMs?: number;
+  /** The name of a token, `schedule`, or `task`; missing for a run that another one called. */
+  startedBy?: string;
+  parent?: RunAddress;
+  /** With that of the runs that it called. */
+  usage: Usage;
+  operations: number;
+  /** The first operation that is not over. */
+  current?: { kind: OperationKind; name: string };
+  labels?: Record<string, string>;
+  error?: Failure;
+}
+
+export interface OperationView {
+  key: string;
+  kind: OperationKind;
+  name: string;
+  openedMs: number;
+  closedMs?: number;
+  /** When a sleep ends, a wait times out, or a step is tried again. */
+  dueMs?: number;
+  tries: number;
+  usage: Usage;
+  /** Of a step that is not closed: the failure of its last try. */
+  error?: Failure;
+  /** The run that a call began. */
+  child?: RunAddress & { type: string };
+  /** The id of an approval. */
+  approval?: string;
+}
+
+export interface RunDetail extends RunSummary {
+  input: Value;
+  result?: Value;
+  /** With all that persons have added to it. */
+  budget?: Budget;
+  traceparent?: string;
+  /** The position of the latest event. */
+  position: number;
+  /** The latest operations, in their order. */
+  steps: OperationView[];
+}
+
+export interface ApprovalView {
+  id: string;
+  flow: string;
+  type: string;
+  run: string;
+  question: string;
+  details: Value;
+  askedMs: number;
+  dueMs?: number;
+}
+
+/** `stream` names one `run.stream`, of this run or of one that it called. */
+export type StreamEvent =
+  | { type: 'piece'; stream: string; name: string; text: string }
+  /** A new try begins: the earlier pieces of this stream are void. */
+  | { type: 'restarted'; stream: string; name: string };
+
+export type RunEvent =
+  | StreamEvent
+  | { type: 'started' | 'retried'; atMs: number }
+  /** `approval`: its id. */
+  | { type: 'opened'; atMs: number; key: string; kind: OperationKind; name: string; approval?: string }
+  | { type: 'closed'; atMs: number; key: string; kind: OperationKind; name: string; error?: Failure }
+  | { type: 'ended'; atMs: number; status: EndStatus; error?: Failure };
+
+/** Positions count a run's events from 1, and the first of `events` follows the one that the reader named. */
+export interface EventPage {
+  events: RunEvent[];
+  /** The run has ended, and the page reaches its last event. */
+  isOver: boolean;
+}

@@ -1,0 +1,207 @@
+import { commandTaskId } from '../../core/hub/inbox-name.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
+import { isId } from '../../core/interface/operation-check.ts';
+import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import { Directory, type FlowType, type FoundFlow, findFlow, rankedFor } from '../model/directory.ts';
+import { flowLimits } from '../model/limits.ts';
+import {
+  type Answers,
+  type Command,
+  type CommandResult,
+  type Query,
+  type RunFilter,
+  readApprovalId,
+} from '../model/requests.ts';
+import { type Blobs, textOf, type Value, valueOf } from '../model/value.ts';
+import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from '../model/views.ts';
+
+export interface FlowServiceInit {
+  ask(operation: Operation): Promise<Outcome>;
+  blobs: Blobs;
+  /** Letters and digits that no other call on any node returns. */
+  unique(): string;
+}
+
+export interface Changed {
+  run: RunSummary;
+  /** False if the request had taken effect before. */
+  isNew: boolean;
+}
+
+/** `silent`: the agents that did not answer in time, so that their items are missing. */
+export interface Listed<T> {
+  items: T[];
+  silent: string[];
+}
+
+type StartOptions = Pick<Extract<Command, { kind: 'start' }>, 'by' | 'labels' | 'traceparent'> & { id?: string };
+export type TypeFilter = (type: FlowType) => boolean;
+
+const ttlMs = 30_000;
+/** A list does not wait long for an agent that is being recovered. */
+const listTtlMs = 3_000;
+
+const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
+
+/**
+ * What an entry node does for the users of flows: it finds the agent of a run, and asks it. The HTTP API, A2A and MCP
+ * all use this. Every method rejects with a `ConclaveError`. Users' values are JSON text.
+ */
+export class FlowService {
+  readonly #init: FlowServiceInit;
+  readonly #directory = new Directory();
+
+  constructor(init: FlowServiceInit) {
+    this.#init = init;
+  }
+
+  /** The deployed types, as this node knows them or, with `consistency`, as the leader does. */
+  async types(consistency?: 'leader'): Promise<FlowType[]> {
+    const types = await this.#ask({ type: 'nodeCodeTypes', code: 'flows', ...(consistency && { consistency }) });
+    return this.#directory.read(types);
+  }
+
+  async find(name: string): Promise<FoundFlow> {
+    const here = findFlow(await this.types(), name);
+    // This node may not have heard of a deployment yet.
+    const found = here instanceof ConclaveError ? findFlow(await this.types('leader'), name) : here;
+    if (found instanceof ConclaveError) throw found;
+    return found;
+  }
+
+  /** Starts a run, unless the type has one with this id. */
+  async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
+    const { flow, agents } = await this.find(name);
+    const run = id ?? this.#init.unique();
+    const ranked = rankedFor(run, agents);
+    const [first] = ranked;
+    // An id that a user chose may have gone to an older agent, before the preferred one existed.
+    const older = id === undefined ? [] : ranked.filter(({ created }) => created < (first?.created ?? 0));
+    const agent = (await this.#firstWith(run, older))?.agent ?? first?.id ?? '';
+    const value = await this.#valueOf(input);
+    return this.#command(agent, { kind: 'start', run, flow: flow.name, input: value, ...options });
+  }
+
+  /** Finds the agent that has a run. */
+  async locate(name: string, run: string): Promise<RunSummary & RunAddress> {
+    const ranked = rankedFor(run, (await this.find(name)).agents);
+    const found =
+      isId(run) && ((await this.#firstWith(run, ranked.slice(0, 1))) ?? (await this.#firstWith(run, ranked.slice(1))));
+    if (!found) throw errors.runUnknown({ flow: name, run });
+    return { ...found, run };
+  }
+
+  /** With `waitMs`, the answer waits that long for the end of the run. */
+  async detail({ agent, run }: RunAddress, waitMs = 0): Promise<RunDetail> {
+    return (await this.query(agent, { kind: 'run', run, waitMs })) ?? this.#gone(agent, run);
+  }
+
+  /** The events behind a position. The answer waits up to `waitMs` for one. */
+  async events({ agent, run }: RunAddress, after: number, waitMs: number): Promise<EventPage> {
+    return (await this.query(agent, { kind: 'events', run, after, waitMs })) ?? this.#gone(agent, run);
+  }
+
+  /** The runs of all types that pass, from the newest. */
+  async runs(filter: RunFilter, limit: number, passes?: TypeFilter): Promise<Listed<RunSummary>> {
+    const { items, silent } = await this.askAll({ kind: 'runs', filter, limit }, passes);
+    const sorted = items.flat().sort((a, b) => b.startedMs - a.startedMs || (a.id < b.id ? 1 : -1));
+    return { items: sorted.slice(0, limit), silent };
+  }
+
+  /** The open approvals, from the oldest. */
+  async approvals(limit: number, passes?: TypeFilter): Promise<Listed<ApprovalView>> {
+    const { items, silent } = await this.askAll({ kind: 'approvals', limit }, passes);
+    const sorted = items.flat().sort((a, b) => a.askedMs - b.askedMs);
+    return { items: sorted.slice(0, limit), silent };
+  }
+
+  /** The type whose run asks for an approval. */
+  async typeOfApproval(approval: string): Promise<FlowType> {
+    const { agent } = readApprovalId(approval);
+    const hasAgent = ({ agents }: FlowType): boolean => agents.some(({ id }) => id === agent);
+    const type = (await this.types()).find(hasAgent) ?? (await this.types('leader')).find(hasAgent);
+    if (type === undefined) throw errors.approvalUnknown({ approval });
+    return type;
+  }
+
+  async answer(approval: string, answer: { approved: boolean; by: string; comment?: string }): Promise<Changed> {
+    await this.typeOfApproval(approval);
+    return this.#command(readApprovalId(approval).agent, { kind: 'answer', approval, ...answer });
+  }
+
+  /** Sends an event to a run. Of several with the same `id`, the first counts. */
+  async signal({ agent, run }: RunAddress, name: string, value: string, id = this.#init.unique()): Promise<Changed> {
+    return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value) });
+  }
+
+  cancel({ agent, run }: RunAddress, by: string): Promise<Changed> {
+    return this.#command(agent, { kind: 'cancel', run, by });
+  }
+
+  /** Lets a run that failed or was cancelled go on behind its kept steps. */
+  retry({ agent, run, endedMs = 0 }: RunSummary & RunAddress): Promise<Changed> {
+    return this.#command(agent, { kind: 'retry', run, endedMs });
+  }
+
+  /** The JSON text of a value. */
+  async text(value: Value): Promise<string> {
+    return (await textOf(value, this.#init.blobs)) || 'null';
+  }
+
+  async query<Q extends Query>(agent: string, query: Q, withinMs = ttlMs): Promise<Answers[Q['kind']]> {
+    const waitMs = Math.min(('waitMs' in query && query.waitMs) || 0, flowLimits.queryWaitMsMax);
+    const answer = await this.#ask({ type: 'query', agent, question: JSON.stringify(query), ttlMs: withinMs + waitMs });
+    return JSON.parse(fromBytes(answer)) as Answers[Q['kind']];
+  }
+
+  /** Asks every agent of the types that pass. */
+  async askAll<Q extends Query>(query: Q, passes: TypeFilter = () => true): Promise<Listed<Answers[Q['kind']]>> {
+    const agents = (await this.types()).filter(passes).flatMap((type) => type.agents.map(({ id }) => id));
+    const answers = await Promise.allSettled(agents.map((agent) => this.query(agent, query, listTtlMs)));
+    return {
+      items: answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])),
+      silent: agents.filter((_, at) => answers[at]?.status === 'rejected'),
+    };
+  }
+
+  /** Resolves as soon as one of the agents has the run, so that an agent which is down delays only its own runs. */
+  #firstWith(run: string, agents: readonly { id: string }[]): Promise<RunSummary | undefined> {
+    return new Promise((resolve, reject) => {
+      const asked = agents.map(async ({ id }) => {
+        const summary = await this.query(id, { kind: 'summary', run });
+        if (summary !== null) resolve(summary);
+      });
+      void Promise.allSettled(asked).then((answers) => {
+        const failed = answers.find((answer) => answer.status === 'rejected' && answer.reason.code !== 'agentUnknown');
+        return failed?.status === 'rejected' ? reject(failed.reason) : resolve(undefined);
+      });
+    });
+  }
+
+  #gone(agent: string, run: string): never {
+    throw errors.runUnknown({ flow: agent, run });
+  }
+
+  #valueOf(text: string): Promise<Value> {
+    const { valueBytesMax } = flowLimits;
+    if (text.length * 3 > valueBytesMax && toBytes(text).byteLength > valueBytesMax) {
+      throw errors.bodyMalformed({ reason: `a value has at most ${valueBytesMax} bytes of JSON` });
+    }
+    return valueOf(text, this.#init.blobs);
+  }
+
+  async #command(agent: string, command: Command): Promise<Changed> {
+    const task = commandTaskId(this.#init.unique());
+    const { value } = await this.#ask({ type: 'task', agent, task, payload: toBytes(JSON.stringify(command)), ttlMs });
+    const result = JSON.parse(fromBytes(value)) as CommandResult;
+    if (!result.ok) throw errorOf(result.error);
+    return { run: result.run, isNew: result.isNew };
+  }
+
+  async #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }): Promise<Results[T]> {
+    const outcome = (await this.#init.ask(operation)) as Outcome<T>;
+    if (!outcome.ok) throw errorOf(outcome.error);
+    return outcome.result;
+  }
+}
