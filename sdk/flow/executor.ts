@@ -1,0 +1,113 @@
+import type { ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type { FlowSpec } from '../../node/flows/model/manifest.ts';
+import { msOf } from './duration.ts';
+import type { Approval, Duration, Flow, FlowOptions, Run, StepContext, StepOptions } from './flow.ts';
+import { jsonOf } from './json.ts';
+import { Replay } from './replay.ts';
+import type { Surroundings } from './surroundings.ts';
+
+const stepTimeoutMs = 3_600_000;
+const retriesDefault = 3;
+
+const timeoutOf = (timeout: Duration | undefined) => (timeout === undefined ? {} : { timeoutMs: msOf(timeout) });
+const settingsOf = ({ parallel, budget }: FlowOptions) => ({
+  ...(parallel !== undefined && { parallel }),
+  ...(budget && { budget }),
+});
+
+function checkedName(name: unknown, method: string): string {
+  if (typeof name !== 'string' || name === '') throw new TypeError(`run.${method}() takes a text first`);
+  return name;
+}
+
+/** What the function gets as `run`. Its methods need no `this`. */
+function runOf(replay: Replay): Run {
+  const stepOf =
+    (kind: 'step' | 'stream') =>
+    (name: string, work: (context: StepContext) => unknown, options: StepOptions = {}) => {
+      if (typeof work !== 'function') throw new TypeError(`run.${kind}() takes a name and a function`);
+      const { timeout = stepTimeoutMs, retries = retriesDefault } = options;
+      return replay.ask(
+        { kind, name: checkedName(name, kind) },
+        { work, timeoutMs: msOf(timeout), retries },
+      ) as Promise<never>;
+    };
+  return {
+    id: replay.begin.run,
+    startedAt: new Date(replay.begin.startedMs),
+    step: stepOf('step'),
+    stream: stepOf('stream'),
+    call(flow: Flow | string, given?: unknown) {
+      const name = checkedName(typeof flow === 'string' ? flow : flow?.name, 'call');
+      const input = jsonOf(given, `The input of "${name}"`);
+      const own = typeof flow !== 'string' && { settings: settingsOf(flow.options) };
+      return replay.ask({ kind: 'call', name, input, ...own }) as Promise<never>;
+    },
+    approval(question, { timeout, ...shown } = {}) {
+      const asked = { name: checkedName(question, 'approval'), details: jsonOf(shown, 'The details of the approval') };
+      return replay.ask({ kind: 'approval', ...asked, ...timeoutOf(timeout) }) as Promise<Approval>;
+    },
+    event: (name, { timeout } = {}) =>
+      replay.ask({ kind: 'event', name: checkedName(name, 'event'), ...timeoutOf(timeout) }) as Promise<never>,
+    sleep(time) {
+      if (typeof time === 'object' && !(time?.getTime() >= 0))
+        throw new TypeError('run.sleep() takes a duration or a date');
+      const end = typeof time === 'object' ? { untilMs: time.getTime() } : { timeoutMs: msOf(time) };
+      return replay.ask({ kind: 'sleep', name: '', ...end }) as Promise<void>;
+    },
+  };
+}
+
+/** What the manifest says of a flow. The node checks it. */
+function specOf({ name, options }: Flow): FlowSpec {
+  const { schedule, ...others } = options;
+  const known = ['description', 'parallel', 'budget', 'a2a'];
+  const unknown = Object.keys(others).find((key) => !known.includes(key));
+  if (unknown !== undefined) {
+    throw new TypeError(
+      `The flow "${name}" has the unknown option "${unknown}". The options are ${known.join(', ')} and schedule.`,
+    );
+  }
+  return {
+    name,
+    ...others,
+    ...(schedule && { schedule: { ...schedule, input: jsonOf(schedule.input, 'The input of the schedule') } }),
+  };
+}
+
+/** Calls the functions of one version of the code, as a node orders. */
+export class Executor {
+  readonly #flows: readonly Flow[];
+  readonly #there: Surroundings;
+  readonly #replays = new Map<number, Replay>();
+
+  /** The main flow comes first. */
+  constructor(flows: readonly Flow[], there: Surroundings) {
+    this.#flows = flows;
+    this.#there = there;
+  }
+
+  specs(): FlowSpec[] {
+    return this.#flows.map(specOf);
+  }
+
+  take(order: Exclude<ToExecutor<string>, { type: 'load' | 'ping' }>): void {
+    const replay = this.#replays.get(order.execution);
+    if (order.type === 'outcome') replay?.onOutcome(order);
+    else if (order.type === 'go') replay?.onGo(order);
+    else if (order.type === 'drop') {
+      this.#replays.delete(order.execution);
+      replay?.drop(order.reason);
+    } else this.#begin(order);
+  }
+
+  #begin(order: Replay['begin']): void {
+    const replay = new Replay(order, this.#there);
+    this.#replays.set(order.execution, replay);
+    replay.call((input) => {
+      const flow = this.#flows.find(({ name }) => name === order.flow);
+      if (flow !== undefined) return flow.body(runOf(replay), input);
+      throw new TypeError(`The code has no flow "${order.flow}". Define flows at the top level of a module.`);
+    });
+  }
+}

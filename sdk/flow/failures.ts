@@ -1,0 +1,58 @@
+import type { Failure } from '../../node/flows/model/executor-protocol.ts';
+
+const firstPauseMs = 500;
+const pauseMsMax = 60_000;
+const retryAfterMsMax = 86_400_000;
+/** Beyond this many tries, a busy service counts as a failure. */
+const freeTriesMax = 100;
+
+type Fields = Record<string, unknown>;
+
+/** Code may throw anything. */
+export function failureOf(thrown: unknown): Failure {
+  try {
+    const { name, message, cause } = Object(thrown) as Fields;
+    if (typeof message !== 'string') return { name: 'Error', message: String(thrown) };
+    // `fetch` says only "fetch failed".
+    const { message: why } = Object(cause) as Fields;
+    const isHidden = typeof why === 'string' && !message.includes(why);
+    return { name: typeof name === 'string' ? name : 'Error', message: isHidden ? `${message}: ${why}` : message };
+  } catch {
+    return { name: 'Error', message: 'It threw something that cannot be shown as text.' };
+  }
+}
+
+/** The HTTP answer in an error, in the forms of the usual libraries, which may wrap it. */
+function answerIn(thrown: unknown): { status: number; headers: unknown } | undefined {
+  let error = Object(thrown) as Fields;
+  for (let depth = 0; depth < 4; depth++) {
+    const status = error.status ?? error.statusCode;
+    if (typeof status === 'number') return { status, headers: error.headers ?? error.responseHeaders };
+    error = Object(error.lastError ?? error.response ?? error.cause) as Fields;
+  }
+  return undefined;
+}
+
+function retryAfterMs(headers: unknown, nowMs: number): number | undefined {
+  const all = Object(headers) as Fields & { get?(name: string): unknown };
+  const header = (name: string): string =>
+    String((typeof all.get === 'function' ? all.get(name) : all[name]) ?? '').trim();
+  const [exact, after] = [header('retry-after-ms'), header('retry-after')];
+  const ms = exact ? Number(exact) : /^[\d.]+$/.test(after) ? Number(after) * 1_000 : Date.parse(after) - nowMs;
+  return Number.isNaN(ms) ? undefined : Math.round(Math.min(retryAfterMsMax, Math.max(0, ms)));
+}
+
+/** When a step that has thrown is tried again, and whether this try counts against its retries; undefined for never. */
+export function nextTry(
+  thrown: unknown,
+  { tries, failures, retries, nowMs }: { tries: number; failures: number; retries: number; nowMs: number },
+): { afterMs: number; counts: boolean } | undefined {
+  const { status = 0, headers } = answerIn(thrown) ?? {};
+  const pauseMs = (count: number): number => Math.min(pauseMsMax, firstPauseMs * 2 ** count);
+  if ((Object(thrown) as Fields).retry === false) return undefined;
+  const isBusy = status === 429 || status === 503;
+  if (isBusy && tries < freeTriesMax)
+    return { afterMs: retryAfterMs(headers, nowMs) ?? pauseMs(tries - 1), counts: false };
+  const isRefused = status >= 400 && status < 500 && status !== 408;
+  return isRefused || failures >= retries ? undefined : { afterMs: pauseMs(failures), counts: true };
+}

@@ -1,0 +1,92 @@
+/** Milliseconds, or a text such as `'500 ms'`, `'90s'`, `'1 hour 30 min'` or `'3 days'`. */
+export type Duration = number | string;
+
+export interface StepContext {
+  /** Aborted when the try is over for any reason but its own end; the `reason` says which. Pass it to `fetch`. */
+  readonly signal: AbortSignal;
+  /** The same in each try of this step, on any node, and different for every other step: an idempotency key. */
+  readonly key: string;
+  /** The number of this try, from 1. */
+  readonly try: number;
+}
+
+export interface StepOptions {
+  /** The time of one try; an hour by default. */
+  timeout?: Duration;
+  /**
+   * How often the step is tried again after it has thrown; 3 by default. An error with the `status` 429 or 503 is waited
+   * out and does not count. One with another `status` from 400 to 499 but 408, or with `retry: false`, is final.
+   */
+  retries?: number;
+}
+
+export interface Approval {
+  approved: boolean;
+  /** The name of the token that answered; null after the timeout. */
+  by: string | null;
+  comment?: string;
+}
+
+/**
+ * What a flow's function does that has to last. After a crash the function is called again and finds its operations
+ * kept, so everything else in it has to give the same result each time: clocks, random numbers and I/O belong into
+ * steps. Values are JSON. An operation that fails throws an `Error` with the `name` and `message` of the original one.
+ */
+export interface Run {
+  readonly id: string;
+  /** When the run was started. It is the same in each replay. */
+  readonly startedAt: Date;
+  /** Does the work at least once. When its result is kept, the function goes on, and the work is never done again. */
+  step<T>(name: string, work: (context: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  /** A step whose pieces reach the readers of the run as they come. Resolves with the whole text. */
+  stream(
+    name: string,
+    work: (context: StepContext) => AsyncIterable<string> | PromiseLike<AsyncIterable<string>>,
+    options?: StepOptions,
+  ): Promise<string>;
+  /** Runs another flow once, on an agent that has room. A name means a flow that is deployed as another type. */
+  call<Input, Output>(flow: Flow<Input, Output>, input: Input): Promise<Output>;
+  call<Output = unknown>(flow: string, input?: unknown): Promise<Output>;
+  /** Asks a person. All fields of `details` but `timeout` are shown with the question. */
+  approval(question: string, details?: { timeout?: Duration; [shown: string]: unknown }): Promise<Approval>;
+  /** Waits for an event that a client sends to the run, or takes one that came earlier. The timeout throws. */
+  event<T = unknown>(name: string, options?: { timeout?: Duration }): Promise<T>;
+  sleep(time: Duration | Date): Promise<void>;
+}
+
+export interface FlowOptions<Input = unknown> {
+  description?: string;
+  /** Most runs of this flow that work at one agent at a time; 100 by default. Runs that only wait do not count. */
+  parallel?: number;
+  /**
+   * What the run and all that it calls may spend on models. It is checked before each step. At the limit the run fails
+   * or, with `onLimit: 'ask'`, asks a person for as much again.
+   */
+  budget?: { tokens?: number; usd?: number; onLimit?: 'fail' | 'ask' };
+  /** Starts a run at these times. Of those that pass while the cluster is down, the latest fires, or none with `skip`. */
+  schedule?: { cron: string; timeZone?: string; input?: Input; missed?: 'once' | 'skip' };
+  /** Gives the flow an A2A card. */
+  a2a?: boolean;
+}
+
+export interface Flow<Input = unknown, Output = unknown> {
+  readonly name: string;
+  readonly options: FlowOptions<Input>;
+  body(run: Run, input: Input): Output | PromiseLike<Output>;
+}
+
+/**
+ * Defines a flow. The default export of a folder's module is its main flow; the others are deployed with it, whether
+ * they are exported or not.
+ */
+export function flow<Input, Output>(
+  name: string,
+  body: (run: Run, input: Input) => Output | PromiseLike<Output>,
+  options: FlowOptions<NoInfer<Input>> = {},
+): Flow<Input, Output> {
+  if (typeof name !== 'string' || typeof body !== 'function') throw new TypeError('flow() takes a name and a function');
+  const defined = { name, body, options };
+  // The executor makes this list before it loads the code. It cannot import this module: the code has its own copy.
+  (globalThis as { [key: symbol]: unknown[] | undefined })[Symbol.for('conclave.flows')]?.push(defined);
+  return defined;
+}

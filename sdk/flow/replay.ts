@@ -1,0 +1,185 @@
+import type { Failure, OperationSpec, Outcome, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import { failureOf } from './failures.ts';
+import { fromJson, jsonOf } from './json.ts';
+import { type Step, StepTry } from './step-try.ts';
+import type { Surroundings } from './surroundings.ts';
+
+type OrderOf<T> = Extract<ToExecutor<string>, { type: T }>;
+export type StepWork = Pick<Step, 'work' | 'timeoutMs' | 'retries'>;
+
+interface Pending {
+  resolve(value: unknown): void;
+  reject(error: Error): void;
+  step: Step | undefined;
+}
+
+/** The function has this long to ask for the operation whose outcome is next. It may await something of its own. */
+const patienceMs = 10_000;
+
+const nameOf = ({ kind, name }: { kind: string; name: string }): string =>
+  name === '' ? `a ${kind}` : `the ${kind} "${name}"`;
+
+/**
+ * One call of a run's function. Operations get their keys in the order in which the function asks for them. That order
+ * depends on the order of the outcomes, so they are passed on as the journal has them, each after the function has
+ * done all that follows from the one before. A first execution is a replay of an empty journal.
+ */
+export class Replay {
+  readonly begin: OrderOf<'begin'>;
+  readonly #there: Surroundings;
+  readonly #known: Map<string, OrderOf<'begin'>['operations'][number]>;
+  readonly #pending = new Map<string, Pending>();
+  readonly #tries = new Map<string, StepTry>();
+  /** The steps that have reported their end and wait for their outcome. */
+  readonly #reported = new Set<string>();
+  /** The errors that operations have thrown, with their keys. */
+  readonly #causes = new WeakMap<object, string>();
+  readonly #outcomes: OrderOf<'outcome'>[] = [];
+  #taken = 0;
+  #opened = 0;
+  #seen = 0;
+  #isTurnPlanned = false;
+  #isOver = false;
+  #cancelPatience: (() => void) | undefined;
+
+  constructor(begin: OrderOf<'begin'>, there: Surroundings) {
+    this.begin = begin;
+    this.#there = there;
+    this.#known = new Map(begin.operations.map((operation) => [operation.key, operation]));
+  }
+
+  call(body: (input: unknown) => unknown): void {
+    const ended = async (): Promise<string> => jsonOf(await body(fromJson(this.begin.input)), 'The result of the run');
+    ended().then(
+      (value) => this.#onEnded({ value }, 'returned'),
+      (thrown) => this.#onThrown(thrown),
+    );
+    this.#planTurn();
+  }
+
+  /** Opens the next operation, or finds it in the journal. */
+  ask(operation: OperationSpec<string>, work?: StepWork): Promise<unknown> {
+    if (this.#there.currentStep() !== undefined) {
+      const message = `The run asks for ${nameOf(operation)} inside a step, which a replay skips. Move it out of the step.`;
+      throw Object.assign(new TypeError(message), { retry: false });
+    }
+    const key = String(++this.#opened);
+    const known = this.#known.get(key);
+    if (known !== undefined && (known.kind !== operation.kind || known.name !== operation.name)) {
+      this.#onMismatch(key, `asked for ${nameOf(operation)}`);
+    }
+    if (this.#isOver) return new Promise(() => {});
+    const { execution, keyPrefix, isBudgeted } = this.begin;
+    const { kind, name } = operation;
+    const step = work && { ...work, execution, key, kind: kind as Step['kind'], name, idempotencyKey: keyPrefix + key };
+    const promise = new Promise((resolve, reject) => this.#pending.set(key, { resolve, reject, step }));
+    // The function may await this later than it fails.
+    promise.catch(() => {});
+    if (known === undefined || (step !== undefined && !known.isClosed))
+      this.#there.send({ type: 'open', execution, key, operation });
+    if (step !== undefined && known === undefined && !isBudgeted) this.#try(step, 1, 0);
+    this.#planTurn();
+    return promise;
+  }
+
+  onOutcome(outcome: OrderOf<'outcome'>): void {
+    this.#seen += 1;
+    this.#outcomes.push(outcome);
+    if (!this.#isTurnPlanned) this.#turn();
+  }
+
+  onGo({ key, try: tries, failures }: OrderOf<'go'>): void {
+    this.#seen += 1;
+    const { step } = this.#pending.get(key) ?? {};
+    if (step !== undefined && !this.#isOver) this.#try(step, tries, failures);
+  }
+
+  drop(reason: string): void {
+    this.#isOver = true;
+    this.#cancelPatience?.();
+    for (const working of this.#tries.values()) working.abort(Object.assign(new Error(reason), { name: 'AbortError' }));
+  }
+
+  #try(step: Step, tries: number, failures: number): void {
+    const working = new StepTry(step, { tries, failures }, this.#there, (isRetried) => {
+      this.#tries.delete(step.key);
+      if (isRetried) this.#planTurn();
+      else this.#reported.add(step.key);
+    });
+    this.#tries.set(step.key, working);
+    working.begin();
+  }
+
+  #planTurn(): void {
+    if (this.#isTurnPlanned) return;
+    this.#isTurnPlanned = true;
+    this.#there.soon(() => {
+      this.#isTurnPlanned = false;
+      this.#turn();
+    });
+  }
+
+  /** The function waits. It gets the next outcome, or the node learns that there is nothing to do. */
+  #turn(): void {
+    if (this.#isOver) return;
+    const outcome = this.#outcomes[this.#taken];
+    if (outcome === undefined) {
+      this.#outcomes.length = this.#taken = 0;
+      const isIdle = this.#pending.size > 0 && this.#tries.size + this.#reported.size === 0;
+      return isIdle ? this.#there.send({ type: 'idle', execution: this.begin.execution, seen: this.#seen }) : undefined;
+    }
+    const { key, error, value } = outcome;
+    const pending = this.#pending.get(key);
+    if (pending === undefined) {
+      this.#cancelPatience ??= this.#there.later(patienceMs, () => this.#onMismatch(key, this.#waitsFor()));
+      return;
+    }
+    this.#cancelPatience?.();
+    this.#cancelPatience = undefined;
+    this.#taken += 1;
+    this.#pending.delete(key);
+    this.#reported.delete(key);
+    if (error === undefined) pending.resolve(fromJson(value));
+    else pending.reject(this.#errorOf(key, error));
+    this.#planTurn();
+  }
+
+  #waitsFor(): string {
+    const [key = ''] = this.#pending.keys();
+    const known = this.#known.get(key);
+    return `waited for ${known === undefined ? 'something else' : nameOf(known)}`;
+  }
+
+  #errorOf(key: string, { name, message }: Failure): Error {
+    const error = Object.assign(new Error(message), { name });
+    this.#causes.set(error, key);
+    return error;
+  }
+
+  #onThrown(thrown: unknown): void {
+    const cause = this.#causes.get(Object(thrown));
+    if (cause === undefined && !this.#isOver) this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
+    const error = failureOf(thrown);
+    this.#onEnded({ error, ...(cause !== undefined && { cause }) }, `threw "${error.message}"`);
+  }
+
+  #onEnded(end: Outcome<string> & { cause?: string }, how: string): void {
+    const next = String(this.#opened + 1);
+    if (this.#known.has(next)) this.#onMismatch(next, how);
+    else this.#end(end);
+  }
+
+  #onMismatch(key: string, instead: string): void {
+    const known = this.#known.get(key);
+    const message =
+      `The function took another way than its journal: operation ${key} was ${known ? nameOf(known) : 'another one'}, ` +
+      `and now the function ${instead}. Move clocks, random numbers and I/O into steps, and start a new run.`;
+    this.#end({ error: { name: 'ReplayMismatch', message } });
+  }
+
+  #end(end: Outcome<string> & { cause?: string }): void {
+    if (this.#isOver) return;
+    this.drop('The run has ended.');
+    this.#there.send({ type: 'end', execution: this.begin.execution, ...end });
+  }
+}
