@@ -3,6 +3,7 @@ import { access, constants, readdir, readFile } from 'node:fs/promises';
 import { flushCompileCache } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
 import { checkPublicKeys } from './api/bearer.ts';
@@ -28,8 +29,10 @@ import { holdAfterFailure } from './failure-hold.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
+import { createBlobs } from './runtime/blobs/blobs.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
+import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
@@ -48,6 +51,7 @@ import { originOf, readNetworkKey } from './runtime/network/key-files.ts';
 import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-message.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
+import { createNodeCodeRunner } from './runtime/node-code/node-code-runner.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
 import { ownProgram } from './runtime/program.ts';
 import { RegistrantCalls } from './runtime/registrants/registrant-calls.ts';
@@ -105,6 +109,7 @@ let discovery: Discovery | undefined;
 let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
 let backups: BackupsOnDemand;
+let flows: FlowsOnDemand;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
@@ -277,6 +282,9 @@ function createRunner(
       log,
       trouble: left,
     }),
+    nodeCode: createNodeCodeRunner(events, (instance) =>
+      flows.createAgent(instance, (line) => log(instance.agent, line)),
+    ),
     remote: createRemoteRunner({
       client: registrantCalls.client,
       events,
@@ -442,6 +450,20 @@ function createBackups(environment: Environment, { keys }: Parts, host: LiveHost
   });
 }
 
+function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
+  return new FlowsOnDemand({
+    load: () => import(new URL('./flows.mjs', import.meta.url).href),
+    executorProgram: fileURLToPath(new URL('./executor.mjs', import.meta.url)),
+    directory: join(dataDirectory, 'flows'),
+    interpreters,
+    variables: parts.agentVariables,
+    gatewayVariables: async () => ({}),
+    blobs: createBlobs((operation) => host().ask(operation)),
+    host,
+    warn: (text) => log.warn(text),
+  });
+}
+
 function createWebhookSender(
   receiver: Receiver,
   host: LiveHost,
@@ -484,6 +506,7 @@ function watchLoad(host: LiveHost): void {
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
     memory.sample(probe.ownCpu);
     void links.follow();
+    flows.follow();
     waitLog.look(performance.now(), host.node?.waitsFor());
   }, loadSampleMs);
 }
@@ -593,6 +616,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   links = createLinks(environment, () => host, log);
+  flows = createFlows(environment, parts, () => host, log);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);

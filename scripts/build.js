@@ -151,6 +151,14 @@ function bundles() {
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
+    { ...shared, entryPoints: ['sdk/flow/flow.ts'], outfile: 'dist/flow.mjs' },
+    { ...shared, entryPoints: ['node/runtime/flows/executor-program.ts'], outfile: 'dist/executor.mjs' },
+    {
+      ...program,
+      entryPoints: ['node/runtime/flows/node-flows.ts'],
+      outfile: 'dist/flows.mjs',
+      minifyWhitespace: true,
+    },
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     { ...program, entryPoints: ['node/runtime/discovery/survey.ts'], outfile: 'dist/survey.mjs' },
     { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs' },
@@ -210,6 +218,7 @@ const notForNodes = new Set([
   'cli.mjs',
   'api.mjs',
   'agent.mjs',
+  'flow.mjs',
   'testing.mjs',
   'sim.mjs',
   'survey.mjs',
@@ -275,7 +284,18 @@ export async function buildAll() {
 export function isStale() {
   const builtAtMs = statSync(note, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const sources = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.types.json', 'scripts'];
-  for (const room of ['consensus', 'strategies', 'node', 'docker', 'examples', 'sim', 'timeline', 'web', 'scripts']) {
+  for (const room of [
+    'consensus',
+    'strategies',
+    'node',
+    'sdk',
+    'docker',
+    'examples',
+    'sim',
+    'timeline',
+    'web',
+    'scripts',
+  ]) {
     sources.push(room, ...readdirSync(join(root, room), { recursive: true }).map((name) => join(room, name)));
   }
   return sources.some((name) => (statSync(join(root, name), { throwIfNoEntry: false })?.mtimeMs ?? 0) > builtAtMs);

@@ -8,7 +8,19 @@ const self = fileURLToPath(import.meta.url);
 const root = dirname(dirname(self));
 const tools = join(root, 'node_modules', '.bin');
 
-const folders = ['consensus', 'strategies', 'node', 'sim', 'docker', 'timeline', 'web', 'examples', 'bench', 'test'];
+const folders = [
+  'consensus',
+  'strategies',
+  'node',
+  'sdk',
+  'sim',
+  'docker',
+  'timeline',
+  'web',
+  'examples',
+  'bench',
+  'test',
+];
 
 export const lintSteps = [
   { name: 'format', command: ['biome', 'check', '.'] },

@@ -17,6 +17,8 @@ export interface AgentProcessInit extends AgentOutputInit {
   table: ProcessTable;
   /** Limit of the data segment (`ulimit -d`), MB. */
   dataMbMax: number;
+  /** Limit of open files, if not the usual one. */
+  filesMax?: number;
   /** Time from SIGTERM to SIGKILL. */
   graceMs: number;
 }
@@ -95,7 +97,7 @@ export class AgentProcess {
   }
 
   #spawn(): ChildProcessWithoutNullStreams {
-    const { interpreter, file, variables, dataMbMax } = this.#init;
+    const { interpreter, file, variables, dataMbMax, filesMax = openFilesMax } = this.#init;
     const own = {
       PATH: '/usr/local/bin:/usr/bin:/bin',
       HOME: this.#directory,
@@ -103,7 +105,7 @@ export class AgentProcess {
       ...localeOf(variables),
     };
     // The limits also apply to children: no core dumps, few open files, no huge files, and a maximum of data.
-    const limits = `ulimit -c 0; ulimit -n ${openFilesMax}; ulimit -f 262144; ulimit -d ${dataMbMax * 1024}; exec "$@"`;
+    const limits = `ulimit -c 0; ulimit -n ${filesMax}; ulimit -f 262144; ulimit -d ${dataMbMax * 1024}; exec "$@"`;
     const withNode = existsSync(setpriv) ? [setpriv, '--pdeathsig', 'KILL', '--'] : [];
     return spawn(shell, ['-c', limits, 'agent', ...withNode, interpreter, file], {
       cwd: this.#directory,

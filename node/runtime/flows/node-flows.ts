@@ -1,0 +1,115 @@
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import type { Operation, Outcome } from '../../core/interface/operation.ts';
+import type { Node } from '../../core/node.ts';
+import { fromBytes } from '../../core/primitives/text.ts';
+import { FlowAgent } from '../../flows/hosting/flow-agent.ts';
+import type { FlowPorts } from '../../flows/hosting/ports.ts';
+import { Directory, type FlowType } from '../../flows/model/directory.ts';
+import { type Code, manifestIn } from '../../flows/model/manifest.ts';
+import type { BeginModelCall } from '../../flows/model/model-call.ts';
+import type { NodeAgent } from '../../flows/model/node-agent.ts';
+import type { Blobs } from '../../flows/model/value.ts';
+import { ModuleFiles } from '../runner/module-files.ts';
+import type { StartedInstance } from '../runner/ports.ts';
+import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-processes.ts';
+import { ProcessExecutor } from './process-executor.ts';
+
+export interface NodeFlowsInit extends ExecutorProcessesInit {
+  host(): { node: Node | undefined; ask(operation: Operation): Promise<Outcome> };
+  blobs: Blobs;
+  /** The address of the model gateway, and the agent's key for it. */
+  gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
+  ended?: FlowPorts['ended'];
+}
+
+const codeFilesMax = 64;
+/** In a cluster up to this size every node is ready to take a flow agent over; in a larger one, those that have one. */
+const allReadyUpTo = 16;
+
+/** The flow agents of a live node. */
+export class NodeFlows {
+  readonly #init: NodeFlowsInit;
+  readonly #directory = new Directory();
+  readonly #processes: ExecutorProcesses;
+  readonly #files: Record<Code['runtime'], ModuleFiles>;
+  readonly #agents = new Map<string, FlowAgent>();
+  /** The code that `follow` has fetched or is fetching. */
+  #fetched = new Set<string>();
+
+  constructor(init: NodeFlowsInit) {
+    this.#init = init;
+    this.#processes = new ExecutorProcesses(init);
+    this.#files = {
+      node: new ModuleFiles(join(init.directory, 'node'), codeFilesMax),
+      python3: new ModuleFiles(join(init.directory, 'python'), codeFilesMax, 'code'),
+    };
+  }
+
+  /** Throws if the type's manifest is invalid. */
+  createAgent({ agent, agentType: type, source }: StartedInstance, print: (line: string) => void): NodeAgent {
+    const manifest = manifestIn(source);
+    if (typeof manifest === 'string') throw new TypeError(`its flows are invalid: ${manifest}`);
+    const code = new FlowAgent({ agent, type, manifest, ports: this.#portsOf(agent, type, print) });
+    return {
+      restore: (bytes) => code.restore(bytes),
+      start: () => {
+        this.#agents.set(agent, code);
+        code.start();
+      },
+      run: (task, payload) => code.run(task, payload),
+      stepped: () => code.stepped(),
+      query: (question, answer) => code.query(question, answer),
+      stop: () => {
+        this.#agents.delete(agent);
+        code.stop();
+      },
+    };
+  }
+
+  readonly beginModelCall: BeginModelCall = (agent, step, request) =>
+    this.#agents.get(agent)?.beginModelCall(step, request) ?? (step === undefined ? undefined : 'over');
+
+  /** Gets ready for the agents that a failure may bring here: fetches their code, and keeps a process. */
+  follow(): void {
+    const isSmall = (this.#init.host().node?.profiles().length ?? 0) <= allReadyUpTo;
+    const types = this.#types().filter(({ agents }) => isSmall || agents.some(({ id }) => this.#agents.has(id)));
+    const codes = types.map(({ manifest }) => manifest.code);
+    const before = this.#fetched;
+    this.#fetched = new Set(codes.map(({ blob }) => blob));
+    for (const { blob } of codes)
+      if (!before.has(blob)) this.#init.blobs.get(blob).catch(() => this.#fetched.delete(blob));
+    this.#processes.keepSpare(codes.some(({ runtime }) => runtime === 'node'));
+  }
+
+  #types(): FlowType[] {
+    return this.#directory.read(this.#init.host().node?.nodeCodeTypes('flows') ?? []);
+  }
+
+  #portsOf(agent: string, type: string, print: (line: string) => void): FlowPorts {
+    const { host, blobs, gatewayVariables, ended } = this.#init;
+    return {
+      nowMs: Date.now,
+      later(afterMs, run) {
+        const timer = setTimeout(run, afterMs).unref();
+        return () => clearTimeout(timer);
+      },
+      unique: () => randomBytes(12).toString('hex'),
+      ask: (task, done) => void (host().ask(task) as Promise<Outcome<'task'>>).then(done),
+      types: () => this.#types(),
+      openExecutor: ({ blob, runtime }, events) =>
+        new ProcessExecutor({
+          prepare: async () => {
+            const [code, variables] = await Promise.all([blobs.get(blob), gatewayVariables(agent, type)]);
+            return { file: this.#files[runtime].fileOf(fromBytes(code)), variables };
+          },
+          start: (file, processEvents) => this.#processes.start(runtime, file, processEvents),
+          blobs,
+          events,
+          print,
+        }),
+      print,
+      ended,
+    };
+  }
+}

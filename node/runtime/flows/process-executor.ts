@@ -1,0 +1,138 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { delayAfter } from '../../core/primitives/backoff.ts';
+import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '../../flows/hosting/ports.ts';
+import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
+import { type Blobs, isInline, textOf, type Value, valueOf } from '../../flows/model/value.ts';
+import type { ExecutorProcess, ProcessEvents } from './executor-processes.ts';
+import { readReport } from './reports.ts';
+
+export interface ProcessExecutorInit {
+  /** Fetches the code, and returns the file that has it and the variables of the agent. May be called again. */
+  prepare(): Promise<{ file: string; variables: Record<string, string> }>;
+  start(file: string, events: ProcessEvents): ExecutorProcess;
+  blobs: Blobs;
+  events: ExecutorEvents;
+  print(line: string): void;
+}
+
+const retryPause = { msMin: 100, msMax: 10_000 };
+
+/** The object and the field in which a message has users' JSON. */
+function valuePlace(message: object): [holder: Record<string, Value>, field: string] | undefined {
+  const holder = ('operation' in message ? message.operation : message) as Record<string, Value>;
+  const field = ['value', 'input', 'details'].find((name) => holder[name] !== undefined);
+  return field === undefined ? undefined : [holder, field];
+}
+
+/** Runs the jobs of each execution in their order. One that waits for a blob holds up no other execution. */
+class Lanes {
+  readonly #last = new Map<number, Promise<void>>();
+
+  add(execution: number, prepare: (() => Promise<void>) | undefined, finish: () => void): void {
+    const before = this.#last.get(execution);
+    if (before === undefined && prepare === undefined) return finish();
+    const last = Promise.all([before, prepare?.()]).then(() => {
+      if (this.#last.get(execution) === last) this.#last.delete(execution);
+      finish();
+    });
+    this.#last.set(execution, last);
+  }
+}
+
+/** The conversation with one executor process. A large value is a blob on the node's side, and text on the other. */
+export class ProcessExecutor implements Executor {
+  readonly #init: ProcessExecutorInit;
+  readonly #orders = new Lanes();
+  readonly #reports = new Lanes();
+  #process: ExecutorProcess | undefined;
+  #unsent: string[] = [];
+  #isLoaded = false;
+  #isOver = false;
+
+  constructor(init: ProcessExecutorInit) {
+    this.#init = init;
+    this.#start().catch((error: Error) => this.#break(`it cannot be started: ${error.message}`));
+  }
+
+  send(order: ExecutorOrder): void {
+    const [holder, field = ''] = valuePlace(order) ?? [];
+    const value = holder?.[field];
+    const fetch = async (): Promise<void> => {
+      Object.assign(order, { [field]: await this.#persist('A value', () => textOf(value ?? '', this.#init.blobs)) });
+    };
+    this.#orders.add(order.execution, typeof value === 'object' ? fetch : undefined, () => {
+      if (this.#unsent.push(JSON.stringify(order)) === 1) queueMicrotask(() => this.#write());
+    });
+  }
+
+  /** The orders so far still arrive, so that steps see their signal. */
+  close(): void {
+    this.#write();
+    this.#isOver = true;
+    this.#process?.end();
+  }
+
+  async #start(): Promise<void> {
+    const prepared = await this.#persist('The code', this.#init.prepare);
+    if (prepared === undefined || this.#isOver) return;
+    this.#process = this.#init.start(prepared.file, {
+      line: (line) => this.#onLine(line),
+      printed: this.#init.print,
+      broken: (reason) => this.#break(reason),
+    });
+    this.#process.send(JSON.stringify({ type: 'load', protocol: 1, ...prepared } satisfies ToExecutor<string>));
+  }
+
+  /** The store of blobs may be recovering, which is no fault of a run. Undefined once the executor is closed. */
+  async #persist<T>(what: string, work: () => Promise<T>): Promise<T | undefined> {
+    for (let failures = 1; !this.#isOver; failures++) {
+      try {
+        return await work();
+      } catch (error) {
+        this.#init.print(`${what} of a run waits for the store of blobs: ${(error as Error).message}`);
+        await delay(delayAfter(failures, retryPause), undefined, { ref: false });
+      }
+    }
+    return undefined;
+  }
+
+  #write(): void {
+    if (this.#isLoaded && !this.#isOver && this.#unsent.length > 0)
+      this.#process?.send(this.#unsent.splice(0).join('\n'));
+  }
+
+  #onLine(line: string): void {
+    let report: FromExecutor<string> | undefined;
+    try {
+      report = readReport(line);
+    } catch (error) {
+      return this.#break(`it sent a message, and ${(error as Error).message}`);
+    }
+    if (report === undefined) this.#init.print(line.slice(0, 2_000));
+    else if (report.type === 'unloadable') this.#break(`its code cannot be loaded: ${report.reason}`);
+    else if (report.type === 'loaded') {
+      this.#isLoaded = true;
+      this.#write();
+    } else if (report.type !== 'pong') this.#pass(report);
+  }
+
+  #pass(report: ExecutorReport): void {
+    const [holder = {}, field = ''] = valuePlace(report) ?? [];
+    const text = holder[field];
+    const store = async (): Promise<void> => {
+      holder[field] = (await this.#persist('A value', () => valueOf(text as string, this.#init.blobs))) ?? '';
+    };
+    const isLarge = typeof text === 'string' && !isInline(text);
+    this.#reports.add(
+      report.execution,
+      isLarge ? store : undefined,
+      () => this.#isOver || this.#init.events.report(report),
+    );
+  }
+
+  #break(reason: string): void {
+    if (this.#isOver) return;
+    this.close();
+    this.#init.events.broken(reason);
+  }
+}

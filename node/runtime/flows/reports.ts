@@ -1,0 +1,84 @@
+import { isObject, isWhole } from '../../core/primitives/plain-json.ts';
+import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';
+import { flowLimits } from '../../flows/model/limits.ts';
+import { settingsOf, whatIsWrongWithSettings } from '../../flows/model/manifest.ts';
+
+const keyPattern = /^[0-9][0-9.]{0,99}$/;
+const { nameLengthMax, textLengthMax, pieceLengthMax } = flowLimits;
+
+function need(isRight: boolean, what: string): asserts isRight {
+  if (!isRight) throw new TypeError(`its ${what} is invalid`);
+}
+
+function text(value: unknown, what: string): string {
+  need(typeof value === 'string', what);
+  return value;
+}
+
+function count(value: unknown, what: string): number {
+  need(isWhole(value, 0, Number.MAX_SAFE_INTEGER / 2), what);
+  return value as number;
+}
+
+function keyOf(value: unknown): string {
+  need(typeof value === 'string' && keyPattern.test(value), 'key');
+  return value;
+}
+
+function failureOf(value: unknown): Failure {
+  need(isObject(value), 'error');
+  return {
+    name: text(value.name, 'error').slice(0, nameLengthMax),
+    message: text(value.message, 'error').slice(0, textLengthMax),
+  };
+}
+
+function operationOf(value: unknown): OperationSpec<string> {
+  need(isObject(value), 'operation');
+  const { kind, settings, timeoutMs, untilMs } = value;
+  // A replay compares the whole name.
+  const name = text(value.name, 'name');
+  need(name.length <= textLengthMax, `name, which has more than ${textLengthMax} characters,`);
+  const timeout = timeoutMs !== undefined && { timeoutMs: count(timeoutMs, 'timeout') };
+  if (kind === 'step' || kind === 'stream') return { kind, name };
+  if (kind === 'event') return { kind, name, ...timeout };
+  if (kind === 'approval') return { kind, name, details: text(value.details, 'details'), ...timeout };
+  if (kind === 'sleep') return { kind, name, ...(timeout || { untilMs: count(untilMs, 'time') }) };
+  need(kind === 'call', 'kind');
+  need(settings === undefined || (isObject(settings) && !whatIsWrongWithSettings(settings)), 'settings');
+  return { kind, name, input: text(value.input, 'input'), ...(settings && { settings: settingsOf(settings) }) };
+}
+
+/**
+ * Reads a line of an executor, which users' code can write to. Undefined: the line is no message, but something that a
+ * program of a step has printed. Throws a `TypeError` for an invalid message.
+ */
+export function readReport(line: string): FromExecutor<string> | undefined {
+  let given: unknown;
+  try {
+    given = JSON.parse(line);
+  } catch {
+    return undefined;
+  }
+  if (!isObject(given)) return undefined;
+  const { type, again, cause } = given;
+  if (type === 'pong') return { type };
+  if (type === 'loaded') return { type, flows: [] };
+  if (type === 'unloadable') return { type, reason: text(given.reason, 'reason') };
+  if (given.execution === undefined) return undefined;
+  const execution = count(given.execution, 'execution');
+  if (type === 'idle') return { type, execution, seen: count(given.seen, 'count') };
+  if (type === 'end' && given.error === undefined) return { type, execution, value: text(given.value, 'value') };
+  if (type === 'end')
+    return { type, execution, error: failureOf(given.error), ...(cause !== undefined && { cause: keyOf(cause) }) };
+  const key = keyOf(given.key);
+  if (type === 'open') return { type, execution, key, operation: operationOf(given.operation) };
+  if (type === 'done') return { type, execution, key, value: text(given.value, 'value') };
+  if (type === 'piece') {
+    need(text(given.text, 'piece').length <= pieceLengthMax, 'piece');
+    return { type, execution, key, text: given.text as string };
+  }
+  need(type === 'threw' && (again === undefined || isObject(again)), 'type');
+  const next = again && { again: { afterMs: count(again.afterMs, 'pause'), counts: again.counts !== false } };
+  return { type, execution, key, error: failureOf(given.error), ...next };
+}
