@@ -339,7 +339,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
 
 /**
  * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
- * audit of requests.
+ * audit of requests. `flows`: also blobs, secrets, model providers and their usage.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -351,6 +351,7 @@ export const logVersionFor = {
   restore: 4,
   sites: 4,
   timeouts: 4,
+  flows: 5,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 
