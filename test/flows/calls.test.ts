@@ -1,0 +1,122 @@
+import { expect, test } from 'vitest';
+import { type FlowOptions, flow } from '../../sdk/flow/flow.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+const retry = async (cluster: SmallCluster, flowName: string, id: string) =>
+  cluster.settle(cluster.service.retry(await cluster.settle(cluster.service.locate(flowName, id))));
+
+test('calls at a time go to different agents, and their streams and tokens count as those of the caller', async () => {
+  const cluster = new SmallCluster();
+  const part = flow('part', (run, topic: string) =>
+    run.stream('text', async function* () {
+      yield await cluster.model(topic, () => topic.toUpperCase());
+    }),
+  );
+  const team = flow('team', (run) => Promise.all(['a', 'b', 'c'].map((topic) => run.call(part, topic))));
+  cluster.deploy('team', [team, part], 3);
+  const run = await cluster.start('team');
+  expect(await cluster.end(run)).toEqual(['A', 'B', 'C']);
+  const { steps, usage } = await cluster.detail(run);
+  expect(new Set(steps.map(({ child }) => child?.agent)).size).toBe(3);
+  expect(usage.tokens).toBe(300);
+  const pieces = (await cluster.events(run)).flatMap((event) => (event.type === 'piece' ? [event.text] : []));
+  expect(pieces.sort()).toEqual(['A', 'B', 'C']);
+});
+
+test('a call of days begins once and is answered once, though messages and their answers are given up', async () => {
+  const cluster = new SmallCluster();
+  let losses = 0;
+  cluster.loses = () => ++losses % 4 !== 0 && losses % 5 !== 0;
+  let begun = 0;
+  const child = flow('child', async (run) => {
+    await run.step('begin', () => cluster.model('hello', () => String(++begun)));
+    await run.sleep('10 min');
+    return 'answer';
+  });
+  cluster.deploy('child', [child]);
+  cluster.deploy('parent', [flow('parent', (run) => run.call('child'))]);
+  const run = await cluster.start('parent');
+  expect(await cluster.end(run)).toBe('answer');
+  expect([begun, (await cluster.detail(run)).usage.tokens]).toEqual([1, 100]);
+});
+
+test('a call fails if there is no such flow, or if its agent is deleted', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('child', [flow('child', (run) => run.event('never'))]);
+  cluster.deploy('parent', [flow('parent', (run, name: string) => run.call(name))]);
+  expect(await cluster.end(await cluster.start('parent', 'chlid', 'typo'))).toContain('There is no flow "chlid"');
+  const run = await cluster.start('parent', 'child');
+  await cluster.pass(60_000);
+  cluster.delete('child-1');
+  expect(await cluster.end(run)).toBe('The agent child-1 no longer has the run that was called.');
+});
+
+test("an operator's retry goes on behind the kept steps, in the run that failed and in its cancelled sibling", async () => {
+  const cluster = new SmallCluster();
+  const done: string[] = [];
+  let isBroken = true;
+  const part = flow('part', async (run, name: string) => {
+    await run.step('first', () => done.push(name));
+    if (name === 'slow') await run.sleep('1 min');
+    return run.step('second', () => (isBroken ? Promise.reject(new Error('broken')) : name), { retries: 0 });
+  });
+  cluster.deploy(
+    'team',
+    [flow('team', (run) => Promise.all([run.call(part, 'quick'), run.call(part, 'slow')])), part],
+    2,
+  );
+  const run = await cluster.start('team');
+  expect(await cluster.end(run)).toBe('broken');
+  const slow = (await cluster.detail(run)).steps[1]?.child ?? run;
+  expect(await cluster.end(slow)).toBe('The run that called it has ended.');
+  await expect(retry(cluster, 'team', slow.run)).rejects.toThrow('Retry that run');
+  isBroken = false;
+  await retry(cluster, 'team', 'r');
+  expect(await cluster.end(run)).toEqual(['quick', 'slow']);
+  expect(done.sort()).toEqual(['quick', 'slow']);
+});
+
+/** Three runs at a time, each with five steps of 100 tokens. */
+function spenders(budget: FlowOptions['budget'] & object) {
+  const cluster = new SmallCluster();
+  const spent = { tokens: 0, working: 0, workingMost: 0 };
+  const spend = async () => {
+    spent.workingMost = Math.max(spent.workingMost, ++spent.working);
+    await cluster.pause(100);
+    await cluster.model('question', () => String((spent.tokens += 100)));
+    spent.working -= 1;
+  };
+  const part = flow('part', async (run) => {
+    for (let step = 0; step < 5; step++) await run.step('model', spend);
+  });
+  const team = flow('team', (run) => Promise.all([1, 2, 3].map(() => run.call(part, null))).then(() => 'done'), {
+    budget,
+  });
+  cluster.deploy('team', [team, part], 3);
+  return { cluster, spent };
+}
+
+test('runs that were called share the budget, and together pass it by less than one step', async () => {
+  const { cluster, spent } = spenders({ tokens: 750 });
+  const run = await cluster.start('team');
+  expect(await cluster.end(run)).toContain('has used 800 tokens of its budget of 750');
+  await cluster.pass(60_000);
+  expect(spent).toMatchObject({ tokens: 800, workingMost: 3 });
+  await retry(cluster, 'team', 'r');
+  expect([await cluster.end(run), spent.tokens]).toEqual(['done', 1_500]);
+});
+
+test('at its limit a run asks a person if it was told so, goes on with an approval, and fails without', async () => {
+  const { cluster, spent } = spenders({ usd: 0.045, onLimit: 'ask' });
+  const run = await cluster.start('team');
+  for (const [approved, tokens] of [
+    [true, 500],
+    [false, 900],
+  ] as const) {
+    await cluster.pass(60_000);
+    const { items } = await cluster.settle(cluster.service.approvals(10));
+    expect([items.length, spent.tokens]).toEqual([1, tokens]);
+    await cluster.settle(cluster.service.answer(items[0]?.id ?? '', { approved, by: 'owner' }));
+  }
+  expect(await cluster.end(run)).toBe('The run has used 0.09 USD of its budget of 0.09, and owner has refused more.');
+});

@@ -1,0 +1,104 @@
+import { expect, test } from 'vitest';
+import { flow } from '../../sdk/flow/flow.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+const asking = flow('ask', (run) => run.approval('Publish?', { text: 'draft', timeout: '3 days' }));
+
+async function withApproval() {
+  const cluster = new SmallCluster();
+  cluster.deploy('ask', [asking]);
+  const run = await cluster.start('ask');
+  await cluster.pass(86_400_000);
+  const [approval] = (await cluster.settle(cluster.service.approvals(10))).items;
+  const answer = (approved: boolean, by: string) =>
+    cluster.settle(cluster.service.answer(approval?.id ?? '', { approved, by }));
+  return { cluster, run, approval, answer };
+}
+
+test('a run that waits for a person has no executor, also after a recovery, and gets the answer with its giver', async () => {
+  const { cluster, run, approval, answer } = await withApproval();
+  expect(approval).toMatchObject({ run: 'r', question: 'Publish?', details: '{"text":"draft"}' });
+  cluster.crash('ask-1');
+  await cluster.pass(100);
+  expect(cluster.executors.size).toBe(0);
+  await answer(true, 'editor');
+  expect(await cluster.end(run)).toEqual({ approved: true, by: 'editor' });
+});
+
+test('an approval has one answer: the same may be repeated, another is refused', async () => {
+  const { answer } = await withApproval();
+  expect((await answer(false, 'editor')).isNew).toBe(true);
+  expect((await answer(false, 'editor')).isNew).toBe(false);
+  await expect(answer(true, 'author')).rejects.toThrow('was refused by editor');
+});
+
+test('an approval that times out is not given', async () => {
+  const { cluster, run, answer } = await withApproval();
+  expect(await cluster.end(run)).toEqual({ approved: false, by: null });
+  await expect(answer(true, 'editor')).rejects.toThrow('has timed out');
+});
+
+test('events are taken in their order, whether they come before or after the wait, and each id once', async () => {
+  const cluster = new SmallCluster();
+  const work = flow('work', async (run) => {
+    await run.sleep('1 min');
+    const both = [await run.event('tick'), await run.event('tick')];
+    return [...both, await run.event('tick', { timeout: '1 h' }).catch((error) => error.name)];
+  });
+  cluster.deploy('work', [work]);
+  const run = await cluster.start('work');
+  for (const _ of [1, 2]) await cluster.settle(cluster.service.signal(run, 'tick', '"early"', 'a'));
+  await cluster.pass(600_000);
+  await cluster.settle(cluster.service.signal(run, 'tick', '"late"', 'b'));
+  expect(await cluster.end(run)).toEqual(['early', 'late', 'TimeoutError']);
+});
+
+test('a sleep keeps its end through crashes', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', (run) => run.sleep('2 days'))]);
+  const run = await cluster.start('work');
+  await cluster.pass(86_400_000);
+  cluster.crash('work-1');
+  await cluster.end(run);
+  const { startedMs, endedMs = 0 } = await cluster.detail(run);
+  expect(endedMs - startedMs).toBe(2 * 86_400_000);
+});
+
+test('an id starts one run, also after agents were added, and another input is refused', async () => {
+  const cluster = new SmallCluster();
+  let runs = 0;
+  const work = flow('work', (run) => run.step('count', () => ++runs));
+  const ids = Array.from({ length: 8 }, (_, number) => `id-${number}`);
+  for (const replicas of [1, 5]) {
+    cluster.deploy('work', [work], replicas);
+    for (const id of ids) await cluster.end(await cluster.start('work', 1, id));
+  }
+  expect(runs).toBe(ids.length);
+  await expect(cluster.start('work', 2, 'id-0')).rejects.toMatchObject({ code: 'runExists' });
+  await expect(cluster.settle(cluster.service.locate('work', 'id-9'))).rejects.toMatchObject({ code: 'runUnknown' });
+});
+
+test('finished runs are forgotten and cleaned away, and no crash during that revives one or harms another', async () => {
+  const limits = { segmentBytes: 600, garbageBytesMin: 1_500, garbageBytesMax: 1_500, finishedBytesMax: 1_000 };
+  const cluster = new SmallCluster({ limits });
+  const done: number[] = [];
+  const work = flow('work', async (run, number: number) => {
+    await run.step('ü', () => done.push(number));
+    return number % 10 === 0 ? run.event('end') : number;
+  });
+  cluster.deploy('work', [work]);
+  const agent = cluster.agents.get('work-1') as { steps: number; bytes: Uint8Array };
+  for (let number = 0; number < 60; number++) {
+    await cluster.start('work', number, `r${number}`);
+    await cluster.until(() => new TextDecoder().decode(agent.bytes).includes(`"value":"${number + 1}"`));
+    const crashAt = agent.steps + (number % 5);
+    await cluster.until(() => agent.steps >= crashAt).catch(() => {});
+    cluster.crash('work-1');
+  }
+  await cluster.pass(10_000);
+  expect(done).toEqual(Array.from({ length: 60 }, (_, number) => number));
+  expect(agent.bytes.length).toBeLessThan(7_000);
+  const first = { agent: 'work-1', run: 'r0' };
+  await cluster.settle(cluster.service.signal(first, 'end', '"still here"'));
+  expect(await cluster.end(first)).toBe('still here');
+});
