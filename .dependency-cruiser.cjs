@@ -22,7 +22,7 @@ const orders = {
     'backup',
     'requests',
   ],
-  'node/flows': ['model', 'journal', 'hosting', 'service'],
+  'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
   'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],
   'node/cli': ['local-cluster', 'output', 'client', 'rolling', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [

@@ -18,6 +18,7 @@ import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { EventCode } from './core/model/event-codes.ts';
+import { nodeCodeOf } from './core/model/flows/node-code.ts';
 import type { Settings } from './core/model/settings.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
 import { Node } from './core/node.ts';
@@ -26,10 +27,12 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
+import type { BlobStore } from './flows/model/value.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { createBlobs } from './runtime/blobs/blobs.ts';
+import { createShard } from './runtime/blobs/live-shard.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
@@ -109,6 +112,7 @@ let discovery: Discovery | undefined;
 let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
 let backups: BackupsOnDemand;
+let blobs: BlobStore;
 let flows: FlowsOnDemand;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
@@ -236,12 +240,13 @@ interface RunnerHooks {
   events: RunnerEvents;
   printed(agent: string, line: string): void;
   node(): Node | undefined;
+  ask: LiveHost['ask'];
 }
 
 function createRunner(
   environment: Environment,
   parts: Parts,
-  { events, printed, node }: RunnerHooks,
+  { events, printed, node, ask }: RunnerHooks,
   logger: Logger,
   reportEvent: ReportEvent,
 ): Runner {
@@ -282,8 +287,10 @@ function createRunner(
       log,
       trouble: left,
     }),
-    nodeCode: createNodeCodeRunner(events, (instance) =>
-      flows.createAgent(instance, (line) => log(instance.agent, line)),
+    nodeCode: createNodeCodeRunner(events, async (instance) =>
+      nodeCodeOf(instance.source) === 'blobs'
+        ? createShard(instance.agent, ask)
+        : flows.createAgent(instance, (line) => log(instance.agent, line)),
     ),
     remote: createRemoteRunner({
       client: registrantCalls.client,
@@ -349,7 +356,8 @@ function createHost(
     store,
     keys,
     createRunner: (events, printed) => {
-      runner = createRunner(environment, parts, { events, printed, node: () => host.node }, log, reportEvent);
+      const hooks: RunnerHooks = { events, printed, node: () => host.node, ask: (operation) => host.ask(operation) };
+      runner = createRunner(environment, parts, hooks, log, reportEvent);
       return runner;
     },
     createNode: (at) => {
@@ -458,7 +466,7 @@ function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts,
     interpreters,
     variables: parts.agentVariables,
     gatewayVariables: async () => ({}),
-    blobs: createBlobs((operation) => host().ask(operation)),
+    blobs,
     host,
     warn: (text) => log.warn(text),
   });
@@ -541,6 +549,7 @@ function openServer(
         : host.ask(operation, ...more),
     nodeName: name,
     backups: backups.service,
+    blobs,
     discovery,
     siteTransport: links,
     callContainer: (url, call) => registrantCalls.client.request(url, call),
@@ -616,6 +625,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   links = createLinks(environment, () => host, log);
+  blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
   flows = createFlows(environment, parts, () => host, log);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });

@@ -34,6 +34,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   leader(): LeaderView | undefined;
   keys: Api['keys'];
   backups: Api['backups'];
+  blobs: Api['blobs'];
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
   /** Writes a message for operators. It must contain neither tokens nor bodies. */
@@ -108,7 +109,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
   if (init.startSpan !== undefined) traceRequests(server, init.startSpan);
   answerUnrouted(server, new Set(init.corsOrigins));
   server.setErrorHandler((error, request, reply) => {
-    const problem = problemOf(error);
+    const problem = problemOf(error, request.routeOptions.bodyLimit);
     if (problem.status >= 500 && problem.status !== 503) {
       const { code, message } = problem.body.error;
       init.log('a request failed', { method: request.method, path: pathOf(request.url), code, message });
@@ -159,6 +160,7 @@ function servicesOf(init: ServerInit): Api {
     siteTransport: init.siteTransport,
     keys: init.keys,
     backups: init.backups,
+    blobs: init.blobs,
     headers,
   };
 }
@@ -230,6 +232,7 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
   server.route({
     method,
     url,
+    bodyLimit: route.bodyBytesMax ?? bodyBytesMax,
     schema: { ...(params && { params }), ...(body && { body }), ...(querystring && { querystring }) },
     // The token is checked before the body is read, so that unauthorised clients cannot fill the node's memory.
     ...(!open && { onRequest: guard(route, api, bearer) }),

@@ -107,6 +107,7 @@ const operate = [
   'POST /agents/:agent/migrate',
   'DELETE /agents/:agent/migration',
   'PUT /agents/:agent/topics',
+  'POST /api/v1/blobs',
   'POST /types/:type/upgrade',
   'DELETE /types/:type/upgrade',
   'PUT /groups/:group',

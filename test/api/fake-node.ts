@@ -27,6 +27,7 @@ import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 import { cutOf } from '../backup/cut.ts';
+import { MemoryBlobs } from '../flows/blobs/memory-blobs.ts';
 import { registrantView } from './registrants/registrant-view.ts';
 import { fakeTransport, siteAnswers } from './sites/site-answers.ts';
 
@@ -468,6 +469,7 @@ export class FakeNode {
   readonly requesters: (string | undefined)[] = [];
   readonly reports = new ReportLog();
   readonly logged: string[] = [];
+  readonly blobs = new MemoryBlobs();
   leader: LeaderView | undefined = leader;
   readiness = { ready: true, reason: '' };
   answers: Answers = {};
@@ -485,6 +487,7 @@ export class FakeNode {
       },
       callContainer: async () => ({ status: 200, headers: {}, body: new Uint8Array(0) }),
       siteTransport: fakeTransport,
+      blobs: this.blobs,
       isRevoked: (id) => id === 'revoked',
       backups: async () =>
         createNodeBackups({

@@ -26,8 +26,9 @@ export interface Problem {
 }
 
 /** Returns the response for any thrown error. Errors that are missing in the table of errors become `internal`. */
-export function problemOf(error: unknown): Problem {
-  return asProblem(toErrorBody(error instanceof ConclaveError ? error : fromFramework(error as FrameworkError)));
+export function problemOf(error: unknown, bytesMax = bodyBytesMax): Problem {
+  const known = error instanceof ConclaveError ? error : fromFramework(error as FrameworkError, bytesMax);
+  return asProblem(toErrorBody(known));
 }
 
 /** The error in the format of RFC 9457, for clients that accept `application/problem+json`. */
@@ -56,11 +57,11 @@ const retryAfterS = ({ retryAfterMs }: Record<string, unknown>): number =>
 /** The error code in `WWW-Authenticate`. There is none if no token was sent (RFC 6750, section 3.1). */
 const invalidToken = (code: string): string => (code === 'tokenInvalid' ? ', error="invalid_token"' : '');
 
-function fromFramework(error: FrameworkError): ConclaveError {
+function fromFramework(error: FrameworkError, bytesMax: number): ConclaveError {
   if (error.validation !== undefined) return errors.bodyMalformed({ reason: whichField(error) });
   switch (error.code) {
     case 'FST_ERR_CTP_BODY_TOO_LARGE':
-      return errors.bodyTooLarge({ what: 'request body', bytesMax: bodyBytesMax });
+      return errors.bodyTooLarge({ what: 'request body', bytesMax });
     case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
       return errors.bodyMalformed({ reason: 'the header "content-type" is not application/json' });
     case 'FST_ERR_CTP_EMPTY_JSON_BODY':

@@ -1,6 +1,7 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import { type Role, roles } from '../../core/model/access/listed-token.ts';
 import { errors } from '../../core/model/errors.ts';
+import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 
 /** The sender of a request, as its token describes it. */
 export interface Caller {
@@ -33,11 +34,12 @@ export function checkRole({ name, role }: Caller, route: AccessRules): void {
 
 /**
  * Throws `roleForbids` unless an admin asks, if the path names an inbox of the hub or their type: its state and tasks are
- * the messages of one owner. Every reader may see where it runs.
+ * the messages of one owner. The same goes for shards of blobs. Every reader may see where it runs.
  */
 export function checkInboxAccess(caller: Caller, route: AccessRules & { url: string }, path: object): void {
   const { agent, type } = path as { agent?: string; type?: string };
-  if (!isInbox(agent ?? type ?? '') || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
+  const name = agent ?? type ?? '';
+  if (!(isInbox(name) || isOfBlobs(name)) || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
   checkRole(caller, { ...route, role: 'admin' });
 }
 

@@ -7,6 +7,7 @@ import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { backupRoutes } from './backup/backup-routes.ts';
 import { restoreRoutes } from './backup/restore-routes.ts';
+import { blobRoutes } from './blobs/blob-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
@@ -55,6 +56,7 @@ export const allRoutes: readonly Route[] = [
   ...forkRoutes,
   ...taskRoutes,
   ...typeRoutes,
+  ...blobRoutes,
   ...groupRoutes,
   ...siteRoutes,
   ...siteJoinRoutes,

@@ -20,7 +20,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Tokens and keys', /\/cluster\/(token|keys)/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
-  ['Types', /\/cluster\/types/],
+  ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],
   ['Remote sites', /\/cluster\/(sites|home)/],
   ['Containers', /\/cluster\/(registrants|discovery)/],

@@ -9,6 +9,7 @@ import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
 import { validate } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
+import type { BlobStore } from '../../flows/model/value.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventStream } from '../streams/event-stream.ts';
 import type { EventTickets } from '../streams/event-tickets.ts';
@@ -49,6 +50,7 @@ export interface Api {
   taskStreams: TaskStreams;
   tickets: EventTickets;
   hub: Hub;
+  blobs: BlobStore;
   backups(): Promise<BackupService>;
   settling: Settling;
   keys: ApiKeys;
@@ -89,6 +91,8 @@ export interface Route extends AccessRules {
   querystring?: object;
   /** The body is stored as it comes, whatever its content type. */
   takesBytes?: boolean;
+  /** The size of the largest body, if it is not that of other requests. */
+  bodyBytesMax?: number;
   /** Schema of the answer; without one, the answer is bytes. */
   answer?: object;
   /** Media type of an answer without a schema. */

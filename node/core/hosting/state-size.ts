@@ -1,4 +1,5 @@
 import { type Context, reportLocally } from '../interface/context.ts';
+import { isOfBlobs } from '../model/flows/blob-shards.ts';
 import type { StateSize } from '../model/holder-views.ts';
 import { limits } from '../model/settings.ts';
 
@@ -49,7 +50,8 @@ export class StateSizeWarning {
   look({ bytes, bytesMax }: StateSize): void {
     const share = bytes / bytesMax;
     if (share < smallShare) this.#hasWarned = false;
-    if (this.#hasWarned || share < largeShare) return;
+    // A shard of blobs is meant to be filled.
+    if (this.#hasWarned || share < largeShare || isOfBlobs(this.#agent)) return;
     this.#hasWarned = true;
     const agent = this.#agent;
     const text =

@@ -6,6 +6,7 @@ import { type Role, roles, tokenNameLengthMax } from '../model/access/listed-tok
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
+import { blobsType, isOfBlobs } from '../model/flows/blob-shards.ts';
 import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
 import { configBytesMax } from '../model/registrants/remote-spec.ts';
@@ -101,10 +102,16 @@ function whatIsWrongWithCode(f: Fields): string | undefined {
   return whatIsWrongWithRun(f);
 }
 
+const ofBlobs = `"${blobsType}" and its agents keep the cluster's blobs, and the nodes manage them`;
+const checkNotOfBlobs = (field: string, ...names: unknown[]): string | undefined =>
+  names.some((name) => typeof name === 'string' && isOfBlobs(name)) ? `${field}: ${ofBlobs}` : undefined;
+
 /** Checks the requirements and options of agents, which deployments and groups have in common. */
 function whatIsWrongWithNeeds(f: Fields): string | undefined {
   const isReserved = [f.agentType, f.name, f.group].some((name) => typeof name === 'string' && isInbox(name));
   if (isReserved) return `name: those that begin with "${inboxType}" belong to the hub`;
+  const taken = checkNotOfBlobs('name', f.agentType, f.name, f.group);
+  if (taken !== undefined) return taken;
   if (!isText(f.strategy, 128)) return 'strategy';
   if (!isCount(f.holders, limits.holdersMax)) return `holders: 1 to ${limits.holdersMax}`;
   if (f.topics !== undefined && !isTopics(f.topics)) return `topics: at most ${limits.topicsOfAgentMax} names`;
@@ -131,6 +138,7 @@ const checkReplicas = ({ replicas, ifReplicas = 0 }: Fields): string | undefined
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
+export const checkDelete: Check = (f) => checkAgent(f) ?? checkNotOfBlobs('agent', f.agent);
 export const checkNode: Check = (f) => (isId(f.node) ? undefined : 'node');
 export const checkType: Check = (f) => (isId(f.agentType) ? undefined : 'agent type');
 
@@ -200,7 +208,7 @@ export function checkUpgrade(f: Fields): string | undefined {
   const isFailures = f.maxFailures === undefined || f.maxFailures === 0 || isCount(f.maxFailures, rolloutFailuresMax);
   if (!isFailures) return `failures: 0 to ${rolloutFailuresMax}`;
   if (f.settleMs !== undefined && !isCount(f.settleMs, settleMsMax)) return `settle time: 1 to ${settleMsMax} ms`;
-  return whatIsWrongWithCode(f);
+  return checkNotOfBlobs('agent type', f.agentType) ?? whatIsWrongWithCode(f);
 }
 
 export function checkMigrate(f: Fields): string | undefined {
@@ -213,7 +221,7 @@ export function checkMigrate(f: Fields): string | undefined {
 
 export function checkSetTopics(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
-  return isTopics(f.topics) ? undefined : `topics: at most ${limits.topicsOfAgentMax} names`;
+  return isTopics(f.topics) ? checkNotOfBlobs('agent', f.agent) : `topics: at most ${limits.topicsOfAgentMax} names`;
 }
 
 export function checkRecoverAgent(f: Fields): string | undefined {

@@ -483,6 +483,18 @@ const definitions = {
     'the key-value space has its maximum number of keys or bytes',
     (d) => `The key-value space is full: at most ${d.max} ${d.what}. Nothing was changed. Delete some keys first.`,
   ),
+  blobUnknown: define<{ blob: string }>(
+    404,
+    'the cluster has no such blob',
+    (d) => `The cluster has no blob "${d.blob}": one that nothing refers to is removed after an hour. Upload it again.`,
+  ),
+  blobsFull: define<{ bytesMax: number }>(
+    409,
+    'the store of blobs has no room',
+    (d) =>
+      `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
+      'not stored. Delete types or flows that are not needed; a blob is removed an hour or two after its last use.',
+  ),
   // Registrants.
   registrantUnknown: define<{ registrant: string }>(
     404,

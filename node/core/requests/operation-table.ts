@@ -38,6 +38,7 @@ import { changeAccounts } from './accounts.ts';
 import { backupChecks } from './backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
+import { createShard } from './flows/blob-shards.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
 import { checkQuery, type Queries } from './flows/queries.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
@@ -201,7 +202,7 @@ const ifThere =
   (operation, at, info, done) => {
     const { agent } = operation as unknown as { agent: string };
     if (isThere(agent, at)) return handle(operation, at, info, done);
-    const notYet = at.hub.inboxes.create(agent);
+    const notYet = at.hub.inboxes.create(agent) ?? createShard(operation, at);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
   };
@@ -288,7 +289,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   },
 
   deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
-  delete: command(check.checkAgent, ({ operator }, ...info) => operator.delete(...info)),
+  delete: command(check.checkDelete, ({ operator }, ...info) => operator.delete(...info)),
   setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
   scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
   deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),

@@ -13,6 +13,12 @@ export interface Blobs {
   get(blob: BlobRef): Promise<Uint8Array>;
 }
 
+/** What a deployment needs as well. */
+export interface BlobStore extends Blobs {
+  /** Keeps a blob for another hour, so that a new reference is in time. Rejects with `blobUnknown` if it is gone. */
+  hold(blob: BlobRef): Promise<void>;
+}
+
 /**
  * Users' JSON, as text or by reference. The node never parses it, so numbers stay as they were written. The empty text
  * stands for `undefined`.

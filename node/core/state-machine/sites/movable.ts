@@ -1,4 +1,5 @@
 import { isInbox } from '../../hub/inbox-name.ts';
+import { isOfBlobs } from '../../model/flows/blob-shards.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 export const ofGroup = (group: string): string =>
@@ -8,6 +9,7 @@ export const ofGroup = (group: string): string =>
 export function whyImmovable({ types }: ClusterState, agent: AgentRecord): string | undefined {
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
   if (isInbox(id)) return "it is a container's inbox";
+  if (isOfBlobs(id)) return "it keeps this cluster's blobs";
   if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
   if (group !== undefined) return ofGroup(group.name);
   if (partition === 'autonomous')

@@ -1,0 +1,40 @@
+import { isCommandTask } from '../../hub/inbox-name.ts';
+import type { Operation } from '../../interface/operation.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import { type ConclaveError, errors } from '../../model/errors.ts';
+import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
+import { nodeCodeSource } from '../../model/flows/node-code.ts';
+import type { Operator } from '../operator.ts';
+
+/**
+ * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the
+ * answer to the task, which is then sent again; undefined if the operation creates no shard here.
+ */
+export function createShard(
+  operation: Operation,
+  { decisions, operator }: { decisions: Decisions; operator: Pick<Operator, 'raiseLogVersion'> },
+): ConclaveError | undefined {
+  if (operation.type !== 'task' || !isCommandTask(operation.task)) return undefined;
+  const { agent } = operation;
+  if (shardOf(agent) === undefined || !decisions.mayLead()) return undefined;
+  // An older node could not run the shard.
+  const reason = operator.raiseLogVersion('flows');
+  if (reason !== undefined) return errors.commandInvalid({ reason });
+  const { state } = decisions;
+  if (!state.isNameTaken(agent)) {
+    decisions.proposeOnce('shardCreate', agent, {
+      kind: 'agentsCreate',
+      agentType: blobsType,
+      source: state.types.has(blobsType) ? undefined : nodeCodeSource('blobs', {}),
+      name: agent,
+      base: agent,
+      count: 1,
+      strategy: 'least_loaded',
+      capabilities: [],
+      holders: 3,
+      versioned: true,
+      replacesType: true,
+    });
+  }
+  return errors.agentNotReady({ agent });
+}

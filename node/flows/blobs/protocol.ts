@@ -1,0 +1,44 @@
+import { commandTaskId } from '../../core/hub/inbox-name.ts';
+import { shardsMax } from '../../core/model/flows/blob-shards.ts';
+import { limits } from '../../core/model/settings.ts';
+import { flowLimits } from '../model/limits.ts';
+import type { BlobRef } from '../model/value.ts';
+
+export const blobLimits = {
+  blobBytesMax: flowLimits.valueBytesMax,
+  shardBytesMax: limits.stateBytesMax,
+  blobsOfShardMax: 8_192,
+  partsOfAnswerMax: 4,
+  /** A blob stays for this long after its last use by a writer, whether anything refers to it or not. */
+  keptMs: 3_600_000,
+  sweepEveryMs: 600_000,
+} as const;
+
+/** The ids of a shard's tasks begin with one of these. Neither clients nor agents can choose such an id. */
+export const putPrefix = commandTaskId('put:');
+export const removePrefix = commandTaskId('remove:');
+
+/** The result of the task that stores a part. `full`: the shard has not taken the part. */
+export type PutResult = 'whole' | 'partial' | 'full';
+
+export type ShardQuery =
+  /** The answer is a `Holding`. The hour of a blob that the shard has begins again. */
+  | { kind: 'hold'; hash: string; size: number }
+  /** The answer is the records of some parts from this one on; empty unless the shard has the whole blob. */
+  | { kind: 'read'; hash: string; index: number };
+
+/** `room`: the shard would take the blob, or the rest of it. */
+export type Holding = 'whole' | 'room' | 'full';
+
+export interface BlobPlace {
+  shard: number;
+  hash: string;
+}
+
+export const refOf = ({ shard, hash }: BlobPlace): BlobRef => `${shard}:${hash}`;
+
+/** The reverse of `refOf`; undefined for any other text. */
+export function placeOf(blob: BlobRef): BlobPlace | undefined {
+  const [, shard, hash] = /^(0|[1-9]\d?):([0-9a-f]{64})$/.exec(blob) ?? [];
+  return hash !== undefined && Number(shard) < shardsMax ? { shard: Number(shard), hash } : undefined;
+}

@@ -1,0 +1,118 @@
+import { ConclaveError, errors } from '../../core/model/errors.ts';
+import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows/blob-shards.ts';
+import { fromBytes } from '../../core/primitives/text.ts';
+import { type Ask, resultOf } from './ask.ts';
+import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';
+import { type BlobPlace, blobLimits, type Holding, type PutResult, putPrefix, type ShardQuery } from './protocol.ts';
+
+const ttlMs = 30_000;
+/** A writer does not wait long for a shard that is being recovered while others have room. */
+const lookTtlMs = 2_000;
+const requestsInFlight = 3;
+
+/** Calls `work` for a few numbers at a time, and for no further one after a failure. */
+async function forEachOf(from: number, end: number, work: (number: number) => Promise<void>): Promise<void> {
+  let next = from;
+  const lane = async (): Promise<void> => {
+    try {
+      while (next < end) await work(next++);
+    } finally {
+      next = end;
+    }
+  };
+  await Promise.all(Array.from({ length: requestsInFlight }, lane));
+}
+
+/** Writes and reads blobs in parts. The caller computes and checks hashes. Every method rejects with a `ConclaveError`. */
+export class ShardClient {
+  readonly #ask: Ask;
+  readonly #unique: () => string;
+
+  constructor(ask: Ask, unique: () => string) {
+    this.#ask = ask;
+    this.#unique = unique;
+  }
+
+  /** Resolves with the shard that has the blob, when the blob is durable. */
+  async write(hash: string, bytes: Uint8Array): Promise<number> {
+    const holdings = await this.#holdings(hash, bytes.byteLength);
+    const all = Array.from({ length: shardsMax }, (_, shard) => shard);
+    const those = (holding: Holding | 'silent' | undefined) => all.filter((shard) => holdings.get(shard) === holding);
+    const [whole] = those('whole');
+    if (whole !== undefined) return whole;
+    // Shards are added only when the others are full, so a new one comes last.
+    for (const shard of [...those('room'), ...those('silent'), ...those(undefined)]) {
+      if (await this.#writeTo({ shard, hash }, bytes)) return shard;
+    }
+    throw errors.blobsFull({ bytesMax: shardsMax * blobLimits.shardBytesMax });
+  }
+
+  /** Asks the shards, so that equal bytes get the same reference. A single shard tells that with the first part. */
+  async #holdings(hash: string, size: number): Promise<Map<number, Holding | 'silent'>> {
+    const types = await resultOf(this.#ask, { type: 'nodeCodeTypes', code: 'blobs' });
+    const shards = (types.find(({ type }) => type === blobsType)?.agents ?? []).flatMap(({ id }) => shardOf(id) ?? []);
+    const holdingOf = async (shard: number): Promise<Holding | 'silent'> =>
+      shards.length === 1 ? 'room' : this.#hold({ shard, hash }, size, lookTtlMs).catch(() => 'silent' as const);
+    return new Map(await Promise.all(shards.map(async (shard) => [shard, await holdingOf(shard)] as const)));
+  }
+
+  /** False if the shard has no room. */
+  async #writeTo({ shard, hash }: BlobPlace, bytes: Uint8Array): Promise<boolean> {
+    const results = new Set<PutResult>();
+    const send = async (index: number): Promise<void> => {
+      if (results.has('whole') || results.has('full')) return;
+      const task = `${putPrefix}${this.#unique()}`;
+      const payload = recordOf(hash, bytes, index);
+      const { value } = await resultOf(this.#ask, { type: 'task', agent: shardName(shard), task, payload, ttlMs });
+      results.add(JSON.parse(fromBytes(value)) as PutResult);
+    };
+    await send(0);
+    await forEachOf(1, partCount(bytes.byteLength), send);
+    if (results.has('whole') || results.has('full')) return results.has('whole');
+    // The shard has lost parts, as after a recovery from an older copy.
+    throw errors.outcomeUnknown({ what: 'upload of the blob' });
+  }
+
+  /** Whether the blob is there. If so, it stays for another hour. */
+  async hold(place: BlobPlace): Promise<boolean> {
+    return (await this.#hold(place, 0, ttlMs)) === 'whole';
+  }
+
+  async #hold({ shard, hash }: BlobPlace, size: number, withinMs: number): Promise<Holding> {
+    return (fromBytes(await this.#query(shard, { kind: 'hold', hash, size }, withinMs)) || 'room') as Holding;
+  }
+
+  /** Undefined if the shard does not have the blob. Bytes that it has lost meanwhile are zeros. */
+  async read({ shard, hash }: BlobPlace): Promise<Uint8Array | undefined> {
+    const { partsOfAnswerMax, blobBytesMax } = blobLimits;
+    const page = (number: number) =>
+      this.#query(shard, { kind: 'read', hash, index: number * partsOfAnswerMax }, ttlMs);
+    const first = await page(0);
+    const size = headerOf(first)?.size;
+    if (size === undefined || size > blobBytesMax) return undefined;
+    const blob = new Uint8Array(size);
+    copyParts(first, blob);
+    const pages = Math.ceil(partCount(size) / partsOfAnswerMax);
+    await forEachOf(1, pages, async (number) => copyParts(await page(number), blob));
+    return blob;
+  }
+
+  /** The answer of a shard that does not exist is empty. */
+  async #query(shard: number, query: ShardQuery, withinMs: number): Promise<Uint8Array> {
+    const question = JSON.stringify(query);
+    try {
+      return await resultOf(this.#ask, { type: 'query', agent: shardName(shard), question, ttlMs: withinMs });
+    } catch (error) {
+      if (error instanceof ConclaveError && error.code === 'agentUnknown') return new Uint8Array(0);
+      throw error;
+    }
+  }
+}
+
+function copyParts(records: Uint8Array, blob: Uint8Array): void {
+  let rest = records;
+  for (let header = headerOf(rest); header?.size === blob.byteLength; header = headerOf(rest)) {
+    blob.set(rest.subarray(headerBytes, recordBytes(header)), header.index * partBytes);
+    rest = rest.subarray(recordBytes(header));
+  }
+}

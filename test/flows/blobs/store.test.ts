@@ -1,0 +1,182 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
+import { validate } from '../../../node/core/requests/operation-table.ts';
+import { partBytes } from '../../../node/flows/blobs/parts.ts';
+import { type BlobStore, blobRefPattern } from '../../../node/flows/model/value.ts';
+import { createBlobs } from '../../../node/runtime/blobs/blobs.ts';
+import { ShardStage } from './shard-stage.ts';
+
+const first = 'conclave.blobs:0';
+let stage: ShardStage;
+let directory: string;
+let blobs: BlobStore;
+let nodes = 0;
+
+/** The store as a node with an empty cache uses it. */
+const otherNode = () => createBlobs({ ask: stage.ask, directory: join(directory, `node-${nodes++}`) });
+const isStored = async (blob: string, bytes: Buffer) => bytes.equals(await otherNode().get(blob));
+const count = (type: string) => stage.asked.filter((operation) => operation.type === type).length;
+
+beforeEach(async () => {
+  stage = new ShardStage();
+  directory = await mkdtemp(join(tmpdir(), 'conclave-blobs-'));
+  blobs = createBlobs({ ask: stage.ask, directory: join(directory, 'cache'), cacheBytesMax: 4 * partBytes });
+});
+afterEach(() => rm(directory, { recursive: true }));
+
+describe('the store of blobs', () => {
+  it('returns blobs that were written at the same time, after a restart of their shard', async () => {
+    const all = [0, 1, partBytes, partBytes + 1, 9 * partBytes + 5, 5 * partBytes].map((size) => randomBytes(size));
+    const refs = await Promise.all(all.map((bytes) => blobs.put(bytes)));
+    stage.restart(first);
+    for (const [at, bytes] of all.entries()) expect(await isStored(refs[at] ?? '', bytes)).toBe(true);
+    for (const ref of refs) expect(ref).toMatch(blobRefPattern);
+    expect(stage.asked.map(validate).filter(Boolean)).toEqual([]);
+  });
+
+  it('sends one part of a blob that is there already', async () => {
+    const bytes = randomBytes(5 * partBytes);
+    const blob = await blobs.put(bytes);
+    const state = stage.states.get(first);
+    expect(await blobs.put(bytes)).toBe(blob);
+    expect(count('task')).toBe(6);
+    expect(stage.states.get(first)).toBe(state);
+  });
+
+  it('hides a blob whose upload broke off, and completes it with the next one', async () => {
+    const bytes = randomBytes(6 * partBytes);
+    stage.intercept = () => (count('task') > 2 ? refusal(errors.agentNotReady({ agent: first })) : undefined);
+    await expect(blobs.put(bytes)).rejects.toMatchObject({ code: 'agentNotReady' });
+    stage.intercept = () => undefined;
+    const blob = await createBlobs({ ask: new ShardStage().ask, directory }).put(bytes);
+    await expect(otherNode().get(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
+    stage.restart(first);
+    expect(await isStored(await blobs.put(bytes), bytes)).toBe(true);
+  });
+
+  it('adds shards up to its limit, and still finds the blobs that it has', async () => {
+    stage.room = { shardBytesMax: 1_500, blobsOfShardMax: 10 };
+    const all = Array.from({ length: 16 }, () => randomBytes(1_000));
+    for (const [at, bytes] of all.entries()) expect(await blobs.put(bytes)).toMatch(new RegExp(`^${at}:`));
+    await expect(blobs.put(randomBytes(1_000))).rejects.toMatchObject({ code: 'blobsFull' });
+    expect(await blobs.put(all[7] as Buffer)).toMatch(/^7:/);
+    expect(await blobs.put(randomBytes(100))).toMatch(/^0:/);
+  });
+
+  it('writes to another shard while one is silent', async () => {
+    stage.restart(first);
+    stage.restart('conclave.blobs:1');
+    const silence = refusal(errors.agentNotReady({ agent: first }));
+    stage.intercept = (operation) => ('agent' in operation && operation.agent === first ? silence : undefined);
+    expect(await blobs.put(randomBytes(10))).toMatch(/^1:/);
+  });
+
+  it('refuses a blob above 16 MiB, and references that name none', async () => {
+    await expect(blobs.put(new Uint8Array(16 * 1024 * 1024 + 1))).rejects.toMatchObject({ code: 'bodyTooLarge' });
+    for (const blob of ['../x', `3:${'0'.repeat(64)}`, `16:${'0'.repeat(64)}`]) {
+      await expect(blobs.get(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
+      await expect(blobs.hold(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
+    }
+  });
+
+  it('refuses bytes with another hash', async () => {
+    const blob = await blobs.put(toBytes('right'));
+    stage.states.get(first)?.set(toBytes('wrong'), 40);
+    stage.restart(first);
+    await expect(otherNode().get(blob)).rejects.toThrow(/is damaged/);
+  });
+
+  it('takes no task, deletion, topic or upgrade from users', () => {
+    expect(stage.restart(first).run('mine', toBytes('{}'))).toMatchObject({ refusal: /only from the nodes/ });
+    expect(validate({ type: 'delete', agent: first })).toMatch(/the nodes manage them/);
+    expect(validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
+    expect(validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(/the nodes manage them/);
+  });
+});
+
+describe('the cache of blobs', () => {
+  it('fetches once for concurrent and later readers, also after a restart of the node', async () => {
+    const blob = await otherNode().put(toBytes('code'));
+    await Promise.all([blobs.get(blob), blobs.get(blob)]);
+    await createBlobs({ ask: stage.ask, directory: join(directory, 'cache') }).get(blob);
+    expect(count('query')).toBe(1);
+  });
+
+  it('replaces a damaged file', async () => {
+    const blob = await blobs.put(toBytes('right'));
+    await writeFile(join(directory, 'cache', blob.slice(-64)), 'wrong');
+    expect(Buffer.from(await blobs.get(blob)).toString()).toBe('right');
+    await blobs.get(blob);
+    expect(count('query')).toBe(1);
+  });
+
+  it('removes the blob that was used least recently', async () => {
+    const kept = await blobs.put(randomBytes(2 * partBytes));
+    await blobs.put(randomBytes(2 * partBytes));
+    await blobs.get(kept);
+    const last = await blobs.put(randomBytes(2 * partBytes));
+    expect((await readdir(join(directory, 'cache'))).sort()).toEqual([kept.slice(-64), last.slice(-64)].sort());
+  });
+});
+
+describe('the collection of blobs', () => {
+  const isEmpty = () => stage.states.get(first)?.byteLength === 0;
+
+  it('removes a blob after an hour and two sweeps, and keeps its neighbours that are used', async () => {
+    const all = [randomBytes(10), randomBytes(2 * partBytes), randomBytes(20)];
+    const [before = '', unused = '', after = ''] = await Promise.all(all.map((bytes) => blobs.put(bytes)));
+    stage.references = async () => [before, after];
+    await stage.sweep(6);
+    expect(await isStored(unused, all[1] as Buffer)).toBe(true);
+    await stage.sweep();
+    stage.restart(first);
+    await expect(otherNode().get(unused)).rejects.toMatchObject({ code: 'blobUnknown' });
+    expect(await isStored(before, all[0] as Buffer)).toBe(true);
+    expect(await isStored(after, all[2] as Buffer)).toBe(true);
+  });
+
+  it('keeps a blob whose reference every second sweep misses', async () => {
+    const blob = await blobs.put(randomBytes(10));
+    let sweeps = 0;
+    stage.references = async () => (sweeps++ % 2 === 0 ? [] : [blob]);
+    await stage.sweep(12);
+    expect(isEmpty()).toBe(false);
+  });
+
+  it('removes nothing while the references are not known', async () => {
+    await blobs.put(randomBytes(10));
+    stage.references = () => Promise.reject(new Error('an agent is silent'));
+    await stage.sweep(12);
+    expect(isEmpty()).toBe(false);
+  });
+
+  it.each(['references', 'removal'])('gives another hour to a blob that is put before the %s', async (moment) => {
+    const bytes = randomBytes(10);
+    await blobs.put(bytes);
+    await stage.sweep(6);
+    const putAgain = async () => {
+      stage.references = async () => [];
+      stage.intercept = () => undefined;
+      await blobs.put(bytes);
+    };
+    if (moment === 'references') stage.references = () => putAgain().then(() => []);
+    else stage.intercept = () => putAgain().then(() => undefined);
+    await stage.sweep(7);
+    expect(isEmpty()).toBe(false);
+    await stage.sweep();
+    expect(isEmpty()).toBe(true);
+  });
+
+  it('gives another hour to a blob that a deployment holds', async () => {
+    const blob = await blobs.put(randomBytes(10));
+    await stage.sweep(6);
+    await blobs.hold(blob);
+    await stage.sweep(6);
+    expect(isEmpty()).toBe(false);
+  });
+});
