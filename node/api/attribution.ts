@@ -13,14 +13,12 @@ const requestIdPattern = /^[\x21-\x7e]{1,128}$/;
  */
 export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply): Api {
   let requester: RequesterLine | undefined;
-  return {
-    ...api,
-    ask(operation, progress) {
-      if (!isAudited(operation)) return api.ask(operation, progress, request.trace);
-      requester ??= requesterOf(api.nodeName, request, reply);
-      return api.ask(operation, progress, request.trace, requester);
-    },
+  const ask: Api['ask'] = (operation, progress) => {
+    if (!isAudited(operation)) return api.ask(operation, progress, request.trace);
+    requester ??= requesterOf(api.nodeName, request, reply);
+    return api.ask(operation, progress, request.trace, requester);
   };
+  return { ...api, ask, flows: api.flows.forRequest(ask, request.caller?.type) };
 }
 
 /** Also tells the client the id of its request. An unusable id is replaced, since a proxy may have added it. */

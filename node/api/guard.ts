@@ -30,7 +30,8 @@ export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHoo
     if (route.takesTicket && authorization === undefined && ticket !== undefined) return api.tickets.check(ticket);
     const caller = bearer.known(authorization) ?? (await bearer.check(authorization));
     checkCaller(caller, request);
-    if (hasScope(caller) && !route.isForAnyScope)
+    const keepsScope = route.isForAnyScope || (route.isForFlowScope && caller.type !== undefined);
+    if (hasScope(caller) && !keepsScope)
       await checkScope(caller, request.params as object, (agent) => typeOf(api, agent));
     request.caller = caller;
   };

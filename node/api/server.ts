@@ -1,7 +1,9 @@
+import { randomBytes } from 'node:crypto';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { LeaderView } from '../core/interface/operation.ts';
 import { errors } from '../core/model/errors.ts';
 import type { NodeId } from '../core/wire/message.ts';
+import { FlowService } from '../flows/service/flow-service.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
@@ -24,6 +26,7 @@ import { noDiscovery } from './routes/registrants/discovery-routes.ts';
 import type { Api, Route } from './routes/route.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from './streams/event-stream.ts';
 import { EventTickets } from './streams/event-tickets.ts';
+import { type RunStreamLimits, RunStreams, runStreamLimits } from './streams/run-stream.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 import { type Credentials, followRenewals, tlsOptions } from './tls.ts';
 
@@ -58,6 +61,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   extension?: Extension | undefined;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
+  runStreams?: Partial<RunStreamLimits>;
 }
 
 /** Receiving a request takes no longer than this; its handling has a deadline of its own. */
@@ -105,6 +109,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
   server.addHook('preClose', async () => {
     events.close();
     taskStreams.close();
+    api.runStreams.close();
   });
   if (init.startSpan !== undefined) traceRequests(server, init.startSpan);
   answerUnrouted(server, new Set(init.corsOrigins));
@@ -155,6 +160,8 @@ function servicesOf(init: ServerInit): Api {
     builtinTypes,
     events,
     taskStreams,
+    runStreams: new RunStreams({ ...runStreamLimits, ...init.runStreams }),
+    flows: new FlowService({ ask, blobs: init.blobs, unique: () => randomBytes(10).toString('hex') }),
     tickets,
     discovery,
     siteTransport: init.siteTransport,
@@ -234,6 +241,7 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
     url,
     bodyLimit: route.bodyBytesMax ?? bodyBytesMax,
     schema: { ...(params && { params }), ...(body && { body }), ...(querystring && { querystring }) },
+    ...(route.keepsText && { config: { keepsText: true } }),
     // The token is checked before the body is read, so that unauthorised clients cannot fill the node's memory.
     ...(!open && { onRequest: guard(route, api, bearer) }),
     ...((takesKey || isOptional) && {

@@ -57,6 +57,11 @@ const read = [
   'GET /agents/:agent/tasks',
   'GET /types',
   'GET /types/:type',
+  'GET /api/v1/flows',
+  'GET /api/v1/runs',
+  'GET /api/v1/flows/:flow/runs/:run',
+  'GET /api/v1/flows/:flow/runs/:run/events',
+  'GET /api/v1/approvals',
   'GET /groups',
   'GET /groups/:group',
   'GET /sites',
@@ -87,6 +92,8 @@ const task = [
   'POST /agents/:agent/tasks/:task/retry',
   'DELETE /agents/:agent/tasks/:task',
   'POST /topics/:topic',
+  'POST /api/v1/flows/:flow/runs',
+  'POST /api/v1/flows/:flow/runs/:run/events/:name',
   'POST /registrants',
   'POST /registrants/:registrant/heartbeat',
   'DELETE /registrants/:registrant',
@@ -110,6 +117,9 @@ const operate = [
   'POST /api/v1/blobs',
   'POST /types/:type/upgrade',
   'DELETE /types/:type/upgrade',
+  'POST /api/v1/flows/:flow/runs/:run/cancel',
+  'POST /api/v1/flows/:flow/runs/:run/retry',
+  'POST /api/v1/approvals/:approval',
   'PUT /groups/:group',
   'DELETE /groups/:group',
   'PUT /sites/:site/groups/:name',
@@ -251,10 +261,12 @@ describe('a token for one agent or type', () => {
 
   it('a token for a type has the routes that name this type or one of its agents', async () => {
     served.node.answers.agent = () => agentView('a', { type: 'a' });
+    // These routes show such a token only the flows of its type: see flows/run-routes.test.ts.
+    const ofFlows = /\/runs|\/approvals|GET \/api\/v1\/flows$/;
     expect(await allowedFor(await limited({ role: 'operate', agent_type: 'a' }))).toEqual(
-      naming(operate, /:agent|:type/),
+      naming(operate, new RegExp(`:agent|:type|${ofFlows.source}`)),
     );
-    expect(await allowedFor(await limited({ role: 'admin', agent_type: 'b' }))).toEqual(['GET /token']);
+    expect(await allowedFor(await limited({ role: 'admin', agent_type: 'b' }))).toEqual(naming(admin, ofFlows));
   });
 
   it('a token for a type does not tell an unknown agent from one of another type', async () => {

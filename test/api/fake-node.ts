@@ -448,6 +448,7 @@ const defaults: Required<Answers> = {
   inboxes: () => ({ inboxes: [], subscribers: [] }),
   nodeCodeTypes: () => [],
   query: () => new Uint8Array(),
+  noteRun: ({ note }) => ({ key: note.key }),
   nextStep: ({ agent }) => ({ agent }),
   nodeCall: () => ({ status: 200, headers: {}, body: toBytes('[]') }),
   kvPut: ({ key }) => ({ key, index: 43 }),

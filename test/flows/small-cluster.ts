@@ -47,7 +47,7 @@ export class SmallCluster {
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
   loses: (what: 'message' | 'answer') => boolean = () => false;
   readonly service = new FlowService({
-    ask: (operation) => this.#ask(operation),
+    ask: (operation) => this.ask(operation),
     blobs: { put: () => Promise.reject(new Error('no blobs')), get: () => Promise.reject(new Error('no blobs')) },
     unique: () => `u${++this.#count}`,
   });
@@ -192,7 +192,7 @@ export class SmallCluster {
     });
   }
 
-  #ask(operation: Operation): Promise<Outcome> {
+  ask(operation: Operation): Promise<Outcome> {
     return new Promise((resolve) => {
       if (operation.type === 'task') return this.#task(operation.agent, operation.task, operation.payload, resolve);
       if (operation.type !== 'query') return resolve({ ok: true, result: this.#types() });

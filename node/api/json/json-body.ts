@@ -2,12 +2,23 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { errors } from '../../core/model/errors.ts';
 import { hasLongNumber, parseExactly } from '../../core/primitives/exact-json.ts';
 
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** The JSON of the body, if the route `keepsText`. */
+    bodyText: string;
+  }
+  interface FastifyContextConfig {
+    keepsText?: boolean;
+  }
+}
+
 /**
  * Makes the server parse JSON bodies as usual, except for the `payload` of a task: the agent's language may have
  * numbers that JavaScript would round. Keys such as `__proto__` are accepted: `JSON.parse` makes them own properties,
  * and the API never assigns the keys of a user's object to another object.
  */
 export function readJsonBodies(server: FastifyInstance): void {
+  server.decorateRequest('bodyText', '');
   const parse = server.getDefaultJsonParser('ignore', 'ignore');
   const isNeeded = ({ routeOptions }: FastifyRequest): boolean => !mayBeLeftOut(routeOptions.schema?.body);
   server.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, text, done) => {
@@ -17,6 +28,7 @@ export function readJsonBodies(server: FastifyInstance): void {
     if (encoding.toLowerCase() !== 'identity') {
       return done(errors.bodyMalformed({ reason: `the body is encoded as "${encoding}": send it as it is` }));
     }
+    if (request.routeOptions.config.keepsText) request.bodyText = text;
     parse(request, text, (error, body: { payload?: unknown } | undefined) => {
       if (typeof body === 'object' && body !== null && 'payload' in body && hasLongNumber(text)) {
         body.payload = (parseExactly(text) as typeof body).payload;

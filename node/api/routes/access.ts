@@ -22,6 +22,8 @@ export interface AccessRules {
   role?: Role;
   /** The route says nothing about the cluster, so it also serves tokens for one agent or type. */
   isForAnyScope?: boolean;
+  /** The route asks only `api.flows`, where a token for one type sees no other, so it also serves such tokens. */
+  isForFlowScope?: boolean;
 }
 
 export const roleOf = ({ method, role }: AccessRules): Role => role ?? (method === 'GET' ? 'read' : 'operate');

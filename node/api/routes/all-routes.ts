@@ -10,6 +10,9 @@ import { restoreRoutes } from './backup/restore-routes.ts';
 import { blobRoutes } from './blobs/blob-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
+import { approvalRoutes } from './flows/approval-routes.ts';
+import { runEventRoutes } from './flows/run-event-routes.ts';
+import { runRoutes } from './flows/run-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
@@ -55,6 +58,9 @@ export const allRoutes: readonly Route[] = [
   ...inspectionRoutes,
   ...forkRoutes,
   ...taskRoutes,
+  ...runRoutes,
+  ...runEventRoutes,
+  ...approvalRoutes,
   ...typeRoutes,
   ...blobRoutes,
   ...groupRoutes,

@@ -20,6 +20,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Tokens and keys', /\/cluster\/(token|keys)/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
+  ['Flows', /^\/api\/v1\/(flows|runs|approvals)/],
   ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],
   ['Remote sites', /\/cluster\/(sites|home)/],
@@ -98,7 +99,8 @@ const proxiedPath = { ...keyInPath, name: 'path', description: 'the path at the 
 const restOf = (url: string) => (url.includes('/proxy/') ? proxiedPath : keyInPath);
 
 /** The answers of a route: success, the errors of its own, and all others. */
-function responsesOf({ answer, answerType, status = 200, streams, errors = [] }: Described, schemas: Schemas) {
+function responsesOf(route: Described, schemas: Schemas) {
+  const { answer, answerType, status = 200, statusIfExists, streams, eventData, errors = [] } = route;
   const refusal = {
     'application/json': { schema: schemas.of(ErrorAnswer) },
     'application/problem+json': { schema: schemas.of(ProblemAnswer) },
@@ -109,9 +111,10 @@ function responsesOf({ answer, answerType, status = 200, streams, errors = [] }:
   });
   const content = answer
     ? { 'application/json': { schema: schemas.of(answer) }, ...(streams && { 'text/event-stream': {} }) }
-    : { [answerType ?? 'application/octet-stream']: {} };
+    : { [answerType ?? 'application/octet-stream']: eventData ? { 'x-data': schemas.of(eventData) } : {} };
   return {
     [status]: { description: 'Success', content },
+    ...(statusIfExists && { [statusIfExists]: { description: 'It existed already', content } }),
     ...Object.fromEntries(refusals),
     default: { description: 'Refused or failed', content: refusal },
   };

@@ -10,10 +10,12 @@ import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../cor
 import { validate } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type { BlobStore } from '../../flows/model/value.ts';
+import type { FlowService } from '../../flows/service/flow-service.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventStream } from '../streams/event-stream.ts';
 import type { EventTickets } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
+import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
@@ -48,6 +50,9 @@ export interface Api {
   siteTransport: SiteTransport;
   events: EventStream;
   taskStreams: TaskStreams;
+  runStreams: RunStreams;
+  /** In a route: as the token of the request may see them. */
+  flows: FlowService;
   tickets: EventTickets;
   hub: Hub;
   blobs: BlobStore;
@@ -93,12 +98,18 @@ export interface Route extends AccessRules {
   takesBytes?: boolean;
   /** The size of the largest body, if it is not that of other requests. */
   bodyBytesMax?: number;
+  /** The handler reads users' values from `request.bodyText`, as they were written. */
+  keepsText?: boolean;
   /** Schema of the answer; without one, the answer is bytes. */
   answer?: object;
   /** Media type of an answer without a schema. */
   answerType?: string;
   /** Status of the answer to a request that succeeds; 200 when omitted. */
   status?: number;
+  /** Status of the answer if an earlier request has created the same. */
+  statusIfExists?: number;
+  /** Schema of the `data` of server-sent events, for an answer of that type. */
+  eventData?: object;
   /** The answer may also be a stream of server-sent events. */
   streams?: boolean;
   /** The errors that make sense for this route only. Each route also has those about tokens, bodies and leaders. */

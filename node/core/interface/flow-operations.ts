@@ -1,4 +1,5 @@
 import type { NodeCode } from '../model/flows/node-code.ts';
+import type { RunNote } from '../model/flows/run-note.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 
@@ -11,6 +12,7 @@ export interface NodeCodeType {
 }
 
 export type FlowOperation =
+  | { type: 'noteRun'; note: RunNote }
   | { type: 'nodeCodeTypes'; code: NodeCode; consistency?: Consistency }
   /**
    * Asks the code of such an agent a question, without a step. The code may take its time. The answer is linearizable:
@@ -19,6 +21,7 @@ export type FlowOperation =
   | { type: 'query'; agent: string; question: string; ttlMs: number };
 
 export interface FlowResults {
+  noteRun: { key: string };
   nodeCodeTypes: NodeCodeType[];
   query: Uint8Array;
 }

@@ -50,6 +50,7 @@ const nodeReports: ReadonlySet<string> = new Set(['eventReported', 'registrantRe
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
 function changeForAudit(command: Command, news: News | undefined): Change | undefined {
   if (command.kind === 'outcome') return command.audited;
+  if (command.kind === 'runNote') return news && { ...news, key: command.note.key };
   if (nodeReports.has(command.kind)) return undefined;
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
@@ -364,8 +365,8 @@ export class Decisions {
 
   #addToTrail(index: number, requester: RequesterLine | undefined, atMs: number, change: Change | undefined): void {
     if (change === undefined) return;
-    const { kind, text } = change;
-    this.state.trail.add({ index, atMs, kind, text, requester }, this.#context.settings.auditEntriesMax);
+    const { kind, text, key } = change;
+    this.state.trail.add({ index, atMs, kind, text, key, requester }, this.#context.settings.auditEntriesMax);
   }
 
   #report(index: number, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {

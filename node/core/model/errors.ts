@@ -178,6 +178,12 @@ const definitions = {
     'the approval has another answer already',
     (d) => `The approval "${d.approval}" ${d.answer}. Nothing was changed. "conclave approvals" lists the open ones.`,
   ),
+  auditMissing: define<{ run: string }>(
+    503,
+    'a change of a run has taken effect, but the audit trail does not have it yet',
+    (d) =>
+      `The change of the run "${d.run}" has taken effect, but no leader has written it into the audit trail. Send the request again: it changes nothing else.`,
+  ),
   journalFull: define<{ agent: string; bytesMax: number }>(
     429,
     'the agent keeps as many unfinished runs as it can',

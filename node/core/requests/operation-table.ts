@@ -41,6 +41,7 @@ import type { Restores } from './backup/restores.ts';
 import { createShard } from './flows/blob-shards.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
 import { checkQuery, type Queries } from './flows/queries.ts';
+import { checkRunNote, noteRun } from './flows/run-notes.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
@@ -540,6 +541,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     isUrgent: true,
     handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
   },
+  noteRun: command(checkRunNote, noteRun),
   nodeCall: {
     check: checkNodeCall,
     target: ({ node }) => node,

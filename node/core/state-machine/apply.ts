@@ -24,7 +24,7 @@ import type { NodeId } from '../wire/message.ts';
 import { admitProfile, invitationAppliers } from './access/invitation-apply.ts';
 import { isKeyHolder, keyAppliers } from './access/key-apply.ts';
 import { removalAppliers } from './access/removal-apply.ts';
-import { type Applied, accepted, refuse } from './applied.ts';
+import { type Applied, accepted, refuse, unreported } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
 import { accountAppliers } from './appliers/account-apply.ts';
 import { backupAppliers } from './appliers/backup-apply.ts';
@@ -329,6 +329,9 @@ const appliers: Appliers = {
     const often = count > 1 ? { count, firstMs, lastMs } : {};
     return accepted(event, text, { ...details, ...often, seenBy: member?.profile.name ?? '' });
   },
+
+  runNote: ({ trail }, { note: { event, key, text, details } }) =>
+    trail.has(event, key) ? unreported : accepted(event, text, details),
 
   outcome: () => refuse('it decides nothing'),
   webhookProgress: () => refuse('it decides nothing'),

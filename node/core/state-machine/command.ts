@@ -18,6 +18,7 @@ import type { DrainCommand } from '../model/drain.ts';
 import { type ErrorBody, errors } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReasonCommand } from '../model/exit-reason.ts';
+import type { RunNoteCommand } from '../model/flows/run-note.ts';
 import type { GroupCommand, GroupMark } from '../model/group.ts';
 import { decodeKvCommand, encodeKvCommand, isKvCommand, type KvCommand } from '../model/kv-command.ts';
 import type { MigrationCommand } from '../model/migration.ts';
@@ -128,6 +129,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | { kind: 'logVersionRaise'; version: number }
   | KvCommand
   | EventCommand
+  | RunNoteCommand
   | WebhookCommand
   | ScheduleCommand
   | KeyCommand

@@ -1,7 +1,7 @@
 import { ConclaveError, errors } from '../../core/model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
-import { type Command, readApprovalId } from '../model/requests.ts';
+import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
 import { isSameValue } from '../model/value.ts';
 import type { Journal } from './journal.ts';
 import { type ApprovalAnswer, answerApproval, cancelRun, endIfTooLarge, retryRun, takeSignal } from './lifecycle.ts';
@@ -79,7 +79,7 @@ function signal(journal: Journal, run: Run, { name, id, value }: CommandOf<'sign
 function cancel(journal: Journal, run: Run, { by }: CommandOf<'cancel'>): boolean | ConclaveError {
   if (run.end?.status === 'cancelled') return false;
   if (run.end !== undefined) return errors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)} already` });
-  cancelRun(journal, run, `The run was cancelled by ${by}.`);
+  cancelRun(journal, run, cancelledBy(by));
   return true;
 }
 

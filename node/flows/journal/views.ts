@@ -1,5 +1,5 @@
 import { flowLimits } from '../model/limits.ts';
-import { type Answers, approvalIdOf, type Query, type RunFilter } from '../model/requests.ts';
+import { type Answers, type ApprovalFilter, approvalIdOf, type Query, type RunFilter } from '../model/requests.ts';
 import { bytesOf } from '../model/value.ts';
 import {
   type ApprovalView,
@@ -45,7 +45,8 @@ export class Views {
 
   answer(query: Query): Answers[Query['kind']] {
     if (query.kind === 'runs') return this.#runs(query.filter, Math.min(query.limit, flowLimits.listedMax));
-    if (query.kind === 'approvals') return pageOf(this.#approvals(), Math.min(query.limit, flowLimits.listedMax));
+    if (query.kind === 'approvals')
+      return pageOf(this.#approvals(query.filter ?? {}), Math.min(query.limit, flowLimits.listedMax));
     if (query.kind === 'counts') return this.#counts();
     if (query.kind === 'blobs') return this.#blobs(query.after ?? '');
     const run = this.#journal.runs.get(query.run);
@@ -67,6 +68,7 @@ export class Views {
       startedMs,
       usage,
       operations: run.operations.size,
+      ...(run.retries > 0 && { retries: run.retries }),
       ...(end && { endedMs: end.atMs }),
       ...(end?.error && { error: end.error }),
       ...(by !== undefined && { startedBy: by }),
@@ -119,11 +121,12 @@ export class Views {
     );
   }
 
-  *#approvals(): Iterable<ApprovalView> {
+  *#approvals(filter: ApprovalFilter): Iterable<ApprovalView> {
     const { agent, type, approvals } = this.#journal;
     for (const [code, { run, operation }] of approvals) {
       const { name: question, atMs: askedMs, dueMs, approval, closed } = operation;
       if (closed !== undefined || run.end !== undefined) continue;
+      if ((filter.flow ?? run.start.flow) !== run.start.flow || (filter.run ?? run.id) !== run.id) continue;
       const about = { id: approvalIdOf(agent, code), flow: run.start.flow, type, run: run.id };
       yield { ...about, question, details: approval?.details ?? '', askedMs, ...(dueMs !== undefined && { dueMs }) };
     }

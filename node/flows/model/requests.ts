@@ -36,6 +36,14 @@ export interface RunFilter {
   before?: { startedMs: number; id: string };
 }
 
+export interface ApprovalFilter {
+  flow?: string;
+  run?: string;
+}
+
+/** The error of a run that a user has cancelled. */
+export const cancelledBy = (by: string): string => `The run was cancelled by ${by}.`;
+
 /** `waitMs`: how long the agent may wait for the end of the run, or for an event. */
 export type Query =
   | { kind: 'run'; run: string; waitMs?: number }
@@ -43,7 +51,7 @@ export type Query =
   | { kind: 'events'; run: string; after: number; waitMs: number }
   | { kind: 'runs'; filter: RunFilter; limit: number }
   /** Oldest first. */
-  | { kind: 'approvals'; limit: number }
+  | { kind: 'approvals'; limit: number; filter?: ApprovalFilter }
   | { kind: 'counts' }
   /** All blobs that the journal refers to, in pages. */
   | { kind: 'blobs'; after?: BlobRef };

@@ -29,6 +29,8 @@ export interface RunSummary {
   /** With that of the runs that it called. */
   usage: Usage;
   operations: number;
+  /** How often the run went on after an end; missing for none. */
+  retries?: number;
   /** The first operation that is not over. */
   current?: { kind: OperationKind; name: string };
   labels?: Record<string, string>;

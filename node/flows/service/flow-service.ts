@@ -2,25 +2,32 @@ import { commandTaskId } from '../../core/hub/inbox-name.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
+import type { RunNote } from '../../core/model/flows/run-note.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import { Directory, type FlowType, type FoundFlow, findFlow, rankedFor } from '../model/directory.ts';
 import { flowLimits } from '../model/limits.ts';
 import {
   type Answers,
+  type ApprovalFilter,
   type Command,
   type CommandResult,
+  cancelledBy,
   type Query,
   type RunFilter,
   readApprovalId,
 } from '../model/requests.ts';
 import { type Blobs, textOf, type Value, valueOf } from '../model/value.ts';
 import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from '../model/views.ts';
+import { merged } from './merged.ts';
+import { answerNote, cancelNote, retryNote } from './run-notes.ts';
 
 export interface FlowServiceInit {
   ask(operation: Operation): Promise<Outcome>;
   blobs: Blobs;
   /** Letters and digits that no other call on any node returns. */
   unique(): string;
+  /** The only type that the user may see. */
+  onlyType?: string | undefined;
 }
 
 export interface Changed {
@@ -34,6 +41,9 @@ export interface Listed<T> {
   items: T[];
   silent: string[];
 }
+
+/** `hasMore`: further items may follow the last one. */
+export type Page<T> = Listed<T> & { hasMore: boolean };
 
 type StartOptions = Pick<Extract<Command, { kind: 'start' }>, 'by' | 'labels' | 'traceparent'> & { id?: string };
 export type TypeFilter = (type: FlowType) => boolean;
@@ -50,16 +60,23 @@ const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(cod
  */
 export class FlowService {
   readonly #init: FlowServiceInit;
-  readonly #directory = new Directory();
+  readonly #directory: Directory;
 
-  constructor(init: FlowServiceInit) {
+  constructor(init: FlowServiceInit, directory = new Directory()) {
     this.#init = init;
+    this.#directory = directory;
+  }
+
+  /** The service for one request, which has a trace and a user of its own. It shares the manifests that were read. */
+  forRequest(ask: FlowServiceInit['ask'], onlyType: string | undefined): FlowService {
+    return new FlowService({ ...this.#init, ask, onlyType }, this.#directory);
   }
 
   /** The deployed types, as this node knows them or, with `consistency`, as the leader does. */
   async types(consistency?: 'leader'): Promise<FlowType[]> {
     const types = await this.#ask({ type: 'nodeCodeTypes', code: 'flows', ...(consistency && { consistency }) });
-    return this.#directory.read(types);
+    const { onlyType } = this.#init;
+    return this.#directory.read(types).filter(({ type }) => type === (onlyType ?? type));
   }
 
   async find(name: string): Promise<FoundFlow> {
@@ -103,17 +120,15 @@ export class FlowService {
   }
 
   /** The runs of all types that pass, from the newest. */
-  async runs(filter: RunFilter, limit: number, passes?: TypeFilter): Promise<Listed<RunSummary>> {
-    const { items, silent } = await this.askAll({ kind: 'runs', filter, limit }, passes);
-    const sorted = items.flat().sort((a, b) => b.startedMs - a.startedMs || (a.id < b.id ? 1 : -1));
-    return { items: sorted.slice(0, limit), silent };
+  async runs(filter: RunFilter, limit: number, passes?: TypeFilter): Promise<Page<RunSummary>> {
+    const { items, silent } = await this.askAll({ kind: 'runs', filter, limit: limit + 1 }, passes);
+    return { ...merged(items, (a, b) => b.startedMs - a.startedMs || (a.id < b.id ? 1 : -1), limit), silent };
   }
 
   /** The open approvals, from the oldest. */
-  async approvals(limit: number, passes?: TypeFilter): Promise<Listed<ApprovalView>> {
-    const { items, silent } = await this.askAll({ kind: 'approvals', limit }, passes);
-    const sorted = items.flat().sort((a, b) => a.askedMs - b.askedMs);
-    return { items: sorted.slice(0, limit), silent };
+  async approvals(limit: number, passes?: TypeFilter, filter: ApprovalFilter = {}): Promise<Page<ApprovalView>> {
+    const { items, silent } = await this.askAll({ kind: 'approvals', limit: limit + 1, filter }, passes);
+    return { ...merged(items, (a, b) => a.askedMs - b.askedMs, limit), silent };
   }
 
   /** The type whose run asks for an approval. */
@@ -127,7 +142,9 @@ export class FlowService {
 
   async answer(approval: string, answer: { approved: boolean; by: string; comment?: string }): Promise<Changed> {
     await this.typeOfApproval(approval);
-    return this.#command(readApprovalId(approval).agent, { kind: 'answer', approval, ...answer });
+    const changed = await this.#command(readApprovalId(approval).agent, { kind: 'answer', approval, ...answer });
+    await this.#note(answerNote(changed.run, approval, answer.approved, answer.by));
+    return changed;
   }
 
   /** Sends an event to a run. Of several with the same `id`, the first counts. */
@@ -135,13 +152,18 @@ export class FlowService {
     return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value) });
   }
 
-  cancel({ agent, run }: RunAddress, by: string): Promise<Changed> {
-    return this.#command(agent, { kind: 'cancel', run, by });
+  async cancel({ agent, run }: RunAddress, by: string): Promise<Changed> {
+    const changed = await this.#command(agent, { kind: 'cancel', run, by });
+    // Another user, or the run that called this one, may have been first.
+    if (changed.isNew || changed.run.error?.message === cancelledBy(by)) await this.#note(cancelNote(changed.run, by));
+    return changed;
   }
 
   /** Lets a run that failed or was cancelled go on behind its kept steps. */
-  retry({ agent, run, endedMs = 0 }: RunSummary & RunAddress): Promise<Changed> {
-    return this.#command(agent, { kind: 'retry', run, endedMs });
+  async retry({ agent, run, endedMs = 0 }: RunSummary & RunAddress, by = 'an operator'): Promise<Changed> {
+    const changed = await this.#command(agent, { kind: 'retry', run, endedMs });
+    await this.#note(retryNote(changed.run, by));
+    return changed;
   }
 
   /** The JSON text of a value. */
@@ -197,6 +219,15 @@ export class FlowService {
     const result = JSON.parse(fromBytes(value)) as CommandResult;
     if (!result.ok) throw errorOf(result.error);
     return { run: result.run, isNew: result.isNew };
+  }
+
+  /**
+   * Writes a change into the audit trail before the user gets an answer. A repeated request sends its note again, since
+   * the first entry node may have died in between.
+   */
+  async #note(note: RunNote): Promise<void> {
+    const { ok } = await this.#init.ask({ type: 'noteRun', note });
+    if (!ok) throw errors.auditMissing({ run: note.details.run });
   }
 
   async #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }): Promise<Results[T]> {

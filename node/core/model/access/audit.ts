@@ -11,6 +11,8 @@ export const auditLimits = {
 export interface Change {
   kind: string;
   text: string;
+  /** Names a change that may be reported to the log more than once. */
+  key?: string | undefined;
 }
 
 export interface AuditEntry extends Change {

@@ -2,7 +2,7 @@ import { type AuditEntry, type AuditFilter, type AuditPage, auditLimits } from '
 import { decodeRequester, type RequesterLine } from '../../model/access/requester.ts';
 
 /** `requester` is empty when it is not known. */
-type Row = readonly [index: number, atMs: number, text: string, requester: RequesterLine];
+type Row = readonly [index: number, atMs: number, text: string, requester: RequesterLine, key?: string];
 
 type Recorded = Omit<AuditEntry, 'requester'> & { requester?: RequesterLine | undefined };
 
@@ -21,12 +21,17 @@ export class AuditTrail {
   #gapThrough = 0;
 
   /** `entriesOfKindMax`: the number of entries of this kind that stay. */
-  add({ index, atMs, kind, text, requester = '' }: Recorded, entriesOfKindMax: number): void {
+  add({ index, atMs, kind, text, key, requester = '' }: Recorded, entriesOfKindMax: number): void {
     let rows = this.#kinds.get(kind);
     if (rows === undefined) this.#kinds.set(kind, (rows = []));
     const { textLengthMax } = auditLimits;
-    rows.push([index, atMs, text.length > textLengthMax ? `${text.slice(0, textLengthMax - 1)}…` : text, requester]);
+    const short = text.length > textLengthMax ? `${text.slice(0, textLengthMax - 1)}…` : text;
+    rows.push(key === undefined ? [index, atMs, short, requester] : [index, atMs, short, requester, key]);
     if (rows.length > entriesOfKindMax) rows.shift();
+  }
+
+  has(kind: string, key: string): boolean {
+    return this.#kinds.get(kind)?.some((row) => row[4] === key) ?? false;
   }
 
   page(filter: AuditFilter, limit: number): AuditPage {

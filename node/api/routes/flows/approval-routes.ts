@@ -1,0 +1,63 @@
+import type { Static } from 'typebox';
+import { flowLimits } from '../../../flows/model/limits.ts';
+import { ApprovalsAnswer, approvalJson, RunAnswer, runJson } from '../../json/run-json.ts';
+import { withRaw } from '../../json/views.ts';
+import { nameOfCaller, type Route } from '../route.ts';
+import { AnswerBody, ApprovalParams, ApprovalsQuery, flowErrors, flowIn, limitIn, valueText } from './run-requests.ts';
+
+const url = '/api/v1/approvals';
+
+/** The routes for the questions that runs ask persons. */
+export const approvalRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    url,
+    summary: 'Lists the approvals that runs wait for, from the oldest',
+    answer: ApprovalsAnswer,
+    errors: flowErrors,
+    isForFlowScope: true,
+    querystring: ApprovalsQuery,
+    async handle(api, request) {
+      const { run } = request.query as ApprovalsQuery;
+      const { flow, passes } = await flowIn(api, request);
+      const filter = { ...(flow && { flow }), ...(run && { run }) };
+      const { items, silent, hasMore } = await api.flows.approvals(limitIn(request), passes, filter);
+      const texts: string[] = [];
+      let length = 0;
+      // The details of each approval may be as large as any value, so the answer ends when it has that size.
+      for (const approval of items) {
+        if (length > flowLimits.valueBytesMax) break;
+        const text = withRaw(approvalJson(approval), 'details', await valueText(api, request, approval.details));
+        texts.push(text);
+        length += text.length;
+      }
+      const more = hasMore || texts.length < items.length;
+      return withRaw({ more, silent_agents: silent }, 'approvals', `[${texts.join(',')}]`);
+    },
+  },
+  {
+    method: 'POST',
+    url: `${url}/:approval`,
+    summary: 'Approves or rejects what a run asks',
+    description:
+      "The run gets the answer with the token's name, and the audit trail and the events record it. The same answer with " +
+      'a token of the same name changes nothing, so send the request again until it is answered.',
+    answer: RunAnswer,
+    errors: [
+      'approvalUnknown',
+      'approvalAnswered',
+      'auditMissing',
+      'agentNotReady',
+      'deadlineExceeded',
+      'outcomeUnknown',
+    ],
+    isForFlowScope: true,
+    params: ApprovalParams,
+    body: AnswerBody,
+    async handle(api, request) {
+      const { approval } = request.params as Static<typeof ApprovalParams>;
+      const answer = { ...(request.body as Static<typeof AnswerBody>), by: nameOfCaller(request) };
+      return runJson((await api.flows.answer(approval, answer)).run);
+    },
+  },
+];
