@@ -550,6 +550,7 @@ function openServer(
     nodeName: name,
     backups: backups.service,
     blobs,
+    schedules: () => import(new URL('./schedules.mjs', import.meta.url).href),
     discovery,
     siteTransport: links,
     callContainer: (url, call) => registrantCalls.client.request(url, call),

@@ -151,6 +151,7 @@ function bundles() {
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
+    { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs' },
     { ...shared, entryPoints: ['sdk/flow/flow.ts'], outfile: 'dist/flow.mjs' },
     { ...shared, entryPoints: ['node/runtime/flows/executor-program.ts'], outfile: 'dist/executor.mjs' },
     {

@@ -38,6 +38,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   keys: Api['keys'];
   backups: Api['backups'];
   blobs: Api['blobs'];
+  schedules: Api['schedules'];
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
   /** Writes a message for operators. It must contain neither tokens nor bodies. */
@@ -168,6 +169,7 @@ function servicesOf(init: ServerInit): Api {
     keys: init.keys,
     backups: init.backups,
     blobs: init.blobs,
+    schedules: init.schedules,
     headers,
   };
 }

@@ -120,6 +120,8 @@ const operate = [
   'POST /api/v1/flows/:flow/runs/:run/cancel',
   'POST /api/v1/flows/:flow/runs/:run/retry',
   'POST /api/v1/approvals/:approval',
+  'PUT /api/v1/flows/:flow',
+  'DELETE /api/v1/flows/:flow',
   'PUT /groups/:group',
   'DELETE /groups/:group',
   'PUT /sites/:site/groups/:name',

@@ -498,6 +498,7 @@ export class FakeNode {
           secretsFile: undefined,
           warn: () => undefined,
         }),
+      schedules: () => import('../../node/flows/model/schedule.ts'),
       reports: this.reports,
       ready: () => this.readiness,
       metrics: () => metrics,

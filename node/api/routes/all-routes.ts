@@ -11,6 +11,7 @@ import { blobRoutes } from './blobs/blob-routes.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
 import { approvalRoutes } from './flows/approval-routes.ts';
+import { flowDeployRoutes } from './flows/deploy-routes.ts';
 import { runEventRoutes } from './flows/run-event-routes.ts';
 import { runRoutes } from './flows/run-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
@@ -64,6 +65,7 @@ export const allRoutes: readonly Route[] = [
   ...typeRoutes,
   ...blobRoutes,
   ...groupRoutes,
+  ...flowDeployRoutes,
   ...siteRoutes,
   ...siteJoinRoutes,
   ...homeRoutes,

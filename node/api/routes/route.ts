@@ -9,6 +9,7 @@ import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
 import { validate } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
+import type * as Schedules from '../../flows/model/schedule.ts';
 import type { BlobStore } from '../../flows/model/value.ts';
 import type { FlowService } from '../../flows/service/flow-service.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
@@ -57,6 +58,8 @@ export interface Api {
   hub: Hub;
   blobs: BlobStore;
   backups(): Promise<BackupService>;
+  /** Loads the library for cron expressions, which a node needs only for flows. */
+  schedules(): Promise<Pick<typeof Schedules, 'whatIsWrongWithSchedule'>>;
   settling: Settling;
   keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */

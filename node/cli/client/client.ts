@@ -208,6 +208,11 @@ export class Client {
     return this.#json({ method: 'DELETE', path: base + path, body: undefined, workMs: 0 });
   }
 
+  /** `path` is relative to `/api/v1`. */
+  api<T>(method: string, path: string, body?: unknown, workMs = 0): Promise<T> {
+    return this.#json({ method, path: apiBase + path, body, workMs });
+  }
+
   /** `path` is relative to `/api/v1/kv`. */
   kv(method: 'GET' | 'PUT' | 'DELETE', path: string, body?: Uint8Array): Promise<RawAnswer> {
     return this.#call({ method, path: `${apiBase}/kv${path}`, body, workMs: 0 });

@@ -8,6 +8,8 @@ import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
 import { type Module, readModule, typeOf } from '../packaging/bundle.ts';
+import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
+import { deployFlows } from './flows/deploy-flows.ts';
 import { atOption, upgradeAt } from './sites/intents.ts';
 
 export type TypeJson = ReturnType<typeof typeJson>;
@@ -33,7 +35,8 @@ export function registerUpgrade(program: Command, session: Session): void {
     .option('--wait', 'wait until all agents run it, and print the progress; exit code 1 if it is rolled back')
     .option('--cancel', 'roll back a rollout that is in progress')
     .option('--rollback', 'return to the previous version')
-    .addOption(new Option(...atOption).conflicts(['wait', 'cancel', 'rollback']))
+    .addOption(new Option('--previous', 'the same as --rollback').implies({ rollback: true }))
+    .addOption(new Option(...atOption).conflicts(['wait', 'cancel', 'rollback', 'previous']))
     .option(
       '--max-failures <n>',
       'failures of an agent that are tolerated while it is watched (default: 2)',
@@ -51,6 +54,8 @@ export function registerUpgrade(program: Command, session: Session): void {
     .action((argument: string, options: UpgradeOptions) =>
       session.withClient(async (client, { json }) => {
         const tell = (text: string): void => void session.console.err.write(`${text}\n`);
+        const flows = options.cancel || options.rollback ? undefined : await flowFolderOf(argument);
+        if (flows !== undefined) return upgradeFlows(session, client, flows, options);
         if (options.at !== undefined) {
           const module = await readModule(argument);
           return upgradeAt(session, client, options.at, module.type, { ...codeBody(module), ...watchBody(options) });
@@ -92,6 +97,16 @@ const watchBody = ({ maxFailures, settleMs }: UpgradeOptions) => ({
   ...(maxFailures !== undefined && { max_failures: maxFailures }),
   ...(settleMs !== undefined && { settle_ms: settleMs }),
 });
+
+/** Always waits, since the agents of flows need no time to settle. */
+async function upgradeFlows(session: Session, client: Client, flows: FlowFolder, options: UpgradeOptions) {
+  if ((options.at ?? options.maxFailures ?? options.settleMs) !== undefined) {
+    throw new UsageError('--at, --max-failures and --settle-ms are not possible for flows. Nothing was changed.');
+  }
+  // Only "deploy" creates a type.
+  await client.get(`${pathOf(typeOf(flows.folder))}?consistency=leader`);
+  await deployFlows(session, client, flows);
+}
 
 async function begin(client: Client, argument: string, options: UpgradeOptions): Promise<TypeJson> {
   const { cancel, rollback } = options;

@@ -32,7 +32,7 @@ export const withDeployOptions = (command: Command): Command =>
       '<folder-or-type>',
       'a folder with an agent.ts, .js, .mjs, .py or .json, or a type that was deployed before',
     )
-    .option('--count <n>', 'number of agents', whole(1, 1_000), 1)
+    .option('--count <n>', 'number of agents; flows get 3, or keep theirs', whole(1, 1_000), 1)
     .option('--strategy <name>', 'placement strategy, or several as name=weight,…', 'least_loaded')
     .option('--capability <name...>', 'capabilities that the node must have, also with a version: gpu>=2')
     .option('--topic <name...>', 'topics whose messages the agents receive')

@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { PluginBuild } from 'esbuild';
 import { fileText } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
+import { flowFolderOf } from './flow-folder.ts';
 import { packPython, pythonFile } from './python-pack.ts';
 
 export interface Module {
@@ -38,7 +39,7 @@ const globalName = 'conclaveAgent';
  */
 export async function readModule(argument: string, format: Format = 'esm'): Promise<Module> {
   const found = existsSync(argument) ? statSync(argument) : undefined;
-  if (found?.isFile() && files.includes(basename(argument))) {
+  if (found?.isFile() && [...files, 'flow.ts'].includes(basename(argument))) {
     throw new UsageError(`"${argument}" is a file. Nothing was changed. Give its folder: "${dirname(argument)}".`);
   }
   if (!found?.isDirectory()) {
@@ -46,6 +47,9 @@ export async function readModule(argument: string, format: Format = 'esm'): Prom
     throw new UsageError(
       `There is no folder "${argument}". Nothing was changed. Give a folder with an agent.ts in it.`,
     );
+  }
+  if ((await flowFolderOf(argument)) !== undefined) {
+    throw new UsageError(`${argument} has flows. Nothing was changed. Use "conclave deploy" or "conclave dev" for it.`);
   }
   const file = files.map((name) => join(argument, name)).find((path) => existsSync(path));
   if (file === undefined) {

@@ -167,6 +167,21 @@ const definitions = {
     "the run's state does not allow the request",
     (d) => `The run "${d.run}" is unchanged: ${d.reason}.`,
   ),
+  runsUnfinished: define<{ type: string; runs: number; silent: string[] }>(
+    409,
+    'the request would delete agents that have unfinished runs',
+    (d) =>
+      `The agents of "${d.type}" that would be deleted have ${d.runs} unfinished runs` +
+      `${d.silent.length === 0 ? '' : `, and ${d.silent.length} of the agents did not answer`}. Nothing was changed. ` +
+      'Wait for the runs or cancel them, or delete them as well with --force ("force=true" in the API).',
+  ),
+  flowsNotReady: define<{ type: string; reason: string }>(
+    504,
+    'the agents of a type of flows do not run the deployed code yet',
+    (d) =>
+      `The flows of "${d.type}" are not ready: ${d.reason}. What the cluster has accepted stays, and it keeps trying. ` +
+      `"conclave groups" and "conclave type ${d.type}" show the progress; deploying again is safe.`,
+  ),
   approvalUnknown: define<{ approval: string }>(
     404,
     'no run asks for an approval with that id',

@@ -8,11 +8,12 @@ import type { Decisions } from '../log/decisions.ts';
 import type { Fitness } from '../membership/fitness.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { lostText } from '../model/agent-loss.ts';
+import type { CodeSpec } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { rolloutDefaults } from '../model/rollout.ts';
 import type { LogFeature } from '../model/settings.ts';
-import type { TypeRuntime } from '../model/type-capability.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -132,14 +133,18 @@ export class Operator {
     const decision = this.#manager.preview(wanted);
     const mayPreempt = operation.preempts === true && roomFor(this.#state, wanted) !== undefined;
     const mayWait = operation.together === true && mayHaveRoom(this.#state, wanted);
-    if (decision.node !== undefined || mayPreempt || mayWait) return this.#whyNotYetRemote(operation);
+    if (decision.node !== undefined || mayPreempt || mayWait) return this.#whyNotYet(operation);
     const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);
     return errors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });
   }
 
-  /** An older node would take a remote type for one without code, and refuse the command that the others apply. */
-  #whyNotYetRemote({ remote }: TypeRuntime): ConclaveError | undefined {
-    const reason = remote && this.raiseLogVersion('registrants');
+  /**
+   * An older node would take a remote type for one without code, and refuse the command that the others apply. It could
+   * not run a type of flows.
+   */
+  #whyNotYet({ remote, source = '' }: CodeSpec): ConclaveError | undefined {
+    const feature = remote ? 'registrants' : nodeCodeOf(source) && 'flows';
+    const reason = feature && this.raiseLogVersion(feature);
     return reason === undefined ? undefined : errors.commandInvalid({ reason });
   }
 
@@ -267,7 +272,7 @@ export class Operator {
     if (mixOf(strategy, strategies) === undefined) {
       return this.#conclude(errors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, onResult);
     }
-    const early = this.#whyNotYetRemote(operation);
+    const early = this.#whyNotYet(operation);
     if (early !== undefined) return this.#conclude(early, by, onResult);
     const isKnown = builtin === true && this.#hasOwnType(agentType);
     const code = { source: isKnown ? undefined : source, versioned: true, replacesType: true } as const;
@@ -297,10 +302,13 @@ export class Operator {
   /** Begins a rollout. Answers once the log holds the command; users query how far the rollout has come. */
   upgrade(operation: OperationOf<'upgrade'>, by: Serial, done: Done<'upgrade'>): void {
     const { type: _, agentType: type, ...order } = operation;
-    const { maxFailures = rolloutDefaults.maxFailures, settleMs = rolloutDefaults.settleMs } = operation;
-    this.#decisions.propose({ ...order, kind: 'rolloutBegin', type, maxFailures, settleMs, by }, (result) =>
-      done(result.ok ? this.#outcomeOfRollout(type) : result),
-    );
+    const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfRollout(type) : result);
+    const early = this.#whyNotYet({ source: order.source });
+    if (early !== undefined) return this.#conclude(early, by, onResult);
+    // Users' functions run apart from the agents of flows, so watching those agents would show nothing.
+    const isWatched = nodeCodeOf(this.#state.types.get(type)?.source ?? '') === undefined;
+    const { maxFailures = rolloutDefaults.maxFailures, settleMs = isWatched ? rolloutDefaults.settleMs : 1 } = order;
+    this.#decisions.propose({ ...order, kind: 'rolloutBegin', type, maxFailures, settleMs, by }, onResult);
   }
 
   /** Rolls a rollout back. */

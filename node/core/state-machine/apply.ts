@@ -56,7 +56,7 @@ import { homeAppliers } from './sites/home-apply.ts';
 import { isMoving, isOrphaned, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
-import { hasRoom, oldestUnused, pruned, versionOf, withPresent } from './type-version.ts';
+import { hasRoom, oldestUnused, pruned, versionOf, whyNotKind, withPresent } from './type-version.ts';
 
 type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
 
@@ -409,6 +409,8 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   if (isFull && unused === undefined) return refuse('the cluster has reached its limit of agent types');
   // Agents of the type may be on nodes that lack the other runtime.
   if (known !== undefined && isCode && !isSameRuntime(known, command)) return refuse(otherRuntime(known));
+  const otherKind = known !== undefined && isCode ? whyNotKind(state, known, command.source) : undefined;
+  if (otherKind !== undefined) return refuse(otherKind);
   const given = { source: command.source ?? '', ...runtimeOf(command) };
   if (known !== undefined && isCode && isOtherVersion(known, given)) {
     return defineVersion(state, known, given, command.isolation, index);

@@ -1,5 +1,6 @@
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
-import { limits } from '../model/settings.ts';
+import { limits, logVersionFor } from '../model/settings.ts';
 import { isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
@@ -75,6 +76,16 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   const others = type.others?.filter(({ version }) => needed.has(version) && version !== versionOf(type));
   const { others: _, ...rest } = type;
   return others === undefined || others.length === 0 ? rest : { ...rest, others };
+}
+
+/**
+ * Why a type cannot have this source: a journal of flows and the state of an ordinary agent mean nothing to each other's
+ * code. Nodes of earlier log versions do not know the rule.
+ */
+export function whyNotKind({ logVersion }: ClusterState, known: TypeRecord, source = ''): string | undefined {
+  const [has, gets] = [nodeCodeOf(known.source), nodeCodeOf(source)];
+  if (has === gets || logVersion < logVersionFor.flows) return undefined;
+  return `the type ${known.type} has ${has ?? 'ordinary agents'}; use another type for ${gets ?? 'ordinary agents'}`;
 }
 
 /** Whether the type may have one more version. */

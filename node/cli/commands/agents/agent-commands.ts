@@ -12,6 +12,8 @@ import {
 } from '../../options/deploy-options.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
+import { flowFolderOf } from '../../packaging/flow-folder.ts';
+import { deployFlows, flowSettingsOf } from '../flows/deploy-flows.ts';
 import { atOption, deleteAt, deployAt } from '../sites/intents.ts';
 import { agentsTable, agentText } from '../status.ts';
 import { registerUpgrade } from '../upgrade.ts';
@@ -67,14 +69,17 @@ export function registerAgentCommands(program: Command, session: Session): void 
 
 function registerDeploy(program: Command, session: Session): void {
   withRemoteOptions(withDeployOptions(program.command('deploy')))
-    .description('create agents and place them on nodes')
+    .description('create agents and place them on nodes, or deploy a folder of flows')
+    .option('--force', 'for flows: a lower --count may delete unfinished runs')
     .option(...atOption)
     .addHelpText(
       'after',
       '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
-    .action((argument: string, options: DeployOptions & { at?: string }) =>
+    .action((argument: string, options: DeployOptions & { at?: string }, command: Command) =>
       session.withClient(async (client, { json }) => {
+        const flows = options.remote ? undefined : await flowFolderOf(argument);
+        if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
         const body = await deploymentOf(argument, options);
         const answer = await client.post<{ agents: FullAgent[] }>('/agents/deploy', body);

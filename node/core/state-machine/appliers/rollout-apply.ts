@@ -6,7 +6,7 @@ import { isSameCode, runtimeName, runtimeOf } from '../../model/type-capability.
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
 import type { Command, CommandOf } from '../command.ts';
-import { codeOf, hasRoom, pruned, versionOf, versionWith, withPresent } from '../type-version.ts';
+import { codeOf, hasRoom, pruned, versionOf, versionWith, whyNotKind, withPresent } from '../type-version.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (
@@ -212,6 +212,8 @@ function addVersion(
     const problem = `the type ${known.type} uses ${runtimeName(known)}; use another type for code with another runtime`;
     return refuse(problem);
   }
+  const otherKind = whyNotKind(state, known, source);
+  if (otherKind !== undefined) return refuse(otherKind);
   const to = versionWith(known, (other) => isSameCode(other, code));
   if (to !== undefined) return { type: known, to };
   const type = pruned(state, known);

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { nodeCodeSource } from '../../../../node/core/model/flows/node-code.ts';
 import { Node } from '../../../../node/core/node.ts';
 import type { Message } from '../../../../node/core/wire/message.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
@@ -82,6 +83,10 @@ describe('the version of the log', () => {
     for (const node of followers) startAs(node, 'new');
     startAs(first, 'old');
     expect(ask(listToken)).toMatchObject({ error: { message: expect.stringContaining(`upgrade ${first} first`) } });
+    const flows = { agentType: 'f', source: nodeCodeSource('flows', {}), strategy: 'least_loaded', capabilities: [] };
+    expect(ask({ type: 'setGroup', group: 'f', replicas: 1, holders: 3, ...flows })).toMatchObject({
+      error: { message: expect.stringContaining(`log version 5, so upgrade ${first} first`) },
+    });
     startAs(first, 'new');
     expect(seen.kinds).not.toContain('logVersionRaised');
     expect(ask(listToken).ok).toBe(true);

@@ -1,0 +1,188 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { NodeCodeType } from '../../../core/interface/flow-operations.ts';
+import { type AgentSpec, agentSpecOf } from '../../../core/model/agent-spec.ts';
+import { ConclaveError, errors } from '../../../core/model/errors.ts';
+import type { GroupView } from '../../../core/model/group.ts';
+import type { TypeView } from '../../../core/model/rollout.ts';
+import { limits } from '../../../core/model/settings.ts';
+import { interpreterCapability } from '../../../core/model/type-capability.ts';
+import { fromBytes } from '../../../core/primitives/text.ts';
+import { type Manifest, manifestIn, sourceOf } from '../../../flows/model/manifest.ts';
+import type { Answers, Query } from '../../../flows/model/requests.ts';
+import { constraintsIn, nameIn } from '../../json/constraints-json.ts';
+import { type GroupBody, holdersDefault } from '../../json/schemas.ts';
+import { strategyDefault, strategyText } from '../../json/strategy-text.ts';
+import { type Api, perform, refuseAbove } from '../route.ts';
+
+export const replicasDefault = 3;
+
+type Setting = 'replicas' | 'strategy' | 'capabilities' | 'constraints' | 'holders' | 'together' | 'priority';
+type Placement = Partial<Pick<GroupBody, Setting | 'preempt'>>;
+
+export interface FlowDeployment {
+  type: string;
+  manifest: Manifest;
+  placement: Placement;
+  /** Whether agents may be deleted although they have unfinished runs. */
+  isForced: boolean;
+}
+
+const readyWithinMs = 25_000;
+/** An agent that has had no node for this long needs an operator. */
+const placedWithinMs = 5_000;
+const countsWithinMs = 5_000;
+const pollMs = { min: 15, max: 250 };
+const consistency = 'leader';
+const python = interpreterCapability('python3');
+
+/** Turns the refusal with this code into `undefined`. */
+const unless = (code: string) => (error: unknown) => {
+  if (error instanceof ConclaveError && error.code === code) return undefined;
+  throw error;
+};
+
+const groupOf = (api: Api, group: string): Promise<GroupView | undefined> =>
+  perform(api, { type: 'group', group, consistency }).catch(unless('groupUnknown'));
+
+const viewOf = (api: Api, agentType: string): Promise<TypeView> =>
+  perform(api, { type: 'agentType', agentType, consistency });
+
+async function deployedAs(api: Api, type: string): Promise<NodeCodeType | undefined> {
+  return (await perform(api, { type: 'nodeCodeTypes', code: 'flows', consistency })).find((each) => each.type === type);
+}
+
+async function countsOf(api: Api, agent: string): Promise<Answers['counts']> {
+  const question = JSON.stringify({ kind: 'counts' } satisfies Query);
+  return JSON.parse(fromBytes(await perform(api, { type: 'query', agent, question, ttlMs: countsWithinMs })));
+}
+
+/** Throws `runsUnfinished` unless each of the agents answers that all its runs have ended. */
+async function refuseLoss(api: Api, type: string, agents: readonly string[]): Promise<void> {
+  const answers = await Promise.allSettled(agents.map((agent) => countsOf(api, agent)));
+  const counts = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const runs = counts.reduce((sum, { queued, running, waiting }) => sum + queued + running + waiting, 0);
+  const silent = agents.filter((_, at) => answers[at]?.status === 'rejected');
+  if (runs > 0 || silent.length > 0) throw errors.runsUnfinished({ type, runs, silent });
+}
+
+/** Asks until `whyNot` has no reason left. Throws `flowsNotReady` at the deadline. */
+async function until(type: string, endMs: number, whyNot: () => Promise<string | undefined>): Promise<void> {
+  for (let pauseMs = pollMs.min; ; pauseMs = Math.min(pollMs.max, pauseMs * 1.1)) {
+    const reason = await whyNot();
+    if (reason === undefined) return;
+    if (performance.now() >= endMs) throw errors.flowsNotReady({ type, reason });
+    await delay(pauseMs, undefined, { ref: false });
+  }
+}
+
+/** A request that names no setting changes none, so that new code does not undo an operator's placement. */
+function specOf({ type, manifest, placement }: FlowDeployment, known: GroupView | undefined): AgentSpec {
+  const { strategy, capabilities, constraints, holders, together, priority, preempt } = placement;
+  const wanted = capabilities?.map(nameIn) ?? known?.capabilities ?? [];
+  return agentSpecOf({
+    agentType: type,
+    strategy: strategy === undefined ? (known?.strategy ?? strategyText(strategyDefault)) : strategyText(strategy),
+    capabilities: [...new Set(manifest.code.runtime === 'python3' ? [...wanted, python] : wanted)],
+    constraints: constraints === undefined ? known?.constraints : constraintsIn(constraints),
+    holders: holders ?? known?.holders ?? holdersDefault,
+    topics: known?.topics,
+    together: together ?? known?.together,
+    priority: priority ?? known?.priority,
+    preempts: preempt ?? known?.preempts,
+  });
+}
+
+/** The same bytes may have several references, and they are no new version. */
+function sourceFor({ type, manifest }: FlowDeployment, known: NodeCodeType | undefined): string {
+  const present = known && manifestIn(known.source);
+  if (known === undefined || typeof present !== 'object') return sourceOf(manifest);
+  if (present.code.runtime !== manifest.code.runtime && known.agents.length > 0) {
+    const reason = `the flows of ${type} run in ${present.code.runtime}; use another type for code with another runtime`;
+    throw errors.commandInvalid({ reason });
+  }
+  const contentOf = ({ code, flows }: Manifest) => [code.blob.slice(-64), code.runtime, flows];
+  // Without agents, nothing has kept the earlier blob.
+  const isSame = known.agents.length > 0 && isDeepStrictEqual(contentOf(present), contentOf(manifest));
+  return isSame ? known.source : sourceOf(manifest);
+}
+
+/** Waits until an earlier rollout or deletion is over. Returns the type and its group as they are then. */
+async function settled(api: Api, type: string, endMs: number) {
+  let group: GroupView | undefined;
+  let known: NodeCodeType | undefined;
+  await until(type, endMs, async () => {
+    const view = await viewOf(api, type).catch(unless('typeUnknown'));
+    [group, known] = await Promise.all([groupOf(api, type), deployedAs(api, type)]);
+    if (view !== undefined && known === undefined) throw errors.commandInvalid({ reason: ordinaryType(type) });
+    if (group?.isLeaving) return 'its earlier agents are still being deleted, and the new code was not deployed';
+    return view?.rollout && `version ${view.rollout.to} is still being rolled out, and the new code was not deployed`;
+  });
+  if (group === undefined || group.agentType === type) return { group, known };
+  throw errors.commandInvalid({
+    reason: `the group ${type} has agents of the type ${group.agentType}; use another name`,
+  });
+}
+
+const ordinaryType = (type: string): string => `the type ${type} has ordinary agents; use another type for flows`;
+
+/** Waits until all agents of the group answer in one version. `since`: the rollout that brings it. */
+async function untilReady(api: Api, type: string, since: number | undefined, endMs: number) {
+  const placedByMs = performance.now() + placedWithinMs;
+  let ready = { version: 0, agents: [] as string[] };
+  await until(type, endMs, async () => {
+    const [{ version, rollout, rolloutEnd: end }, group] = await Promise.all([viewOf(api, type), groupOf(api, type)]);
+    const fail = (reason: string) => errors.flowsNotReady({ type, reason });
+    if (group === undefined || group.isLeaving) throw fail('the type was deleted meanwhile');
+    if (end?.outcome === 'rolledBack' && end.since === since) throw fail(`the code was rolled back: ${end.reason}`);
+    if (group.reason !== undefined && performance.now() >= placedByMs) throw fail(group.reason);
+    const { agents, replicas, active } = group;
+    ready = { version, agents };
+    if (rollout !== undefined) return `version ${rollout.to} is still being rolled out`;
+    return agents.length === replicas && active === replicas ? undefined : `${active} of ${replicas} agents answer`;
+  });
+  return ready;
+}
+
+/** Creates a type of flows with its group, or brings both to what the deployment says. */
+export async function deployFlows(api: Api, deployment: FlowDeployment) {
+  const { type, placement, isForced } = deployment;
+  const endMs = performance.now() + readyWithinMs;
+  const { group, known } = await settled(api, type, endMs);
+  const source = sourceFor(deployment, known);
+  refuseAbove(limits.sourceBytesMax, Buffer.byteLength(source), '"flows"');
+  // A group that was scaled to nothing would run no flows.
+  const replicas = placement.replicas ?? (group?.replicas || replicasDefault);
+  if (!isForced) await refuseLoss(api, type, group?.agents.slice(replicas) ?? []);
+  const spec = specOf(deployment, group);
+  const hasAgents = (known?.agents.length ?? 0) > 0;
+  const isGroupSame = group?.replicas === replicas && isDeepStrictEqual(agentSpecOf(group), spec);
+  const isGroupSet = !isGroupSame || (!hasAgents && source !== known?.source);
+  if (isGroupSet) {
+    const size = { group: type, replicas, ifReplicas: group?.replicas ?? 0 };
+    await perform(api, { type: 'setGroup', ...size, ...spec, ...(!hasAgents && { source }) });
+  }
+  // The log also knows of agents that an earlier rollout has left behind.
+  const upgraded = hasAgents
+    ? await perform(api, { type: 'upgrade', agentType: type, source }).catch(unless('typeUnchanged'))
+    : undefined;
+  const ready = await untilReady(api, type, upgraded?.type.rollout?.since, endMs);
+  return { type, version: ready.version, changed: isGroupSet || upgraded !== undefined, agents: ready.agents };
+}
+
+/** Deletes the group of a type of flows, and the agents of the type that were deployed beside it. */
+export async function deleteFlows(api: Api, type: string, isForced: boolean) {
+  const [named, known] = await Promise.all([groupOf(api, type), deployedAs(api, type)]);
+  const group = named?.agentType === type ? named : undefined;
+  const agents = known?.agents.map(({ id }) => id) ?? [];
+  if (known === undefined || (group === undefined && agents.length === 0)) throw errors.flowUnknown({ flow: type });
+  if (!isForced && !group?.isLeaving) await refuseLoss(api, type, agents);
+  const groups = (await perform(api, { type: 'groups', consistency })).filter(({ agentType }) => agentType === type);
+  for (const { group, replicas } of groups) {
+    await perform(api, { type: 'deleteGroup', group, ifReplicas: replicas }).catch(unless('groupUnknown'));
+  }
+  for (const agent of agents.filter((id) => !groups.some((each) => each.agents.includes(id)))) {
+    await perform(api, { type: 'delete', agent }).catch(unless('agentUnknown'));
+  }
+  return { type, agents };
+}

@@ -1,0 +1,72 @@
+import type { BuildResult } from 'esbuild';
+import type { FlowsBody, FlowsDeployed } from '../../api/routes/flows/deploy-routes.ts';
+import { flowLimits } from '../../flows/model/limits.ts';
+import { type Code, type FlowSpec, whatIsWrongWithManifest } from '../../flows/model/manifest.ts';
+import { whatIsWrongWithSchedule } from '../../flows/model/schedule.ts';
+import { partOf } from '../client/agent-path.ts';
+import type { Client } from '../client/client.ts';
+import { UsageError } from '../output/command-error.ts';
+import { typeOf, typePattern } from './bundle.ts';
+import { bundleFlows } from './flow-bundle.ts';
+import type { FlowFolder } from './flow-folder.ts';
+import { readFlowSpecs } from './flow-specs.ts';
+
+/** The flows of a folder, ready to be deployed. */
+export interface FlowPackage {
+  type: string;
+  runtime: Code['runtime'];
+  code: string;
+  flows: FlowSpec[];
+}
+
+/** `force`: fewer replicas may delete unfinished runs. */
+export type FlowSettings = Omit<FlowsBody, 'code' | 'flows'> & { force?: boolean };
+
+const mib = 1024 * 1024;
+/** A node waits 25 s for the agents. */
+const deployWorkMs = 30_000;
+
+/** Packs the code of a folder into one text. `rebuild`: of an incremental bundler. Throws `UsageError`. */
+export async function flowCodeOf(folder: FlowFolder, rebuild?: () => Promise<BuildResult>): Promise<string> {
+  if (folder.runtime === 'python3') throw new UsageError('This program cannot pack flows in Python.');
+  const code = await bundleFlows(folder, rebuild);
+  const bytes = Buffer.byteLength(code);
+  if (bytes <= flowLimits.valueBytesMax) return code;
+  throw new UsageError(
+    `The code of ${folder.folder} has ${(bytes / mib).toFixed(1)} MiB with its packages, and the limit is ` +
+      `${flowLimits.valueBytesMax / mib} MiB. Nothing was changed. Import less, or load large data in a step.`,
+  );
+}
+
+/** Packs a folder, and reads and checks its flows. Throws `UsageError`. */
+export async function packFlows(folder: FlowFolder, packed?: string): Promise<FlowPackage> {
+  const type = typeOf(folder.folder);
+  if (!typePattern.test(type)) {
+    throw new UsageError(`"${type}" cannot name an agent type. Nothing was changed. Rename the folder.`);
+  }
+  const { runtime } = folder;
+  const code = packed ?? (await flowCodeOf(folder));
+  const flows = await readFlowSpecs(folder, code);
+  const wrong = whatIsWrongWithManifest({ code: { blob: '0'.repeat(64), runtime }, flows }) ?? wrongSchedule(flows);
+  if (wrong !== undefined) throw new UsageError(`${folder.entry} cannot be deployed: ${wrong}. Nothing was changed.`);
+  return { type, runtime, code, flows };
+}
+
+function wrongSchedule(flows: readonly FlowSpec[]): string | undefined {
+  for (const { name, schedule } of flows) {
+    const why = schedule && whatIsWrongWithSchedule(schedule, Date.now());
+    if (why !== undefined) return `the schedule of the flow "${name}": ${why.replace(/\.$/, '')}`;
+  }
+  return undefined;
+}
+
+/** Uploads the code, and resolves when all agents of the type run it. */
+export async function deployPackage(
+  client: Client,
+  { type, runtime, code, flows }: FlowPackage,
+  { force, ...settings }: FlowSettings = {},
+): Promise<FlowsDeployed> {
+  const { blob } = await client.api<{ blob: string }>('POST', '/blobs', Buffer.from(code), deployWorkMs);
+  const body = { code: { blob, runtime }, flows, ...settings };
+  return client.api('PUT', `/flows/${partOf(type)}${force ? '?force=true' : ''}`, body, deployWorkMs);
+}

@@ -1,0 +1,81 @@
+import { spawn } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
+import type { FlowSpec } from '../../flows/model/manifest.ts';
+import { packageDirectory } from '../local-cluster/package-directory.ts';
+import { UsageError } from '../output/command-error.ts';
+import type { FlowFolder } from './flow-folder.ts';
+
+/** A node gives up on an executor that is silent for as long. */
+const loadedWithinMs = 30_000;
+const printedLengthMax = 2_000;
+/** Libraries want an address and a key when they are loaded. No program can listen on port 0. */
+const nowhere = 'http://127.0.0.1:0/v1';
+const placeholders = { OPENAI_BASE_URL: nowhere, OPENAI_API_BASE: nowhere, OPENAI_API_KEY: 'no-key-while-deploying' };
+
+/**
+ * Loads packed code in an executor on this machine, as a node would, and returns its flows. Throws `UsageError` with
+ * the code's own error.
+ */
+export async function readFlowSpecs(flows: FlowFolder, code: string, withinMs = loadedWithinMs): Promise<FlowSpec[]> {
+  const directory = await mkdtemp(join(tmpdir(), 'conclave-flows-'));
+  try {
+    const file = join(directory, flows.runtime === 'node' ? 'flows.mjs' : 'flows.py');
+    await writeFile(file, code);
+    const executor = join(packageDirectory(), 'dist', 'executor.mjs');
+    const command = flows.runtime === 'node' ? ([process.execPath, executor] as const) : (['python3', file] as const);
+    const answer = await load(command, directory, file, withinMs);
+    if (typeof answer !== 'string') return answer;
+    throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.`);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Resolves when the process has ended. A text says why there are no flows. */
+function load([program, script]: readonly [string, string], cwd: string, file: string, withinMs: number) {
+  const own = Object.entries(process.env).filter(([name]) => !/^(OPENAI|CONCLAVE)_/.test(name));
+  const child = spawn(program, [script], { cwd, env: { ...Object.fromEntries(own), ...placeholders } });
+  let answer: FlowSpec[] | string | undefined;
+  let printed = '';
+  const end = (result: FlowSpec[] | string): void => {
+    answer ??= result;
+    child.kill('SIGKILL');
+  };
+  const timer = setTimeout(() => {
+    end(`it was not ready after ${withinMs / 1_000} s. Work that waits belongs into a step.`);
+  }, withinMs);
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (printed = (printed + text).slice(-printedLengthMax)));
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const report = reportIn(line);
+    if (report?.type === 'loaded') end(report.flows);
+    else if (report?.type === 'unloadable') end(report.reason);
+  });
+  child.stdin.on('error', () => {});
+  const order: ToExecutor<string> = { type: 'load', protocol: 1, file, variables: placeholders };
+  child.stdin.write(`${JSON.stringify(order)}\n`);
+  return new Promise<FlowSpec[] | string>((resolve) => {
+    const finish = (otherwise: string): void => {
+      clearTimeout(timer);
+      for (const stream of [child.stdin, child.stdout, child.stderr]) stream.destroy();
+      const result = answer ?? otherwise;
+      resolve(typeof result === 'string' && printed !== '' ? `${result}\n${printed}` : result);
+    };
+    child.on('error', ({ message }) => finish(`${program} cannot be started here (${message}).`));
+    // A program that the code has started may keep the pipes open.
+    child.on('exit', () => Array.isArray(answer) && finish(''));
+    child.on('exit', (code) => setTimeout(() => finish(`its process ended with code ${code}.`), 200).unref());
+    child.on('close', (code) => finish(`its process ended with code ${code}.`));
+  });
+}
+
+function reportIn(line: string): FromExecutor<string> | undefined {
+  try {
+    return JSON.parse(line) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,88 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { toBytes } from '../../../node/core/primitives/text.ts';
+import { Served } from '../served.ts';
+import { DeployedFlows } from './deployed-flows.ts';
+
+const served = new Served('/api/v1/flows');
+let cluster: DeployedFlows;
+beforeEach(() => void (cluster = new DeployedFlows(served.node)));
+
+async function put(code: string, more: object = {}, { runtime = 'node', query = '' } = {}) {
+  const blob = await served.node.blobs.put(toBytes(code));
+  const body = { code: { blob, runtime }, flows: [{ name: 'main' }], ...more };
+  return (await served.send('PUT', `/research${query}`, body)).json();
+}
+
+const agents = ['research-1', 'research-2', 'research-3'];
+
+describe('deploying flows', () => {
+  it('a new type gets a group of three, and the same request changes nothing', async () => {
+    expect(await put('a')).toEqual({ type: 'research', version: 1, changed: true, agents });
+    expect(await put('a')).toEqual({ type: 'research', version: 1, changed: false, agents });
+    expect(served.node.asked.filter(({ type }) => type === 'setGroup')).toHaveLength(1);
+  });
+
+  it('another reference to the same bytes is no new version', async () => {
+    await put('a');
+    cluster.source = cluster.source?.replace(/"blob":"[^"]*(\w{64})"/, '"blob":"elsewhere:$1"');
+    expect(cluster.source).toContain('elsewhere:');
+    expect(await put('a')).toMatchObject({ version: 1, changed: false });
+  });
+
+  it('new code is an upgrade, and keeps the size and the placement', async () => {
+    await put('a', { replicas: 5, capabilities: ['gpu'], holders: 1 });
+    expect(await put('b')).toMatchObject({ version: 2, changed: true });
+    expect(cluster.group).toMatchObject({ replicas: 5, capabilities: ['gpu'], holders: 1 });
+  });
+
+  it('an upgrade that was rolled back is an error with the reason', async () => {
+    await put('a');
+    cluster.rolloutEnd = { since: 9, from: 1, to: 2, outcome: 'rolledBack', reason: 'it did not start', stays: [] };
+    expect((await put('b')).error).toMatchObject({
+      code: 'flowsNotReady',
+      message: expect.stringContaining('it did not start'),
+    });
+  });
+
+  it('Python needs a capability and no interpreter, and stays Python', async () => {
+    await put('a', {}, { runtime: 'python3' });
+    expect(cluster.group?.capabilities).toEqual(['interpreter:python3']);
+    expect(cluster.group).not.toHaveProperty('interpreter');
+    expect((await put('b')).error.message).toContain('run in python3');
+  });
+
+  it.each([
+    [{ flows: [] }, '1 to 64 flows'],
+    [{ flows: [{ name: 'a', schedule: { cron: 'daily', input: '' } }] }, 'the schedule of the flow "a"'],
+    [{ flows: [{ name: 'a', schedule: { cron: '0 7 * * *', timeZone: 'Mars/Base', input: '' } }] }, 'the schedule'],
+    [{ code: { blob: 'f'.repeat(64), runtime: 'node' } }, 'no blob'],
+    [{ replicas: 0 }, 'replicas'],
+  ])('%j is refused before anything is changed', async (more, text) => {
+    expect((await put('a', more)).error.message).toContain(text);
+    expect(cluster.source).toBeUndefined();
+  });
+
+  it('a type of ordinary agents is neither replaced nor deleted', async () => {
+    cluster.source = 'export default {}';
+    expect((await put('a')).error.message).toContain('has ordinary agents');
+    expect((await served.send('DELETE', '/research')).json().error.code).toBe('flowUnknown');
+  });
+
+  it('fewer replicas are refused while a surplus agent has unfinished runs', async () => {
+    await put('a');
+    cluster.waiting.set('research-2', 4);
+    expect((await put('b', { replicas: 1 })).error).toMatchObject({ code: 'runsUnfinished', details: { runs: 4 } });
+    expect(cluster.version).toBe(1);
+    expect((await put('a', { replicas: 2 })).agents).toHaveLength(2);
+    expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);
+  });
+
+  it.each([2, null])('deleting needs force while an agent answers %j for its unfinished runs', async (runs) => {
+    await put('a');
+    cluster.waiting.set('research-1', runs);
+    expect((await served.send('DELETE', '/research')).json().error.code).toBe('runsUnfinished');
+    expect(cluster.group).toBeDefined();
+    expect((await served.send('DELETE', '/research?force=true')).json()).toEqual({ type: 'research', agents });
+    expect(cluster.group).toBeUndefined();
+  });
+});
