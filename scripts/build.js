@@ -99,7 +99,11 @@ const shared = {
 /** Every bundle whose source exists. */
 function bundles() {
   const program = { ...shared, banner: { js: commonJs } };
-  const agents = readdirSync(join(root, 'examples')).map((name) => ({
+  // An example of flows is deployed from its folder, with its packages.
+  const builtIn = readdirSync(join(root, 'examples')).filter(
+    (name) => !existsSync(join(root, 'examples', name, 'package.json')),
+  );
+  const agents = builtIn.map((name) => ({
     ...shared,
     entryPoints: [`examples/${name}/agent.ts`],
     outfile: `dist/agents/${name}.mjs`,
