@@ -8,6 +8,10 @@ import { backup1000 } from './figures/backup/backup_1000_s.ts';
 import { restore1000 } from './figures/backup/restore_1000_s.ts';
 import { deploy1000 } from './figures/deploy_1000_s.ts';
 import { falseDeaths } from './figures/false_deaths.ts';
+import { flowResume } from './figures/flows/flow_resume_ms.ts';
+import { gatewayOverhead } from './figures/flows/gateway_overhead_ms.ts';
+import { sleepingRuns } from './figures/flows/sleeping_agents_per_gb.ts';
+import { stepRate, stepTime } from './figures/flows/steps.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
 import { idleCpu, idleGrowth, join40 } from './figures/idle.ts';
 import { idleRss } from './figures/idle_rss_mb.ts';
@@ -44,6 +48,11 @@ export const figures: readonly Figure[] = [
   taskLatency,
   tracingCost,
   agentsPerGb,
+  stepTime,
+  stepRate,
+  flowResume,
+  sleepingRuns,
+  gatewayOverhead,
   up5,
   upgrade5,
   upgradeRefused,
