@@ -1,15 +1,14 @@
 import { existsSync } from 'node:fs';
 import { AxeBuilder } from '@axe-core/playwright';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { AgentView, NodeView } from '../../node/core/interface/operation.ts';
 import { errors } from '../../node/core/model/errors.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
 import { homeView, intentView, siteView } from '../api/sites/site-answers.ts';
+import { chromiumPath, launchChromium } from '../chromium.ts';
 import { type Served, serve } from '../cli/run.ts';
 
-const chromiumPath = '/usr/bin/chromium';
-const flags = ['--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-component-update'];
 const pageDirectory = new URL('../../dist/web/', import.meta.url);
 const hostile = '<img src=x onerror=alert(1)><b>bold</b>';
 /** Beside other tests on two cores a browser takes many times as long as alone. */
@@ -23,7 +22,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
   let agents: AgentView[];
 
   beforeAll(async () => {
-    browser = await chromium.launch({ executablePath: chromiumPath, chromiumSandbox: false, args: flags });
+    browser = await launchChromium();
   }, timeout);
 
   beforeEach(async () => {

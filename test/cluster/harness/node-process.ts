@@ -42,7 +42,8 @@ export interface Started {
 }
 
 /** Starts the built program with these settings. */
-export function start(env: Record<string, string>, output: 'pipe' | number = 'pipe'): Started {
+export function start(settings: Record<string, string>, output: 'pipe' | number = 'pipe'): Started {
+  const env = { NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'], ...settings };
   const child = spawn(process.execPath, [program], { env, stdio: ['ignore', output, 'pipe'] });
   let text = '';
   child.stderr?.on('data', (chunk: Buffer) => {

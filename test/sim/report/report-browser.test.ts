@@ -4,17 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { AxeBuilder } from '@axe-core/playwright';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { reportPage } from '../../../sim/report/page.ts';
 import type { Recording } from '../../../sim/run/recording.ts';
+import { chromiumPath, launchChromium } from '../../chromium.ts';
 import { largeFixture, recordingFixture } from './recording-fixture.ts';
 
-const chromiumPath = '/usr/bin/chromium';
-const flags = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'].concat([
-  '--disable-component-update',
-  '--disable-sync',
-]);
 const desktop = { viewport: { width: 1280, height: 800 } };
 const phone = { viewport: { width: 390, height: 844 }, hasTouch: true };
 
@@ -71,7 +67,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the report page in a browser (needs 
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'conclave-report-'));
-    browser = await chromium.launch({ executablePath: chromiumPath, chromiumSandbox: false, args: flags });
+    browser = await launchChromium();
   }, timeout);
 
   afterEach(async () => {

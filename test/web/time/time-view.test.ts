@@ -3,15 +3,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { AxeBuilder } from '@axe-core/playwright';
 import { build } from 'esbuild';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { policy } from '../../../node/api/page-files.ts';
+import { chromiumPath, launchChromium } from '../../chromium.ts';
 import type { Stand } from './stand.tsx';
 
 declare const stand: Stand;
 
-const chromiumPath = '/usr/bin/chromium';
-const flags = ['--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-component-update'];
 const html = `<!doctype html><html lang="en"><title>Time</title><meta name="viewport" content="width=device-width">
 <link rel="stylesheet" href="stand.css"><script type="module" src="stand.js"></script>`;
 const patiently = { timeout: 60_000 };
@@ -27,7 +26,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the view Time in a browser (needs ${
     for (const { path, text } of outputFiles) {
       files.set(path, { body: text, contentType: path.endsWith('.css') ? 'text/css' : 'text/javascript' });
     }
-    browser = await chromium.launch({ executablePath: chromiumPath, chromiumSandbox: false, args: flags });
+    browser = await launchChromium();
   });
 
   afterEach(async () => {
