@@ -176,11 +176,16 @@ export class Peers {
   callSome(nodes: readonly NodeId[], count: number): void {
     const { nowMs, settings } = this.#context;
     if (count <= 0 || this.#knownPeers.size < settings.fullMeshMax) return;
-    const triedMs = (node: NodeId): number => this.#knownPeers.get(node)?.triedMs ?? 0;
-    const missing = nodes.filter((node) => this.#knownPeers.has(node) && !this.#connectedNodes.has(node));
-    const isDue = (node: NodeId): boolean => nowMs - triedMs(node) >= settings.connectWithinMs;
-    const due = missing.filter(isDue).sort((a, b) => triedMs(a) - triedMs(b));
-    for (const node of due.slice(0, Math.max(0, count - (missing.length - due.length)))) this.#dial(node);
+    const due: { node: NodeId; triedMs: number }[] = [];
+    let callsLeft = count;
+    for (const node of nodes) {
+      const triedMs = this.#knownPeers.get(node)?.triedMs;
+      if (triedMs === undefined || this.#connectedNodes.has(node)) continue;
+      if (nowMs - triedMs >= settings.connectWithinMs) due.push({ node, triedMs });
+      else callsLeft -= 1;
+      if (callsLeft <= 0) return;
+    }
+    for (const { node } of due.sort((a, b) => a.triedMs - b.triedMs).slice(0, callsLeft)) this.#dial(node);
   }
 
   #dial(node: NodeId): void {
@@ -266,8 +271,8 @@ export class Peers {
     if (this.isMember && this.overlay.isLarge && this.overlay.isMember(node))
       return this.#sendHello(node, wants, known);
     for (const [other, { addresses, boot, joinsOnly }] of this.#knownPeers) {
-      if (other !== node && known.length < contactsSentMax)
-        known.push({ node: other, addresses, boot, ...(joinsOnly && { joinsOnly }) });
+      if (known.length >= contactsSentMax) break;
+      if (other !== node) known.push({ node: other, addresses, boot, ...(joinsOnly && { joinsOnly }) });
     }
     this.#sendHello(node, wants, known);
   }
