@@ -9,6 +9,8 @@ const simulator = ['test/sim/run/{determinism,short-lived-agents}.test.ts', 'tes
 const browser = ['test/sim/report/report-browser.test.ts'];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
 const mocking = ['test/docker/engine-choice.test.ts'];
+/** They give the code of an agent 100 ms of real time, which a process of low priority may spend waiting for a core. */
+const timed = ['test/sim/agents/agent-module.test.ts'];
 const long = ['test/cluster/**/*.test.ts'];
 const storm = ['test/cluster/{storm,many-nodes}.test.ts'];
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */
@@ -41,7 +43,7 @@ const services = {
   sequence: { groupOrder: 1 },
 };
 
-/** Tests that only compute. Beside others on two shared cores they may take long. */
+/** Tests that only compute. `npm test` runs them at a low priority beside others, where they may take long. */
 const computing = {
   env,
   exclude,
@@ -50,6 +52,8 @@ const computing = {
   // One for each core: every further worker would compile the same code again.
   maxWorkers: 2,
   sequence: { groupOrder: 2 },
+  // Node runs the sources itself, which spares transforming them and a getter for each use of an import.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
 };
 
 class LongestFirst extends BaseSequencer {
@@ -80,14 +84,13 @@ export default defineConfig({
         },
       },
       { test: { ...services, name: 'mocking', include: mocking } },
+      { test: { ...services, name: 'timed', include: timed, experimental: computing.experimental } },
       {
         test: {
           ...computing,
           name: 'pure',
-          // Node runs the sources itself, which spares transforming them and a getter for each use of an import.
-          experimental: { viteModuleRunner: false, nodeLoader: false },
           include: pure,
-          exclude: [...exclude, ...simulator, ...browser],
+          exclude: [...exclude, ...simulator, ...browser, ...timed],
           isolate: false,
         },
       },
@@ -101,10 +104,12 @@ export default defineConfig({
           // A cluster spends most of a test waiting for time-outs, so others can run meanwhile.
           maxWorkers: 3,
           sequence: { groupOrder: 3 },
+          // A new worker for each file would load the program fifty times. A test restores the variables that it sets.
+          isolate: false,
         },
       },
       {
-        // Alone, so that the times that it prints mean something.
+        // Only work of low priority runs beside it (scripts/test.js), so that the times that it prints mean something.
         test: {
           ...real,
           name: 'storm',

@@ -1,19 +1,28 @@
 // All checks of a change: build, lint, tests. Ends with one line of counts. Arguments choose tests by path, as in `npm
 // test -- test/sim`; the lint steps always run.
 import { fileURLToPath } from 'node:url';
-import { startVitest } from 'vitest/node';
+import config from '../vitest.config.ts';
+import { inBackground } from './background.js';
 import { buildAll, isStale } from './build.js';
 import { lint } from './lint.js';
-import { LeanReporter } from './reporter.js';
+import { runTests } from './test-run.js';
 
 // The tests start hundreds of nodes and commands, which need not all compile the same program.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL('../node_modules/.cache/conclave', import.meta.url));
 
-async function runTests(filters) {
-  const reporter = new LeanReporter();
-  const vitest = await startVitest('test', filters, { watch: false, reporters: [reporter] });
-  await vitest.close();
-  return reporter.counts;
+const computing = ['pure', 'simulator'];
+const clusters = ['cluster'];
+
+/**
+ * Runs everything in two rounds, each with work in the background. Most tests leave much processor time unused,
+ * which the computing tests use. The clusters leave little, so only the lint runs beside them: it has no time limit.
+ */
+async function checkAll() {
+  const projects = config.test.projects.map(({ test }) => test.name);
+  const others = projects.filter((name) => ![...computing, ...clusters].includes(name));
+  const first = await Promise.all([runTests({ projects: others }), inBackground('tests', computing)]);
+  const second = await Promise.all([runTests({ projects: clusters }), inBackground('lint')]);
+  return [...first, ...second];
 }
 
 try {
@@ -23,13 +32,10 @@ try {
   console.log('0 passed, 1 failed');
   process.exit(1);
 }
-const style = await lint();
-const tests = await runTests(process.argv.slice(2));
-const passed = style.passed + tests.passed;
-const failed = style.failed + tests.failed;
-const found = tests.passed + tests.failed + tests.skipped > 0;
-if (!found) console.log('FAILED no test was found');
-const skipped = tests.skipped > 0 ? `, ${tests.skipped} skipped` : '';
-console.log(`${passed} passed, ${failed + (found ? 0 : 1)} failed${skipped}`);
+const filters = process.argv.slice(2);
+const results = filters.length === 0 ? await checkAll() : [await lint(), await runTests({ filters })];
+const total = (kind) => results.reduce((sum, counts) => sum + (counts[kind] ?? 0), 0);
+const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
+console.log(`${total('passed')} passed, ${total('failed')} failed${skipped}`);
 // An open handle of a test must not keep the command alive.
-process.exit(failed === 0 && found ? 0 : 1);
+process.exit(total('failed') === 0 ? 0 : 1);

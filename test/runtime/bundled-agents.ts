@@ -27,5 +27,8 @@ export default function bundleAgents(): () => void {
     format: 'esm',
   });
   process.env[bundlesVariable] = outdir;
-  return () => rmSync(outdir, { recursive: true, force: true });
+  return () => {
+    delete process.env[bundlesVariable];
+    rmSync(outdir, { recursive: true, force: true });
+  };
 }
