@@ -46,6 +46,8 @@ export class SmallCluster {
   isDiskStalled = false;
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
   loses: (what: 'message' | 'answer') => boolean = () => false;
+  /** For the agents that start from now on. */
+  tracer: FlowPorts['tracer'];
   readonly service = new FlowService({
     ask: (operation) => this.ask(operation),
     blobs: { put: () => Promise.reject(new Error('no blobs')), get: () => Promise.reject(new Error('no blobs')) },
@@ -263,6 +265,7 @@ export class SmallCluster {
       types: () => new Directory().read(this.#types()),
       openExecutor: ({ blob }, events) => this.#openExecutor(agent, this.#codes.get(blob) ?? [], events),
       print: (line) => void this.printed.push(line),
+      tracer: this.tracer,
     };
   }
 

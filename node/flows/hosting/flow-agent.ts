@@ -22,8 +22,9 @@ import { Executions, type ExecutionTimes, executionTimes } from './executions.ts
 import { Flushes, isFlush } from './flushes.ts';
 import { Followers } from './followers.ts';
 import type { FlowPorts } from './ports.ts';
+import { RunTraces } from './run-traces.ts';
 
-export interface FlowAgentInit extends Omit<JournalInit, 'nowMs'> {
+export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
   /** The version that new runs get. */
   manifest: Manifest;
   ports: FlowPorts;
@@ -47,6 +48,7 @@ export class FlowAgent implements NodeAgent {
   readonly #views: Views;
   readonly #followers: Followers;
   readonly #schedules: Schedules;
+  readonly #traces: RunTraces | undefined;
   /** The time of the agent's timer; undefined if this instance has not set it, or it has fired. */
   #timerMs: number | undefined;
   /** The end of each run that `ports.ended` was told of, or that an earlier instance saw. */
@@ -59,7 +61,9 @@ export class FlowAgent implements NodeAgent {
   #cancelLook: (() => void) | undefined;
 
   constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
-    const journal = new Journal({ ...init, nowMs: ports.nowMs });
+    const { tracer } = ports;
+    const newTrace = tracer && ((run: string) => tracer.newTrace({ agent: init.agent, run }));
+    const journal = new Journal({ ...init, nowMs: ports.nowMs, newTrace });
     const flushes = new Flushes(init.agent, ports);
     const callees = new Callees(journal, ports);
     const settle = (isUrgent: boolean): void => this.#settle(isUrgent);
@@ -68,6 +72,7 @@ export class FlowAgent implements NodeAgent {
     this.#journal = journal;
     this.#flushes = flushes;
     this.#callees = callees;
+    this.#traces = tracer && new RunTraces(init.type, tracer, flushes);
     this.#executions = new Executions({ journal, flushes, callees, ports, times, settle });
     this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
     this.#followers = new Followers(journal, this.#views, flushes, ports);
@@ -82,6 +87,7 @@ export class FlowAgent implements NodeAgent {
   start(): void {
     this.#journal.endRestore();
     for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#toldEnds.add(end);
+    for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
     this.#review();
     // The first step sets the timer and sends the notes that wait.
     this.#flushes.request();
@@ -188,6 +194,7 @@ export class FlowAgent implements NodeAgent {
         changed.delete(run);
         this.#executions.review(run);
         this.#followers.onChanged(run.id);
+        this.#traces?.review(run);
         this.#tellEnd(run);
       }
       this.#executions.beginQueued();
@@ -247,12 +254,14 @@ export class FlowAgent implements NodeAgent {
     const request = `${hash}.${occurrence}`;
     requests.add(request);
     const journal = this.#journal;
+    const { traceparent } = run.start;
+    const place = { agent: run.agent, run: run.id, round: run.retries, key: step.key };
     return {
       run: run.id,
       flow: run.start.flow,
       key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
       kept: step.answers?.get(request),
-      traceparent: run.start.traceparent,
+      traceparent: traceparent && (this.#ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
       abandon: () => void requests.delete(request),
       keep: (answer, usage, done) => {
         if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);

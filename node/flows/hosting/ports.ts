@@ -2,6 +2,7 @@ import type { Outcome, TaskOperation } from '../../core/interface/operation.ts';
 import type { FlowType } from '../model/directory.ts';
 import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
 import type { Code } from '../model/manifest.ts';
+import type { RunTracer } from '../model/run-tracer.ts';
 import type { Value } from '../model/value.ts';
 import type { RunDetail } from '../model/views.ts';
 
@@ -40,4 +41,6 @@ export interface FlowPorts {
   print(line: string): void;
   /** A run has ended, durably. The call is left out if the agent leaves the node at that moment. */
   ended?: ((run: RunDetail) => void) | undefined;
+  /** Undefined while tracing is off. */
+  tracer?: RunTracer | undefined;
 }

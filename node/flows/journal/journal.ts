@@ -9,6 +9,8 @@ export interface JournalInit {
   type: string;
   /** The wall clock, ms since 1970. */
   nowMs(): number;
+  /** Begins a trace for a run that has none. */
+  newTrace?: ((run: string) => string) | undefined;
   limits?: Partial<RecordLogLimits & Record<'finishedBytesMax', number>> | undefined;
 }
 
@@ -42,6 +44,7 @@ export class Journal {
   /** The runs with new records. The agent clears this. */
   readonly changed = new Set<Run>();
   readonly #finishedBytesMax: number;
+  readonly #newTrace: JournalInit['newTrace'];
   /** From the one that ended first. */
   readonly #finished = new Set<Run>();
   #finishedBytes = 0;
@@ -54,7 +57,8 @@ export class Journal {
   #replaced: { serial: number; bytes: number }[] = [];
   #restoring: Map<number, Run> | undefined = new Map();
 
-  constructor({ agent, type, nowMs, limits }: JournalInit) {
+  constructor({ agent, type, nowMs, newTrace, limits }: JournalInit) {
+    this.#newTrace = newTrace;
     this.agent = agent;
     this.type = type;
     this.nowMs = nowMs;
@@ -88,7 +92,8 @@ export class Journal {
   }
 
   startRun(start: RunStart): Run {
-    const record = { t: 'started', atMs: this.nowMs(), ...start } as const;
+    const traceparent = start.traceparent ?? (start.parent ? undefined : this.#newTrace?.(start.id));
+    const record = { t: 'started', atMs: this.nowMs(), ...start, ...(traceparent && { traceparent }) } as const;
     const run = this.#add(++this.#serial, record);
     this.write(run, record);
     return run;

@@ -9,7 +9,7 @@ export interface ModelCall {
   key: string;
   /** The answer that an earlier try has paid for. The gateway then asks no provider. */
   kept: Value | undefined;
-  /** The trace of the run, if it has one. */
+  /** The span of the step, if the run has a trace. */
   traceparent: string | undefined;
   /**
    * Keeps a finished answer beside the run, and counts its cost, also after the try has ended. `done` follows when the

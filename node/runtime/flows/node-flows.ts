@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import type { Node } from '../../core/node.ts';
 import { fromBytes } from '../../core/primitives/text.ts';
+import type { TraceContext } from '../../core/wire/message.ts';
 import { FlowAgent } from '../../flows/hosting/flow-agent.ts';
 import type { FlowPorts } from '../../flows/hosting/ports.ts';
 import { Directory, type FlowType } from '../../flows/model/directory.ts';
@@ -16,13 +17,19 @@ import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-proces
 import { ProcessExecutor } from './process-executor.ts';
 
 export interface NodeFlowsInit extends ExecutorProcessesInit {
-  host(): { node: Node | undefined; ask(operation: Operation): Promise<Outcome> };
+  host(): {
+    node: Node | undefined;
+    ask(operation: Operation, progress?: undefined, trace?: TraceContext): Promise<Outcome>;
+  };
   blobs: Blobs;
   /** The address of the model gateway, and the agent's key for it. */
   gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
   ended?: FlowPorts['ended'];
+  tracer?: FlowPorts['tracer'];
 }
 
+/** The context of an agent's own flushes, each of which would otherwise begin a trace that says nothing about a run. */
+const unsampled: TraceContext = { traceparent: `00-${'f'.repeat(32)}-${'f'.repeat(16)}-00` };
 const codeFilesMax = 64;
 /** In a cluster up to this size every node is ready to take a flow agent over; in a larger one, those that have one. */
 const allReadyUpTo = 16;
@@ -87,7 +94,7 @@ export class NodeFlows {
   }
 
   #portsOf(agent: string, type: string, print: (line: string) => void): FlowPorts {
-    const { host, blobs, gatewayVariables, ended } = this.#init;
+    const { host, blobs, gatewayVariables, ended, tracer } = this.#init;
     return {
       nowMs: Date.now,
       later(afterMs, run) {
@@ -95,7 +102,8 @@ export class NodeFlows {
         return () => clearTimeout(timer);
       },
       unique: () => randomBytes(12).toString('hex'),
-      ask: (task, done) => void (host().ask(task) as Promise<Outcome<'task'>>).then(done),
+      ask: (task, done) =>
+        void (host().ask(task, undefined, tracer && unsampled) as Promise<Outcome<'task'>>).then(done),
       types: () => this.#types(),
       openExecutor: ({ blob, runtime }, events) =>
         new ProcessExecutor({
@@ -110,6 +118,7 @@ export class NodeFlows {
         }),
       print,
       ended,
+      tracer,
     };
   }
 }

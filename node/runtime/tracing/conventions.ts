@@ -1,7 +1,9 @@
 // Every name of a span or an attribute. Those without "conclave." follow the semantic conventions of OpenTelemetry 1.44
-// for HTTP and for messaging; the latter are in development and may change.
+// for HTTP and for messaging, and those of 1.41 for generative AI. All but HTTP are in development and may change.
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { SpanWork } from '../../core/interface/span.ts';
+import type { FinishedOperation, FinishedRun } from '../../flows/model/run-tracer.ts';
+import type { Usage } from '../../flows/model/usage.ts';
 
 export interface SpanDescription {
   name: string;
@@ -97,3 +99,60 @@ export function describeWork(work: SpanWork): SpanDescription {
       };
   }
 }
+
+// ---- generative AI ----
+
+const spent = ({ tokens, usd }: Usage): Attributes =>
+  tokens === 0 && usd === 0 ? {} : { 'conclave.usage.tokens': tokens, 'conclave.usage.usd': usd };
+
+/** A run, from its start or its retry to its end. Its usage includes that of the runs that it called. */
+export function describeRun({
+  flow,
+  type,
+  agent,
+  run,
+  status,
+  parent,
+  conversation,
+  usage,
+}: FinishedRun): SpanDescription {
+  const operation = parent === undefined ? 'invoke_workflow' : 'invoke_agent';
+  const named =
+    parent === undefined
+      ? { 'gen_ai.workflow.name': flow }
+      : { 'gen_ai.agent.name': flow, 'gen_ai.agent.id': `${type}:${flow}`, 'gen_ai.provider.name': productName };
+  return {
+    name: `${operation} ${flow}`,
+    kind: SpanKind.INTERNAL,
+    attributes: {
+      'gen_ai.operation.name': operation,
+      ...named,
+      ...(conversation !== undefined && { 'gen_ai.conversation.id': conversation }),
+      'conclave.agent': agent,
+      'conclave.run': run,
+      'conclave.run.status': status,
+      ...spent(usage),
+    },
+  };
+}
+
+/** A step with all its tries, or a wait. The name of an approval is its question, and is left out like every prompt. */
+export const describeOperation = ({
+  kind,
+  name,
+  agent,
+  run,
+  key,
+  tries,
+  usage,
+}: FinishedOperation): SpanDescription => ({
+  name: kind === 'approval' || kind === 'sleep' ? kind : `${kind} ${name}`,
+  kind: SpanKind.INTERNAL,
+  attributes: {
+    'conclave.agent': agent,
+    'conclave.run': run,
+    'conclave.step.key': key,
+    ...(tries > 0 && { 'conclave.step.tries': tries }),
+    ...spent(usage),
+  },
+});

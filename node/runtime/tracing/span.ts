@@ -13,15 +13,17 @@ export function startSpan(
   tracer: Tracer,
   { name, kind, attributes }: SpanDescription,
   { parent, link }: Relatives,
+  startTime?: Date,
 ): Span {
   const context = parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, parent);
-  return tracer.startSpan(name, { kind, attributes, links: link === undefined ? [] : [{ context: link }] }, context);
+  const links = link === undefined ? [] : [{ context: link }];
+  return tracer.startSpan(name, { kind, attributes, links, ...(startTime && { startTime }) }, context);
 }
 
 /** Ends a span. `error` is a code and never a message, since messages may quote the data of users. */
-export function endSpan(span: Span, error: string | undefined): void {
+export function endSpan(span: Span, error: string | undefined, endTime?: Date): void {
   if (error === interrupted) span.setAttribute(attributeNames.interrupted, true);
   else if (error !== undefined)
     span.setAttribute(attributeNames.errorType, error).setStatus({ code: SpanStatusCode.ERROR });
-  span.end();
+  span.end(endTime);
 }

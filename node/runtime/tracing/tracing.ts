@@ -7,6 +7,7 @@ import { BatchSpanProcessor, type SpanExporter, TracerProvider } from '@opentele
 import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
 import { NodeSpans } from './node-spans.ts';
 import { type RequestSpan, startRequestSpan } from './request-span.ts';
+import { ChosenIds, RunSpans } from './run-spans.ts';
 import { readSettings, type Variables, type Warn } from './settings.ts';
 
 export interface TracingInit {
@@ -17,6 +18,7 @@ export interface TracingInit {
 
 export interface Tracing {
   spans: NodeSpans;
+  runs: RunSpans;
   startRequest(request: HttpRequest, headers: Readonly<Record<string, unknown>>): RequestSpan;
   /** Ends the open spans and sends all that wait. Resolves after `flushWithinMs` at the latest, and never rejects. */
   stop(): Promise<void>;
@@ -37,8 +39,10 @@ export function startTracing({ variables, node, log }: TracingInit): Tracing | u
   const { origin } = new URL(url);
   const warn = (): Warn => rateLimited((text) => log('warn', text));
   const exporter = reportingFailures(new OTLPTraceExporter({ url, headers }), origin, warn());
+  const idGenerator = new ChosenIds();
   const provider = new TracerProvider({
     sampler,
+    idGenerator,
     resource: defaultResource()
       .merge(resourceFromAttributes(resourceOf(node)))
       .merge(detectResources({ detectors: [envDetector] })),
@@ -50,6 +54,7 @@ export function startTracing({ variables, node, log }: TracingInit): Tracing | u
   log('info', `traces are sent to ${origin}`);
   return {
     spans,
+    runs: new RunSpans(tracer, sampler, idGenerator),
     startRequest: (request, requestHeaders) => startRequestSpan(tracer, request, requestHeaders),
     async stop() {
       spans.interruptAll();
