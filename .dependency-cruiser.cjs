@@ -23,7 +23,7 @@ const orders = {
     'requests',
   ],
   'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
-  'node/api': ['json', 'streams', 'metrics', 'routes', 'earlier'],
+  'node/api': ['json', 'streams', 'metrics', 'routes', 'protocols', 'earlier'],
   'node/cli': ['local-cluster', 'output', 'client', 'rolling', 'packaging', 'options', 'top', 'verify', 'commands'],
   'node/runtime': [
     'metrics',

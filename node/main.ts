@@ -550,6 +550,10 @@ function openServer(
         : host.ask(operation, ...more),
     nodeName: name,
     backups: backups.service,
+    protocols: {
+      a2a: () => import(new URL('./a2a.mjs', import.meta.url).href),
+      mcp: () => import(new URL('./mcp.mjs', import.meta.url).href),
+    },
     blobs,
     schedules: () => import(new URL('./schedules.mjs', import.meta.url).href),
     discovery,

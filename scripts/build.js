@@ -152,6 +152,12 @@ function bundles() {
       outfile: 'dist/earlier.mjs',
       minifyWhitespace: true,
     },
+    ...['a2a', 'mcp'].map((name) => ({
+      ...program,
+      entryPoints: [`node/api/protocols/${name}/${name}-server.ts`],
+      outfile: `dist/${name}.mjs`,
+      minifyWhitespace: true,
+    })),
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },

@@ -11,7 +11,9 @@ const exposed = [
   'X-Request-Id',
 ].join(', ');
 /** Request headers that a page may set, beyond those that browsers always allow. */
-const taken = 'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate, X-Request-Id';
+const taken =
+  'Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate, X-Request-Id, ' +
+  'A2A-Version, A2A-Extensions, MCP-Protocol-Version, Mcp-Method, Mcp-Name';
 const preflightAgeS = 600;
 
 /** CORS headers (WHATWG Fetch, section 3.3). By default no origin is allowed, and there are none. */

@@ -15,14 +15,14 @@ declare module 'fastify' {
 }
 
 /**
- * Gives each request under `/api/` a span, and its response the header `traceparent`. The hook runs after the check of
- * the token, so that strangers cannot fill the collector. Probes and scrapes get no spans.
+ * Gives each request under `/api/`, or of A2A or MCP, a span, and its response the header `traceparent`. The hook runs
+ * after the check of the token, so that strangers cannot fill the collector. Probes and scrapes get no spans.
  */
 export function traceRequests(server: FastifyInstance, startSpan: StartRequestSpan): void {
   server.addHook('preParsing', (request, reply, payload, done) => {
     const { method, url, headers, routeOptions } = request;
     const { url: route = '' } = routeOptions;
-    if (route.startsWith('/api/')) {
+    if (route.startsWith('/api/') || (method === 'POST' && /^\/(a2a|mcp)/.test(route))) {
       const span = startSpan({ method, route, path: url.split('?', 1)[0] ?? '' }, headers);
       request.trace = span.trace;
       reply.header('traceparent', span.trace.traceparent);

@@ -37,6 +37,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   leader(): LeaderView | undefined;
   keys: Api['keys'];
   backups: Api['backups'];
+  protocols: Api['protocols'];
   blobs: Api['blobs'];
   schedules: Api['schedules'];
   /** Built-in agent types: name → source of the module. */
@@ -168,6 +169,8 @@ function servicesOf(init: ServerInit): Api {
     siteTransport: init.siteTransport,
     keys: init.keys,
     backups: init.backups,
+    protocols: init.protocols,
+    routes: allRoutes,
     blobs: init.blobs,
     schedules: init.schedules,
     headers,

@@ -34,8 +34,19 @@ async function allowedFor(token: string): Promise<string[]> {
 }
 
 /** Written out, so that a new route fails here until somebody has chosen its role. */
-const open = ['GET /health/live', 'GET /health/ready', 'GET /health/settled', 'GET /openapi.json'];
+const open = [
+  'GET /health/live',
+  'GET /health/ready',
+  'GET /health/settled',
+  'GET /openapi.json',
+  'GET /.well-known/agent-card.json',
+  'GET /a2a/:flow/.well-known/agent-card.json',
+];
 const read = [
+  // Each method or tool needs the role of the route that does the same: see protocols/.
+  'POST /a2a',
+  'POST /a2a/:flow',
+  'POST /mcp',
   'GET /metrics',
   'GET /status',
   'GET /nodes',
@@ -254,17 +265,17 @@ describe('tokens that end early', () => {
 
 describe('a token for one agent or type', () => {
   const naming = (routes: string[], part: RegExp): string[] =>
-    ['GET /token', ...routes.filter((one) => part.test(one))].sort();
+    ['GET /token', 'POST /mcp', ...routes.filter((one) => part.test(one))].sort();
 
   it('a token for an agent has the routes of its role that name this agent', async () => {
     expect(await allowedFor(await limited({ role: 'task', agent: 'a' }))).toEqual(naming(task, /:agent/));
-    expect(await allowedFor(await limited({ role: 'admin', agent: 'b' }))).toEqual(['GET /token']);
+    expect(await allowedFor(await limited({ role: 'admin', agent: 'b' }))).toEqual(['GET /token', 'POST /mcp']);
   });
 
   it('a token for a type has the routes that name this type or one of its agents', async () => {
     served.node.answers.agent = () => agentView('a', { type: 'a' });
     // These routes show such a token only the flows of its type: see flows/run-routes.test.ts.
-    const ofFlows = /\/runs|\/approvals|GET \/api\/v1\/flows$/;
+    const ofFlows = /\/runs|\/approvals|\/a2a|GET \/api\/v1\/flows$/;
     expect(await allowedFor(await limited({ role: 'operate', agent_type: 'a' }))).toEqual(
       naming(operate, new RegExp(`:agent|:type|${ofFlows.source}`)),
     );

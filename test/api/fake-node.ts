@@ -499,6 +499,10 @@ export class FakeNode {
           warn: () => undefined,
         }),
       schedules: () => import('../../node/flows/model/schedule.ts'),
+      protocols: {
+        a2a: () => import('../../node/api/protocols/a2a/a2a-server.ts'),
+        mcp: () => import('../../node/api/protocols/mcp/mcp-server.ts'),
+      },
       reports: this.reports,
       ready: () => this.readiness,
       metrics: () => metrics,

@@ -28,6 +28,7 @@ import { openapi } from './openapi.ts';
 import { demandRoutes } from './orchestration/demand-routes.ts';
 import { settledRoutes } from './orchestration/settled-routes.ts';
 import { planRoutes } from './plan-routes.ts';
+import { protocolRoutes } from './protocols/protocol-routes.ts';
 import { rebalanceRoutes } from './rebalance-routes.ts';
 import { discoveryRoutes } from './registrants/discovery-routes.ts';
 import { registrantRoutes } from './registrants/registrant-routes.ts';
@@ -81,6 +82,7 @@ export const allRoutes: readonly Route[] = [
   ...keyRoutes,
   ...restoreRoutes,
   ...backupRoutes,
+  ...protocolRoutes,
   {
     method: 'GET',
     url: '/openapi.json',

@@ -29,6 +29,7 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Events', /\/cluster\/(events|audit)/],
   ['Backups', /\/cluster\/(backups|restore)/],
   ['Keys and values', /\/kv/],
+  ['A2A and MCP', /^\/(a2a|mcp|\.well-known)/],
 ];
 
 const tagOf = (url: string): string => tags.find(([, path]) => path.test(url))?.[0] ?? '';
@@ -124,7 +125,7 @@ function operationOf(route: Described, schemas: Schemas) {
   const { url, summary, description, open, takesTicket, takesKey, keyNamesTask, takesBytes } = route;
   const { params, querystring, body } = route;
   const content = takesBytes
-    ? { 'application/octet-stream': {} }
+    ? { [route.bodyType ?? 'application/octet-stream']: {} }
     : body && { 'application/json': { schema: schemas.of(body) } };
   return {
     operationId: operationId(route),

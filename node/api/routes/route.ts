@@ -21,6 +21,7 @@ import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
 import type { Settling } from './orchestration/settling.ts';
+import type { Protocols } from './protocols/exchange.ts';
 
 /** The keys of a node, which change while it runs. */
 export interface ApiKeys {
@@ -60,6 +61,9 @@ export interface Api {
   backups(): Promise<BackupService>;
   /** Loads the library for cron expressions, which a node needs only for flows. */
   schedules(): Promise<Pick<typeof Schedules, 'whatIsWrongWithSchedule'>>;
+  protocols: Protocols;
+  /** Those of this server. */
+  routes: readonly Route[];
   settling: Settling;
   keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
@@ -99,6 +103,8 @@ export interface Route extends AccessRules {
   querystring?: object;
   /** The body is stored as it comes, whatever its content type. */
   takesBytes?: boolean;
+  /** Media type of such a body, if the handler expects one. */
+  bodyType?: string;
   /** The size of the largest body, if it is not that of other requests. */
   bodyBytesMax?: number;
   /** The handler reads users' values from `request.bodyText`, as they were written. */

@@ -55,6 +55,12 @@ const definitions = {
       `The token "${d.name}" has the role ${d.role}, and this request needs ${d.needed}. Nothing was changed. Use a token from ` +
       `"conclave token --role ${d.needed}".`,
   ),
+  originForbidden: define<{ origin: string }>(
+    403,
+    'pages of that origin may not use MCP',
+    (d) =>
+      `Pages of "${d.origin}" may not use this node. Nothing was changed. Add the origin to CONCLAVE_CORS_ORIGINS.`,
+  ),
   scopeForbids: define<{ name: string; scope: string }>(
     403,
     'the token is for another agent or type',
@@ -143,6 +149,16 @@ const definitions = {
     404,
     'there is no flow of that name',
     (d) => `There is no flow "${d.flow}". Nothing was changed. "conclave flows" lists the flows.`,
+  ),
+  /** `flow`: null if the request named none. `flows`: some that have a card. */
+  agentCardUnknown: define<{ flow: string | null; flows: string[] }>(
+    404,
+    'the request names no flow with an A2A card',
+    (d) =>
+      `${d.flow === null ? 'The request names no flow' : `No flow "${d.flow}" has an A2A card`}. Nothing was changed. ` +
+      (d.flows.length === 0
+        ? 'Deploy a flow with "a2a: true".'
+        : `Use /a2a/<flow> or "tenant" with: ${d.flows.join(', ')}.`),
   ),
   flowAmbiguous: define<{ flow: string; types: string[] }>(
     409,

@@ -46,7 +46,7 @@ function start(
 
 const hasEnded = (run: Run): string => (run.end?.status === 'cancelled' ? 'was cancelled' : `has ${run.end?.status}`);
 
-function answer(journal: Journal, { approval, approved, by, comment }: CommandOf<'answer'>): Obeyed {
+function answer(journal: Journal, { approval, approved, by, comment, request }: CommandOf<'answer'>): Obeyed {
   const asked = journal.approvals.get(readApprovalId(approval).code);
   if (asked === undefined) return errors.approvalUnknown({ approval });
   const { run, operation } = asked;
@@ -58,7 +58,7 @@ function answer(journal: Journal, { approval, approved, by, comment }: CommandOf
   }
   if (run.end !== undefined)
     return errors.approvalAnswered({ approval, answer: `is not needed: its run ${hasEnded(run)}` });
-  answerApproval(journal, run, operation, { approved, by, ...(comment && { comment }) });
+  answerApproval(journal, run, operation, { approved, by, ...(comment && { comment }) }, request);
   return { run, isNew: true };
 }
 

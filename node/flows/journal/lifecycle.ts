@@ -79,7 +79,12 @@ export function endIfTooLarge(journal: Journal, run: Run): boolean {
   return message !== undefined;
 }
 
-export function closeOperation(journal: Journal, run: Run, operation: Operation, outcome: Outcome<Value>): void {
+export function closeOperation(
+  journal: Journal,
+  run: Run,
+  operation: Operation,
+  outcome: Outcome<Value> & { request?: string },
+): void {
   if (operation.closed !== undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
   if (isStep(operation)) releasePermit(journal, run, permitOf(run, operation), operation.usage);
@@ -139,13 +144,19 @@ export interface ApprovalAnswer {
   comment?: string;
 }
 
-export function answerApproval(journal: Journal, run: Run, approval: Operation, answer: ApprovalAnswer): void {
+export function answerApproval(
+  journal: Journal,
+  run: Run,
+  approval: Operation,
+  answer: ApprovalAnswer,
+  request?: string,
+): void {
   if (approval.approval?.isForBudget && answer.approved) journal.write(run, { t: 'raised' });
   else if (approval.approval?.isForBudget) {
     const message = `The run has used ${spentText(run)}, and ${answer.by} has refused more.`;
     failRun(journal, run, { name: budgetExceeded, message });
   }
-  closeOperation(journal, run, approval, { value: JSON.stringify(answer) });
+  closeOperation(journal, run, approval, { value: JSON.stringify(answer), ...(request && { request }) });
 }
 
 /** Passes on permits. If a step waits and the budget is spent, the run asks a person or fails. */

@@ -71,8 +71,8 @@ export type RunRecord =
   | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }
   /** The pause of a step between two tries is over. */
   | { t: 'woke'; key: string }
-  /** `signal`: the id of the event that the operation has taken. */
-  | ({ t: 'closed'; atMs: number; key: string; signal?: string } & Outcome<Value>)
+  /** `signal`: the id of the event that the operation has taken. `request`: that of the answer to an approval. */
+  | ({ t: 'closed'; atMs: number; key: string; signal?: string; request?: string } & Outcome<Value>)
   | { t: 'answered'; key: string; request: string; answer: Value; usage: Usage }
   /** A run below this one has called a model. */
   | { t: 'used'; key: string; usage: Usage }

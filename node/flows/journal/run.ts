@@ -159,12 +159,12 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.operation(key).dueMs = undefined;
     run.isSuspended = false;
   },
-  closed(run, { t: _, key, signal, ...outcome }) {
+  closed(run, { t: _, key, signal, request, ...outcome }) {
     const operation = run.operation(key);
     const { kind, name } = operation;
     const { atMs, error } = outcome;
     operation.closed = { ...outcome, operations: run.operations.size };
-    run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }) });
+    run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }), ...(request && { request }) });
     if (signal !== undefined) run.signals?.set(signal, undefined);
     if (operation.approval?.isForBudget) return;
     run.outcomes.push(operation);

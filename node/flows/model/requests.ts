@@ -18,7 +18,8 @@ export type Command =
     }
   /** `id`: a repeated event has the same one. */
   | { kind: 'signal'; run: string; name: string; id: string; value: Value }
-  | { kind: 'answer'; approval: string; approved: boolean; by: string; comment?: string }
+  /** `request`: an id that the run's event keeps, by which a client's repeated message is recognised. */
+  | { kind: 'answer'; approval: string; approved: boolean; by: string; comment?: string; request?: string }
   | { kind: 'cancel'; run: string; by: string }
   /** `endedMs`: the end that the user saw, so that a repeated request does not retry a later failure. */
   | { kind: 'retry'; run: string; endedMs: number };

@@ -89,7 +89,8 @@ export type RunEvent =
   | { type: 'started' | 'retried'; atMs: number }
   /** `approval`: its id. */
   | { type: 'opened'; atMs: number; key: string; kind: OperationKind; name: string; approval?: string }
-  | { type: 'closed'; atMs: number; key: string; kind: OperationKind; name: string; error?: Failure }
+  /** `request`: the id that came with the answer to an approval. */
+  | { type: 'closed'; atMs: number; key: string; kind: OperationKind; name: string; error?: Failure; request?: string }
   | { type: 'ended'; atMs: number; status: EndStatus; error?: Failure };
 
 /** Positions count a run's events from 1, and the first of `events` follows the one that the reader named. */

@@ -140,7 +140,10 @@ export class FlowService {
     return type;
   }
 
-  async answer(approval: string, answer: { approved: boolean; by: string; comment?: string }): Promise<Changed> {
+  async answer(
+    approval: string,
+    answer: { approved: boolean; by: string; comment?: string; request?: string },
+  ): Promise<Changed> {
     await this.typeOfApproval(approval);
     const changed = await this.#command(readApprovalId(approval).agent, { kind: 'answer', approval, ...answer });
     await this.#note(answerNote(changed.run, approval, answer.approved, answer.by));

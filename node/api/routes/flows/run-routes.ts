@@ -36,7 +36,7 @@ import {
 const url = `${flowsBase}/:flow/runs`;
 
 /** The span of the request or, where this node traces nothing, that of the client. */
-function traceparentOf({ trace, headers }: FastifyRequest): string | undefined {
+export function traceparentOf({ trace, headers }: FastifyRequest): string | undefined {
   const traceparent = trace?.traceparent ?? String(headers['traceparent']);
   return isTraceContext({ traceparent }) ? traceparent : undefined;
 }
