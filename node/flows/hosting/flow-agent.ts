@@ -77,7 +77,7 @@ export class FlowAgent implements NodeAgent {
     this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
     this.#followers = new Followers(journal, this.#views, flushes, ports);
     const isOldest = () => ports.types().find(({ type }) => type === init.type)?.agents[0]?.id === init.agent;
-    this.#schedules = new Schedules(journal, manifest, isOldest);
+    this.#schedules = new Schedules(journal, manifest, { isOldest, print: ports.print });
   }
 
   restore(bytes: Uint8Array): void {

@@ -1,13 +1,19 @@
 import { timeText } from '../../core/primitives/time-text.ts';
 import { flowLimits } from '../model/limits.ts';
-import { type Manifest, type Schedule, settingsOf } from '../model/manifest.ts';
-import { lastTime, nextTime } from '../model/schedule.ts';
+import { type FlowSpec, type Manifest, type Schedule, settingsOf } from '../model/manifest.ts';
+import { lastTime, nextTime, whatIsWrongWithSchedule } from '../model/schedule.ts';
 import type { Journal } from './journal.ts';
 
 /** A time that fires later than this was missed. */
 const lateMsMax = 60_000;
 
 const nameOf = ({ cron, timeZone = 'UTC' }: Schedule): string => `${cron} ${timeZone}`;
+
+interface ScheduleHost {
+  isOldest(): boolean;
+  /** Adds a line to the agent's output. */
+  print(line: string): void;
+}
 
 /**
  * Starts the runs of schedules. The cursor moves in the step that starts the run, so each time fires once. Every agent
@@ -16,15 +22,23 @@ const nameOf = ({ cron, timeZone = 'UTC' }: Schedule): string => `${cron} ${time
 export class Schedules {
   readonly #journal: Journal;
   readonly #manifest: Manifest;
-  readonly #isOldest: () => boolean;
+  readonly #host: ScheduleHost;
+  /** The flows whose schedule this node cannot evaluate. Their cursors stay, so another host finds the times missed. */
+  readonly #unusable = new Set<string>();
   /** Unknown until the first `fire`. */
-  #nextMs: number;
+  #nextMs = 0;
 
-  constructor(journal: Journal, manifest: Manifest, isOldest: () => boolean) {
+  constructor(journal: Journal, manifest: Manifest, host: ScheduleHost) {
     this.#journal = journal;
     this.#manifest = manifest;
-    this.#isOldest = isOldest;
-    this.#nextMs = 0;
+    this.#host = host;
+    for (const { name, schedule } of manifest.flows) {
+      // The node that accepted the schedule may have a later program, or know more time zones.
+      const wrong = schedule && whatIsWrongWithSchedule(schedule, journal.nowMs());
+      if (wrong === undefined) continue;
+      this.#unusable.add(name);
+      host.print(`The schedule of the flow "${name}" does not fire on this node: ${wrong}.`);
+    }
   }
 
   get nextMs(): number {
@@ -36,26 +50,33 @@ export class Schedules {
     const nowMs = journal.nowMs();
     if (nowMs < this.#nextMs) return;
     this.#nextMs = Number.POSITIVE_INFINITY;
-    const { flows, code } = this.#manifest;
+    const { flows } = this.#manifest;
     // A schedule that a later version brings back has missed nothing.
     for (const { flow, schedule } of [...journal.cursors.values()]) {
       const isKept = flows.some(({ name, schedule }) => name === flow && schedule !== undefined);
       if (!isKept && schedule !== '') journal.writeCursor({ flow, schedule: '', throughMs: nowMs });
     }
-    for (const { name: flow, schedule, ...settings } of flows) {
-      if (schedule === undefined) continue;
-      const cursor = journal.cursors.get(flow);
-      const isNew = cursor?.schedule !== nameOf(schedule);
-      const dueMs = isNew ? undefined : lastTime(schedule, cursor.throughMs, nowMs);
-      // The clock of this host may be behind that of the one before.
-      const throughMs = isNew ? Math.max(nowMs, cursor?.throughMs ?? 0) : (dueMs ?? cursor.throughMs);
-      if (isNew || dueMs !== undefined) journal.writeCursor({ flow, schedule: nameOf(schedule), throughMs });
-      this.#nextMs = Math.min(this.#nextMs, nextTime(schedule, throughMs) ?? Number.POSITIVE_INFINITY);
-      if (dueMs === undefined || (schedule.missed === 'skip' && nowMs - dueMs > lateMsMax)) continue;
-      const id = `${flow.slice(0, 100)}:${timeText(dueMs)}`;
-      if (!this.#isOldest() || journal.runs.has(id) || journal.unfinishedBytes > flowLimits.unfinishedBytesMax)
-        continue;
-      journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
-    }
+    for (const spec of flows) if (spec.schedule !== undefined) this.#fire(spec, spec.schedule, nowMs);
+  }
+
+  #fire({ name: flow, ...settings }: FlowSpec, schedule: Schedule, nowMs: number): void {
+    const journal = this.#journal;
+    const cursor = journal.cursors.get(flow);
+    const isNew = cursor?.schedule !== nameOf(schedule);
+    // The clock of this host may be behind that of the one before.
+    const fromMs = isNew ? Math.max(nowMs, cursor?.throughMs ?? 0) : cursor.throughMs;
+    if (isNew) journal.writeCursor({ flow, schedule: nameOf(schedule), throughMs: fromMs });
+    if (this.#unusable.has(flow)) return;
+    const dueMs = lastTime(schedule, fromMs, nowMs);
+    this.#nextMs = Math.min(this.#nextMs, nextTime(schedule, dueMs ?? fromMs) ?? Number.POSITIVE_INFINITY);
+    if (dueMs === undefined) return;
+    journal.writeCursor({ flow, schedule: nameOf(schedule), throughMs: dueMs });
+    const id = `${flow.slice(0, 100)}:${timeText(dueMs)}`;
+    if (!this.#host.isOldest() || journal.runs.has(id)) return;
+    if (schedule.missed === 'skip' && nowMs - dueMs > lateMsMax) return;
+    if (journal.unfinishedBytes > flowLimits.unfinishedBytesMax)
+      return this.#host.print(`The run ${id} was not started: the agent has as many unfinished runs as it can keep.`);
+    const { code } = this.#manifest;
+    journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
   }
 }
