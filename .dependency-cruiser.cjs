@@ -63,6 +63,7 @@ const orders = {
     'faults',
     'checkers',
     'marks',
+    'flows',
     'consensus',
     'sites',
     'run',

@@ -33,6 +33,7 @@ const notForNodes: ReadonlySet<string> = new Set([
   'recover.mjs',
   'restore.mjs',
   'report-viewer.js',
+  'sim-flows.js',
   'build.json',
 ]);
 

@@ -173,6 +173,13 @@ function bundles() {
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     { ...program, entryPoints: ['node/runtime/discovery/survey.ts'], outfile: 'dist/survey.mjs' },
     { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs' },
+    {
+      ...shared,
+      platform: 'browser',
+      format: 'iife',
+      entryPoints: ['sim/flows/code.ts'],
+      outfile: 'dist/sim-flows.js',
+    },
     { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
     { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs' },
     {
@@ -232,6 +239,7 @@ const notForNodes = new Set([
   'flow.mjs',
   'testing.mjs',
   'sim.mjs',
+  'sim-flows.js',
   'survey.mjs',
   'relay.mjs',
   'recover.mjs',

@@ -16,6 +16,7 @@ export { drawConsensusPlan } from './consensus/plan.ts';
  */
 export { ambientKinds, faultKinds, faultNames, faults } from './faults/catalog.ts';
 export { drawPlan, faultsMinutesDefault, nodesMax } from './faults/plan.ts';
+export { drawFlowsPlan } from './flows/plan.ts';
 export { reportPage } from './report/page.ts';
 export * as largeCluster from './run/large-cluster.ts';
 export { PoolClosed } from './run/pool.ts';

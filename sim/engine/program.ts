@@ -1,4 +1,6 @@
+import type { StateChange } from '../../node/core/model/state-change.ts';
 import type { VersionChange } from '../../node/core/model/version-change.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
 
 /** Context of an agent instance: the production context, and the clock and random numbers of the simulated world. */
 export interface ProgramContext {
@@ -16,12 +18,21 @@ export interface ProgramContext {
   random(): number;
 }
 
+/** The process around code that is part of the node's program. */
+export interface ProgramHost {
+  node: NodeId;
+  /** Schedules a callback. It runs only if the process is still alive, and not while the process is paused. */
+  later(delayMs: number, run: () => void): void;
+}
+
 export interface Answer {
   ok: boolean;
   /** The result as JSON; for a refused task `{"reason": …}`. */
   value: Uint8Array;
   /** The checkpoint after the task; for a refused task the checkpoint before it. */
   state: Uint8Array;
+  /** The change of the state, from code that reports it itself. Such code leaves `state` as it was at its start. */
+  change?: StateChange | undefined;
   /** Messages sent and timers set by the task: JSON, unchecked. */
   outputs?: Uint8Array | undefined;
   /** Progress values that the task reported, in order; none when omitted. */
@@ -47,6 +58,10 @@ export interface Running {
   renew?(epoch: number): void;
   /** Merges a branch, encoded by `encodeMerge`; refused when omitted. */
   merge?(payload: Uint8Array): Answer;
+  /** These three are those of `NodeAgent`: only code of the node's program has them. */
+  query?(question: string, answer: (bytes: Uint8Array) => void): void;
+  stepped?(): void;
+  stop?(): void;
 }
 
 /** An agent's code in the simulated world: the production contract, but synchronous. */
@@ -54,7 +69,7 @@ export interface Program {
   /**
    * Starts an instance from a checkpoint or, without one, with an initial state. Throws when the instance cannot start.
    */
-  start(context: ProgramContext, state: Uint8Array | undefined, change?: VersionChange): Running;
+  start(context: ProgramContext, state: Uint8Array | undefined, change?: VersionChange, host?: ProgramHost): Running;
   /** Returns the program for a version's source; this program when omitted. */
   version?(source: string): Program;
   /** The start of an instance never ends and reports no error. */

@@ -41,6 +41,27 @@ export interface RemoteSites {
   strikes: SitesStrike[];
 }
 
+/** The flows of a run. Its times are the means between two events of a kind, ms. */
+export interface FlowSettings {
+  agents: number;
+  holders: number;
+  /** Number of users, each of which has one run at a time. */
+  users: number;
+  /** Size of the finished runs that an agent keeps. */
+  finishedBytesMax: number;
+  /** Size of the parts in which a journal is cleaned. */
+  segmentBytes: number;
+  /** Time for which a function that waits stays in its executor, ms. */
+  lingerMs: number;
+  /** Probability that the provider of models answers 429. */
+  busyChance: number;
+  /** Probability that a user cancels a run, and then retries it. */
+  cancelChance: number;
+  /** No executor crashes, and the type is not upgraded, when omitted. */
+  crashEveryMs?: number;
+  upgradeEveryMs?: number;
+}
+
 /** Load and limits of a run of consensus alone. */
 export interface Pressure {
   /** Maximum number of requests that a client has under way. */
@@ -102,6 +123,8 @@ export interface Plan {
   tallies?: TallySettings;
   /** Agents that send by type, by key and by topic; none when omitted. */
   desks?: DeskSettings;
+  /** Flows and their users; none when omitted. */
+  flows?: FlowSettings;
   /** Programs that register and hold leases; none when omitted. */
   registrants?: RegistrantSettings;
   /** An operator who changes the keys; none when omitted. */

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { agentModule } from '../agents/agent-module.ts';
 import { marksOfConsensus } from '../consensus/marks.ts';
 import { runConsensusPlan } from '../consensus/run.ts';
@@ -117,6 +118,10 @@ function subjectOf(plan: Plan, modules: Record<string, string>): Subject {
     const simulation = new SitesSimulation(plan);
     const marks = new Marks(simulation.world, marksOfSites);
     return { simulation, marks, run: () => runSitesPlan(plan, simulation), guests: () => undefined };
+  }
+  if (plan.flows !== undefined) {
+    const code = readFileSync(new URL('./sim-flows.js', import.meta.url), 'utf8');
+    return wholeProgram(new Simulation(plan, [], {}, undefined, code));
   }
   if (plan.alone === undefined) return wholeProgram(new Simulation(plan, [], programsOf(modules)));
   const simulation = new ConsensusSimulation(plan);

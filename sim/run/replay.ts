@@ -77,7 +77,12 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (!isCount(plan.faultsMs, 1e9)) return 'plan.faultsMs';
   if (!areStrikes(plan.strikes, faultKinds)) return 'plan.strikes';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
-  for (const part of ['network', 'disk', 'workload'] as const) {
+  for (const part of [
+    'network',
+    'disk',
+    'workload',
+    ...(plan.flows === undefined ? [] : ['flows' as const]),
+  ] as const) {
     const values = Object.values(plan[part] ?? { missing: undefined });
     if (!values.every((value) => typeof value === 'number' || typeof value === 'string')) return `plan.${part}`;
   }

@@ -19,9 +19,14 @@ export function runPlan(plan: Plan, simulation = new Simulation(plan)): Verdict 
     faults: [...director.counts.values()].reduce((sum, count) => sum + count, 0),
     decisions: simulation.ledger.index,
     undecided: simulation.linearizable.undecided.length,
+    ...simulation.flows?.counts,
   };
   return verdictOf(plan.seed, world, counts, violation);
 }
+
+/** Runs a plan with flows. `code`: the bundle of `flows/code.ts`. */
+export const runFlowsPlan = (plan: Plan, code: string): Verdict =>
+  runPlan(plan, new Simulation(plan, [], {}, undefined, code));
 
 /** Runs the plan that a seed gives, as a swarm does. */
 export function runSeed(seed: string, wishes: Wishes = {}): Verdict {

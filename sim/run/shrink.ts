@@ -105,6 +105,7 @@ const simpler: readonly Candidate[] = [
   ({ admissions, ...plan }) => admissions && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
+  (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),
   (plan) => fewer(plan, 'agents', 1),

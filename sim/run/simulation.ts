@@ -37,6 +37,7 @@ import type { Program } from '../engine/program.ts';
 import { Director } from '../faults/director.ts';
 import { Healing } from '../faults/healing.ts';
 import { type Plan, worldOf } from '../faults/plan.ts';
+import { Flows } from '../flows/flows.ts';
 import { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import { Ledger } from '../oracle/ledger.ts';
@@ -77,6 +78,7 @@ export class Simulation {
   readonly guests: Guests | undefined;
   readonly tallies: Tallies | undefined;
   readonly desks: Desks | undefined;
+  readonly flows: Flows | undefined;
   readonly registrants: RegistrantPrograms | undefined;
   /** The agents in the registrants, from the start of these programs on. */
   remoteCounters: RemoteCounters | undefined;
@@ -103,11 +105,13 @@ export class Simulation {
   #isMended = false;
   readonly #healing: Healing;
 
+  /** `flowsCode`: the bundle of `flows/code.ts`, which a plan with flows needs. */
   constructor(
     plan: Plan,
     observers: readonly Observer[] = [],
     programs: Readonly<Record<string, Program>> = {},
     shared?: SharedTime,
+    flowsCode = '',
   ) {
     this.plan = plan;
     this.world = new World({
@@ -148,6 +152,7 @@ export class Simulation {
     const branches = new BranchAcknowledged((node) => world.clockMs(node), this.losses);
     this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
+    this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
     this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
@@ -183,7 +188,7 @@ export class Simulation {
 
   /** Founds the cluster, deploys the agents, and starts the clients and the faults. */
   begin(): void {
-    const { world, workload, director, plan, guests, tallies, desks } = this;
+    const { world, workload, director, plan, guests, tallies, desks, flows } = this;
     world.act('phase', 'world', `${plan.nodes} nodes start, seed ${plan.seed}`);
     if (!plan.faultsFromStart) {
       this.#settle({ wanted: [] });
@@ -191,6 +196,7 @@ export class Simulation {
       guests?.begin();
       tallies?.begin();
       desks?.begin();
+      flows?.begin();
       world.runUntil(() => this.#isDeployed, settleWithinMs, 'the deployment of the agents', 'eventually-progress');
       this.#settle({ wanted: this.wanted() });
     } else {
@@ -198,11 +204,13 @@ export class Simulation {
       guests?.begin();
       tallies?.begin();
       desks?.begin();
+      flows?.begin();
     }
     world.act('phase', 'world', 'faults begin');
     director.begin(plan.strikes);
     this.admissions?.begin(world.nowMs + plan.faultsMs);
     this.upgrades?.begin(world.nowMs + plan.faultsMs);
+    flows?.disturbUntil(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
@@ -246,8 +254,8 @@ export class Simulation {
   }
 
   /** The workloads besides the counter agents. */
-  get #invited(): (Guests | Tallies | Desks | RemoteCounters)[] {
-    return [this.guests, this.tallies, this.desks, this.remoteCounters].flatMap((each) => each ?? []);
+  get #invited(): (Guests | Tallies | Desks | Flows | RemoteCounters)[] {
+    return [this.guests, this.tallies, this.desks, this.flows, this.remoteCounters].flatMap((each) => each ?? []);
   }
 
   /** Agents that must run wherever their state can be recovered. */
@@ -537,6 +545,7 @@ export class Simulation {
     for (const [i, agent] of workload.agents.entries()) workload.poke([agent], world.nodes[i % world.nodes.length]);
     const all = [workload, ...this.#invited];
     for (const each of all) each.stop();
+    this.flows?.judge(settleWithinMs);
     world.runUntil(
       () => all.every((each) => each.isDrained),
       settleWithinMs,

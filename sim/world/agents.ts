@@ -6,7 +6,7 @@ import type { Instant } from '../../node/core/node.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
 import { reasonBytes, whyIn } from '../../node/core/primitives/text.ts';
 import { taskTimeMs, whyLate } from '../../node/core/tasks/task-time.ts';
-import type { Answer, Program, Running } from '../engine/program.ts';
+import type { Answer, Program, ProgramHost, Running } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 
 export interface RunnerSettings {
@@ -73,9 +73,7 @@ interface Instance {
 }
 
 /** Functions of the process in which the runner lives. */
-export interface Process {
-  /** Schedules a callback. It runs only if the process is still alive, and not while the process is paused. */
-  later(delayMs: number, run: () => void): void;
+export interface Process extends ProgramHost {
   feed(event: Event): void;
   /** Clocks of the machine. */
   instant(): Instant;
@@ -172,6 +170,7 @@ export class SimRunner {
       hangs: false,
       slowness: 1,
     };
+    this.#instances.get(key)?.running?.stop?.();
     this.#instances.set(key, instance);
     const { startMsMin, startMsMax } = this.#settings;
     const ready = this.#preparedEnvironments.get(agent);
@@ -196,7 +195,7 @@ export class SimRunner {
       const newer = change?.newer && this.#program(agentType, change.newer.source);
       const started = attempt(() => {
         const from = state && broughtBack(state.slice(), change, newer);
-        return program.start(context, from, change);
+        return program.start(context, from, change, this.#process);
       });
       if (!started.ok) return this.fail(agent, epoch, started.reason);
       instance.running = started.value;
@@ -226,6 +225,13 @@ export class SimRunner {
     if (instance.waiting.length >= waitingMax) return this.fail(agent, epoch, 'too many tasks are waiting');
     instance.waiting.push({ task, payload: payload.slice(), merges, deadlineMs });
     this.#runNext(instance);
+  }
+
+  /** As all reports of a runner, the answer is a separate event. */
+  query({ agent, epoch, request, question }: EffectOf<'queryAgent'>): void {
+    this.#instances.get(keyOf(agent, epoch))?.running?.query?.(question, (answer) => {
+      this.#process.later(0, () => this.#process.feed({ type: 'agentQueried', request, answer }));
+    });
   }
 
   /** Returns the tasks that have not begun to the node. */
@@ -271,6 +277,7 @@ export class SimRunner {
   }
 
   stop(agent: string, epoch: number): void {
+    this.#instances.get(keyOf(agent, epoch))?.running?.stop?.();
     this.#instances.delete(keyOf(agent, epoch));
   }
 
@@ -296,13 +303,13 @@ export class SimRunner {
   fail(agent: string, epoch: number, reason: string): void {
     const instance = this.#instances.get(keyOf(agent, epoch));
     if (instance === undefined) return;
-    this.#instances.delete(keyOf(agent, epoch));
+    this.stop(agent, epoch);
     this.#failLater(agent, epoch, reason);
     if (instance.thread === undefined) return;
     this.#apart.add(agent);
-    for (const [key, other] of this.#instances) {
+    for (const other of this.#instances.values()) {
       if (other.thread !== instance.thread) continue;
-      this.#instances.delete(key);
+      this.stop(other.agent, other.epoch);
       this.#failLater(other.agent, other.epoch, `${agent} ended their thread: ${reason}`, true);
     }
   }
@@ -399,11 +406,12 @@ export class SimRunner {
     const { ok, value, state, outputs, progress = [] } = answer.value;
     for (const report of progress) this.#process.feed({ type: 'taskProgress', agent, epoch, task, value: report });
     // As in production, the node receives only the changed part of the state.
-    const change = ok ? changeBetween(instance.knownState, state) : undefined;
+    const change = ok ? (answer.value.change ?? changeBetween(instance.knownState, state)) : undefined;
     if (ok) instance.knownState = state;
     const sentChange = change && { ...change, inserted: this.#sendInChunks(agent, epoch, change.inserted) };
     const result = ok ? value : refusal(whyIn(value).reason, instance);
     this.#process.feed({ type: 'taskRan', agent, epoch, task, ok, value: result, state: sentChange, outputs });
+    running.stepped?.();
     this.#runNext(instance);
   }
 
@@ -439,6 +447,7 @@ export const runnerEffects = (runner: () => SimRunner | undefined) => ({
   /** Simulated agents need no threads. */
   keepThreads: () => {},
   runTask: (effect: EffectOf<'runTask'>) => runner()?.run(effect),
+  queryAgent: (effect: EffectOf<'queryAgent'>) => runner()?.query(effect),
   recallTasks: ({ agent, epoch }: EffectOf<'recallTasks'>) => runner()?.recall(agent, epoch),
   cancelTask: ({ agent, epoch, task }: EffectOf<'cancelTask'>) => runner()?.cancel(agent, epoch, task),
 });

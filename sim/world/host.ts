@@ -179,6 +179,7 @@ export class Host {
     this.#life += 1;
     const lifeRandom = random.fork(`life ${this.#life}`);
     const process = {
+      node: id,
       later: this.#later.bind(this),
       feed: this.feed.bind(this),
       instant: () => this.#instant(),
@@ -424,7 +425,6 @@ export class Host {
         this.#dismiss(effect.node);
       },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
-      queryAgent: nothing,
       serveCall: (effect) => this.#echo(effect),
       keepKeys: (effect) => this.#keepKeys(effect),
       dialHome: (effect) => links()?.dial(id, effect),

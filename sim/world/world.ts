@@ -124,7 +124,7 @@ export class World {
   readonly #hosts = new Map<NodeId, Host>();
   readonly #processors = new Map<number, Processor>();
   readonly #openRequests = new Map<string, Asked>();
-  readonly #programs: ReadonlyMap<string, Program>;
+  readonly #programs: Map<string, Program>;
   readonly #observers: Observers;
   readonly #hostEvents: HostEvents;
   #requestCount = 0;
@@ -171,6 +171,11 @@ export class World {
 
   watch(observer: Observer): void {
     this.#observers.add(observer);
+  }
+
+  /** Adds the program of a type whose code needs the world. */
+  install(type: string, program: Program): void {
+    this.#programs.set(type, program);
   }
 
   /** Records an action of the world in the trace and reports it to the observers. */

@@ -2,9 +2,10 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type BuildFailure, build, type Plugin } from 'esbuild';
+import { flowsCode } from '../sim/flows/flows-code.ts';
 import { applyMutant, type Mutant } from './mutant.ts';
 
-const folders = ['consensus', 'strategies', 'node/core', 'node/store', 'sim'] as const;
+const folders = ['consensus', 'strategies', 'node/core', 'node/store', 'node/flows', 'sdk/flow', 'sim'] as const;
 
 /**
  * Runs a swarm's seeds from 1 up, prints a line of JSON for each, and ends with the first failed one. Only the parent
@@ -13,7 +14,8 @@ const folders = ['consensus', 'strategies', 'node/core', 'node/store', 'sim'] as
 const driver = `
 import { writeSync } from 'node:fs';
 import { runConsensusSeed } from './sim/consensus/run.ts';
-import { runSeed } from './sim/run/run.ts';
+import { drawFlowsPlan } from './sim/flows/plan.ts';
+import { runFlowsPlan, runSeed } from './sim/run/run.ts';
 import { runSitesSeed } from './sim/run/sites/run.ts';
 
 process.on('SIGINT', () => {});
@@ -22,6 +24,7 @@ const run = {
   program: (seed) => runSeed(seed, { minutes: 0.3 }),
   consensus: (seed) => runConsensusSeed(seed, { minutes: 0.75 }),
   sites: runSitesSeed,
+  flows: (seed) => runFlowsPlan(drawFlowsPlan(seed), FLOWS_CODE),
 }[swarm];
 for (let seed = 1; seed <= Number(last); seed++) {
   let verdict;
@@ -78,6 +81,8 @@ export class MutantBuilds {
   /** Builds the program with a mutant; returns its file. Throws if the mutant does not fit or does not compile. */
   async compile(mutant: Mutant): Promise<string> {
     const outfile = join(this.#directory, 'bundles', `${mutant.name}.mjs`);
+    const plugins = [inPlaceOf(join(this.#directory, mutant.file), await this.#textOf(mutant))];
+    const code = mutant.area === 'flows' ? await flowsCode(this.#directory, plugins) : '';
     await build({
       stdin: { contents: driver, resolveDir: this.#directory, loader: 'ts' },
       bundle: true,
@@ -86,7 +91,8 @@ export class MutantBuilds {
       target: 'node22',
       banner: { js: commonJs },
       nodePaths: [join(this.#root, 'node_modules')],
-      plugins: [inPlaceOf(join(this.#directory, mutant.file), await this.#textOf(mutant))],
+      define: { FLOWS_CODE: JSON.stringify(code) },
+      plugins,
       logLevel: 'silent',
       outfile,
     }).catch((error: BuildFailure) => {

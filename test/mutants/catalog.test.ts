@@ -30,7 +30,7 @@ describe('the catalogue of planted defects', () => {
 
   test('mutants change production code only', () => {
     for (const { name, file } of all)
-      expect(file, name).toMatch(/^(consensus|strategies|node\/core|node\/store)\/[a-z/-]+\.ts$/);
+      expect(file, name).toMatch(/^(consensus|strategies|node\/core|node\/store|node\/flows|sdk\/flow)\/[a-z/-]+\.ts$/);
   });
 
   test.each(all.map((mutant) => [mutant.name, mutant] as const))('%s fits the code and compiles', (_name, mutant) => {

@@ -1,6 +1,7 @@
 import { autonomy } from './catalog/autonomy.ts';
 import { backup } from './catalog/backup.ts';
 import { consensus } from './catalog/consensus.ts';
+import { flows } from './catalog/flows.ts';
 import { harmless } from './catalog/harmless.ts';
 import { membership } from './catalog/membership.ts';
 import { messaging } from './catalog/messaging.ts';
@@ -30,6 +31,7 @@ const all: readonly Mutant[] = [
   ...reconciliation,
   ...autonomy,
   ...sites,
+  ...flows,
   ...store,
   ...backup,
   ...harmless,

@@ -8,6 +8,7 @@ export type Area =
   | 'reconciliation'
   | 'autonomy'
   | 'sites'
+  | 'flows'
   | 'store'
   | 'backup';
 

@@ -8,9 +8,9 @@ import { runSwarm, swarmOf } from './swarm.ts';
 const defectsMax = 10;
 const seedsMax = 60;
 
-// A seed with sites takes several times as long as any other.
+// A seed with sites takes several times as long as any other. Those with flows have tests of their own.
 const quickest = mutants
-  .filter((mutant) => swarmOf(mutant) !== 'sites')
+  .filter((mutant) => swarmOf(mutant) !== 'sites' && swarmOf(mutant) !== 'flows')
   .flatMap((mutant) => (mutant.foundAfter === undefined ? [] : [{ ...mutant, foundAfter: mutant.foundAfter }]))
   .sort((a, b) => a.foundAfter - b.foundAfter)
   .slice(0, defectsMax);

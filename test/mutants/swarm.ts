@@ -10,10 +10,11 @@ export type SwarmResult =
   | { how: 'crash'; seeds: number; what: string }
   | { how: 'nothing'; seeds: number };
 
-/** The kind of runs: the whole program, consensus alone, or home with its sites. */
-export type Swarm = 'program' | 'consensus' | 'sites';
+/** The kind of runs: the whole program, consensus alone, home with its sites, or a cluster with flows. */
+export type Swarm = 'program' | 'consensus' | 'sites' | 'flows';
 
-export const swarmOf = ({ area, alone }: Mutant): Swarm => (alone ? 'consensus' : area === 'sites' ? area : 'program');
+export const swarmOf = ({ area, alone }: Mutant): Swarm =>
+  alone ? 'consensus' : area === 'sites' || area === 'flows' ? area : 'program';
 
 interface Line {
   seed: number;

@@ -80,8 +80,9 @@ class SimCommand {
   }
 
   #draw(seed: number): ReturnType<typeof Simulator.drawPlan> {
-    const { consensus, sites, wishes } = this.#options;
-    const { drawPlan, drawConsensusPlan, drawSitesPlan } = this.#simulator;
+    const { consensus, sites, flows, wishes } = this.#options;
+    const { drawPlan, drawConsensusPlan, drawSitesPlan, drawFlowsPlan } = this.#simulator;
+    if (flows) return drawFlowsPlan(String(seed), wishes);
     if (sites) return drawSitesPlan(String(seed), wishes);
     return (consensus ? drawConsensusPlan : drawPlan)(String(seed), wishes);
   }

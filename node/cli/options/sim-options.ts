@@ -20,6 +20,8 @@ export interface SimOptions {
   consensus: boolean;
   /** Whether a home and two sites are simulated instead of one cluster. */
   sites: boolean;
+  /** Whether the cluster runs flows. */
+  flows: boolean;
   wishes: NonNullable<Parameters<typeof Simulator.drawPlan>[1]>;
   /** Code of the user's own agents, by type. */
   modules: Record<string, string>;
@@ -43,6 +45,7 @@ export interface Given {
   faults?: string;
   consensus?: boolean;
   sites?: boolean;
+  flows?: boolean;
   runs: number;
   jobs: number;
   for?: number;
@@ -73,6 +76,7 @@ Examples:
   conclave sim --report out.html                 a page with a lane per node
   conclave sim --consensus --runs 5000 --jobs 2  consensus alone: more elections
   conclave sim --sites --runs 300                home and two sites, lines cut
+  conclave sim --flows --runs 300                flows, with crashing executors
   conclave sim --agent examples/trading --tasks examples/trading/tasks.jsonl
 
 Exit codes: 0 every promise held, 1 one was broken, 2 wrong usage,
@@ -91,6 +95,7 @@ export function addSimOptions(command: Command): Command {
     )
     .option('--consensus', 'simulate only consensus, without agents')
     .option('--sites', 'simulate a home and two sites, with faults of their lines')
+    .option('--flows', 'simulate a cluster that runs flows')
     .option('--runs <count>', 'number of seeds to run', whole(1, runsMax), 1)
     .option('--jobs <count>', 'number of seeds that run at the same time', whole(1, 64), 1)
     .option('--for <seconds>', 'start no new seeds after this time', whole(1, 1_000_000))
@@ -126,6 +131,11 @@ export async function readSimOptions(given: Given, simulator: typeof Simulator):
   }
   if (given.sites && (given.consensus ?? given.agent ?? given.scenario) !== undefined)
     throw new UsageError('--sites has its own agents: leave --consensus, --agent and --scenario out. Nothing was run.');
+  if (given.flows && (given.consensus ?? given.sites ?? given.agent ?? given.scenario) !== undefined) {
+    throw new UsageError(
+      '--flows has its own agents: leave --consensus, --sites, --agent and --scenario out. Nothing was run.',
+    );
+  }
   checkOutputs(given);
   const guests = await readGuests(given);
   const { nodes, minutes, faults, seed = Math.floor(Math.random() * 1_000_000_000) } = given;
@@ -139,6 +149,7 @@ export async function readSimOptions(given: Given, simulator: typeof Simulator):
     seed,
     consensus: given.consensus === true,
     sites: given.sites === true,
+    flows: given.flows === true,
     runs: given.runs,
     jobs: given.jobs,
     forMs: given.for === undefined ? Number.POSITIVE_INFINITY : given.for * 1_000,
@@ -223,10 +234,11 @@ function readTasks(file: string): unknown[] {
 }
 
 /** Returns the command line for these options, without the seed. */
-function commandOf({ consensus, sites, nodes, minutes, faults, agent, tasks, count }: Given): string {
+function commandOf({ consensus, sites, flows, nodes, minutes, faults, agent, tasks, count }: Given): string {
   const parts = ['npx conclave sim'];
   if (consensus) parts.push('--consensus');
   if (sites) parts.push('--sites');
+  if (flows) parts.push('--flows');
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (minutes !== undefined) parts.push(`--minutes ${minutes}`);
   if (faults !== undefined) parts.push(`--faults ${faults}`);

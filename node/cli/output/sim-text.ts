@@ -30,6 +30,7 @@ export function summaryText({ verdict, plan }: Outcome): string {
     `${counts['faults'] ?? 0} faults`,
     `${counts['acknowledged'] ?? 0} tasks acknowledged`,
     ...(plan.remoteSites ? [`${counts['intents']} intents`, `${counts['moves']} moves`] : []),
+    ...(plan.flows ? [`${counts['runs']} runs of flows`, `${counts['tries']} tries of their steps`] : []),
     `${counts['terms'] ?? 0} terms`,
     `${steps} steps, hash ${hash}`,
   ];

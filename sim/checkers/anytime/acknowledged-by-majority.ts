@@ -110,6 +110,11 @@ export class AcknowledgedByMajority implements Checker {
     throw new Violation(this.name, `${node} acknowledged ${task} of ${agent}, whose result is ${where}`);
   }
 
+  /** Whether a majority of the holders of an epoch has the step in which a task was done. */
+  isDurable(agent: string, task: string): boolean {
+    return this.#whereInsteadOfMajority(agent, task, 'over') === undefined;
+  }
+
   /** Where a result is; undefined if a majority of the holders of an epoch has it. */
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);

@@ -1,0 +1,112 @@
+import { Violation } from '../../engine/checker.ts';
+import { eventValueOf, type FactOf, type FlowChecker, marksIn } from '../facts.ts';
+import { type Action, brokenName } from '../script.ts';
+import type { Scripts } from '../scripts.ts';
+
+/** The serial number of a run in the lines of a journal, with its id where it starts. */
+const startOrEnd = /^(\d+) \{"t":"(?:ended"|started".*?"id":"([^"]+)")/gm;
+
+/**
+ * Each action gives what the outside has given, a run's result is made of exactly these values, and its tokens are those
+ * of its steps and calls. An agent forgets only runs that have ended.
+ */
+export class RightResult implements FlowChecker {
+  readonly name = 'eventually-right-result';
+  /** The latest time that any clock has shown. */
+  latestMs = 0;
+  readonly #scripts: Scripts;
+  readonly #values = new Map<string, string>();
+  /** The step that produced each mark. */
+  readonly #producers = new Map<string, string>();
+  /** By action: the earliest time on a clock at which a function asked for it. */
+  readonly #askedMs = new Map<string, number>();
+  /** By root run. */
+  readonly #tokens = new Map<string, { paid: number; kept: number }>();
+  /** By agent and serial number. A replaced host may have given a number to another run. */
+  readonly #ids = new Map<string, string[]>();
+  readonly #ended = new Set<string>();
+
+  constructor(scripts: Scripts) {
+    this.#scripts = scripts;
+  }
+
+  produced({ step, value }: FactOf<'produced'>): void {
+    this.#producers.set(value, step);
+  }
+
+  asked({ at, action }: FactOf<'asked'>): void {
+    this.#askedMs.set(action, Math.min(at.wallMs, this.#askedMs.get(action) ?? at.wallMs));
+  }
+
+  saw({ at, action: id, value }: FactOf<'saw'>): void {
+    this.#values.set(id, value);
+    if (!this.#isRight(this.#scripts.of(id).action, value))
+      throw new Violation(this.name, `${id} gives ${value} on ${at.node}, after ${this.#tookMs(id)} ms at most`);
+  }
+
+  #isRight(action: Action, value: string): boolean {
+    const isProduced = (): boolean => this.#producers.get(marksIn(value)[0] ?? '') === action.id;
+    switch (action.kind) {
+      case 'step':
+        return action.fails === 'caught' ? value === `"${brokenName}"` : isProduced();
+      case 'stream':
+        return isProduced() && marksIn(value).length === action.pieces;
+      case 'call':
+        return value === this.#resultOf(action.script.actions);
+      case 'event':
+        return value === eventValueOf(action.id);
+      case 'sleep':
+        return this.#tookMs(action.id) >= action.ms;
+      case 'approval':
+        return marksIn(value).length > 0 || this.#tookMs(action.id) >= (action.timeoutMs ?? Number.POSITIVE_INFINITY);
+      case 'all':
+        return true;
+    }
+  }
+
+  #tookMs(action: string): number {
+    return this.latestMs - (this.#askedMs.get(action) ?? 0);
+  }
+
+  #resultOf(actions: readonly Action[]): string {
+    const valueOf = (action: Action): string | undefined =>
+      action.kind === 'all'
+        ? `[${action.branches.map((branch) => this.#resultOf(branch))}]`
+        : this.#values.get(action.id);
+    return `[${actions.map(valueOf)}]`;
+  }
+
+  paid({ step, tokens }: FactOf<'paid'>): void {
+    this.#tokensOf(this.#scripts.of(step).root).paid += tokens;
+  }
+
+  answerKept({ step, tokens }: FactOf<'answerKept'>): void {
+    this.#tokensOf(this.#scripts.of(step).root).kept += tokens;
+  }
+
+  #tokensOf(run: string): { paid: number; kept: number } {
+    const tokens = this.#tokens.get(run) ?? { paid: 0, kept: 0 };
+    this.#tokens.set(run, tokens);
+    return tokens;
+  }
+
+  succeeded({ detail: { id, result, usage } }: FactOf<'succeeded'>): void {
+    const expected = this.#resultOf(this.#scripts.scripts.get(id)?.actions ?? []);
+    if (result !== expected) throw new Violation(this.name, `${id} has the result ${result} instead of ${expected}`);
+    const { paid, kept } = this.#tokensOf(id);
+    if (usage.tokens < kept || usage.tokens > paid)
+      throw new Violation(this.name, `${id} counts ${usage.tokens} tokens; ${paid} were paid, and ${kept} kept`);
+  }
+
+  stored({ agent, text }: FactOf<'stored'>): void {
+    for (const [, serial, id] of text.matchAll(startOrEnd)) {
+      const ids = this.#ids.get(`${agent} ${serial}`) ?? [];
+      if (id === undefined) for (const each of ids) this.#ended.add(each);
+      else this.#ids.set(`${agent} ${serial}`, [...ids, id]);
+    }
+  }
+
+  forgotten({ agent, run }: FactOf<'forgotten'>): void {
+    if (!this.#ended.has(run)) throw new Violation(this.name, `${agent} has lost ${run}, which had not ended`);
+  }
+}

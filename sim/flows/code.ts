@@ -1,0 +1,119 @@
+import { Executor } from '../../sdk/flow/executor.ts';
+import { type Flow, flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
+import { type Border, type CreateExecutor, entryName, type Work } from './border.ts';
+import { type Action, type Script, type StepAction, scheduledFlow, scriptedFlows } from './script.ts';
+
+/**
+ * The production executor with the simulated users' flows. This file is a bundle of its own that runs in a realm, whose
+ * promises the world can drain before its time goes on.
+ */
+
+class ScriptedCode {
+  readonly flows = new Map<string, Flow>();
+  /** The realm has no `AsyncLocalStorage`, so this is set only until a step's first `await`. */
+  currentStep: string | undefined;
+  readonly #border: Border;
+
+  constructor(border: Border) {
+    this.#border = border;
+    const follow = (run: Run, script: unknown) => this.#call(run, script as Script);
+    for (const [name, options] of Object.entries(scriptedFlows)) this.flows.set(name, flow(name, follow, options));
+    this.flows.set(
+      scheduledFlow,
+      flow(scheduledFlow, (run) => this.#call(run, undefined)),
+    );
+  }
+
+  async #call(run: Run, script: Script | undefined): Promise<unknown> {
+    const startedMs = run.startedAt.getTime();
+    this.#border.tell({ type: 'began', run: run.id, startedMs, ...(script && { script: script.id }) });
+    const result = await (script === undefined ? run.step('tick', () => 1) : this.#follow(run, script.actions));
+    this.#border.tell({ type: 'returned', run: run.id });
+    return result;
+  }
+
+  async #follow(run: Run, actions: readonly Action[]): Promise<unknown[]> {
+    const values: unknown[] = [];
+    for (const action of actions) {
+      this.#border.tell({ type: 'asked', action: action.id });
+      const value = (await this.#do(run, action)) ?? null;
+      if (action.kind !== 'all') this.#border.tell({ type: 'saw', action: action.id, value: JSON.stringify(value) });
+      values.push(value);
+    }
+    return values;
+  }
+
+  #do(run: Run, action: Action): Promise<unknown> {
+    const { id } = action;
+    switch (action.kind) {
+      case 'step': {
+        const done = run.step(id, (context) => this.#step(action, context, this.currentStep ?? ''));
+        return action.fails === 'caught' ? done.catch((error: Error) => error.name) : done;
+      }
+      case 'stream':
+        return run.stream(id, (context) => this.#stream(id, action.pieces, context));
+      case 'call':
+        return run.call(this.flows.get(action.script.flow) as Flow, action.script);
+      case 'approval':
+        return run.approval(id, action.timeoutMs === undefined ? {} : { timeout: action.timeoutMs });
+      case 'event':
+        return run.event(id);
+      case 'sleep':
+        return run.sleep(action.ms);
+      case 'all':
+        return Promise.all(action.branches.map((branch) => this.#follow(run, branch)));
+    }
+  }
+
+  async #step({ id: step, requests }: StepAction, { key, signal }: StepContext, header: string): Promise<string> {
+    await this.#work({ type: 'begin', step, key });
+    for (const index of requests.keys()) await this.#work({ type: 'model', step, index, header });
+    if (signal.aborted) throw new Error('aborted');
+    return this.#work({ type: 'finish', step });
+  }
+
+  /** Each piece names its try and its place, so that a reader can tell a gap. */
+  async *#stream(step: string, pieces: number, { key }: StepContext): AsyncIterable<string> {
+    const mark = await this.#work({ type: 'begin', step, key });
+    for (let piece = 0; piece < pieces; piece++) {
+      yield `${mark}${piece};`;
+      await this.#work({ type: 'finish', step });
+    }
+  }
+
+  #work(work: Work): Promise<string> {
+    return new Promise((resolve, reject) =>
+      this.#border.work(work, (reply) =>
+        reply.error === undefined ? resolve(reply.value) : reject(Object.assign(new Error(), reply.error)),
+      ),
+    );
+  }
+}
+
+const createExecutor: CreateExecutor = (border) => {
+  const code = new ScriptedCode(border);
+  return new Executor([...code.flows.values()], {
+    ...border,
+    inStep(step, work) {
+      code.currentStep = step;
+      try {
+        return work();
+      } finally {
+        code.currentStep = undefined;
+      }
+    },
+    currentStep: () => code.currentStep,
+    onThrown() {},
+  });
+};
+
+/** As much of an `AbortController` as the executor and these flows use: a realm has none. */
+class Abortion {
+  readonly signal = { aborted: false };
+
+  abort(): void {
+    this.signal.aborted = true;
+  }
+}
+
+Object.assign(globalThis, { [entryName]: createExecutor, AbortController: Abortion });

@@ -1,0 +1,120 @@
+import { Script } from 'node:vm';
+import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '../../node/flows/hosting/ports.ts';
+import type { ProgramHost } from '../engine/program.ts';
+import type { Random } from '../engine/random.ts';
+import { Realm } from '../realm/realm.ts';
+import { type Border, type CreateExecutor, entryName, type Reply, type Told, type Work } from './border.ts';
+
+/** The realm in which all executors of a simulation run. They share nothing but their code. */
+export class ExecutorRealm {
+  readonly #realm: Realm;
+  #create: CreateExecutor | undefined;
+
+  /** `code`: the bundle of `code.ts`. */
+  constructor(code: string) {
+    const unused = { wallMs: () => 0, startedMs: 0, random: () => 0, print: () => {} };
+    this.#realm = new Realm(
+      { ...unused, encoder: new TextEncoder(), TextDecoder, URL, URLSearchParams, atob, btoa },
+      0,
+    );
+    this.run(() => {
+      this.#create = this.#realm.load(new Script(code, { filename: 'sim-flows.js' }), entryName) as CreateExecutor;
+    });
+  }
+
+  create(border: Border): ReturnType<CreateExecutor> {
+    if (this.#create === undefined) throw new Error('a plan with flows needs the bundle of sim/flows/code.ts');
+    return this.#create(border);
+  }
+
+  /** Runs a piece of work and all promise callbacks that follow from it. */
+  run(piece: () => void): void {
+    const trouble = this.#realm.do(piece);
+    if (trouble !== undefined) throw new Error(`an executor has failed: ${trouble}`);
+  }
+}
+
+export interface SimExecutorInit {
+  realm: ExecutorRealm;
+  host: ProgramHost;
+  random: Random;
+  events: ExecutorEvents;
+  nowMs(): number;
+  tell(told: Told): void;
+  work(work: Work, done: (reply: Reply) => void): void;
+}
+
+/** Messages in one direction: they keep their order, and those of one moment arrive together. */
+function pipeTo<T>(later: (run: () => void) => void, take: (message: T) => void): (message: T) => void {
+  const waiting: string[] = [];
+  return (message) => {
+    if (waiting.push(JSON.stringify(message)) > 1) return;
+    later(() => {
+      for (const line of waiting.splice(0)) take(JSON.parse(line) as T);
+    });
+  };
+}
+
+/** A simulated process with the production executor. It stands still and ends with the process of its node. */
+export class SimExecutor implements Executor {
+  /** The ids of the runs that it has, by execution. */
+  readonly runs = new Map<number, string>();
+  readonly #init: SimExecutorInit;
+  readonly #order: (order: ExecutorOrder) => void;
+  /** Calls from the realm wait until it is left, so that no function of a flow can catch a violation. */
+  readonly #calls: (() => void)[] = [];
+  #isBooted = false;
+  #isOver = false;
+
+  constructor(init: SimExecutorInit) {
+    this.#init = init;
+    const { realm, host, random, events } = init;
+    const onTheWay = (run: () => void): void => {
+      host.later(this.#isBooted ? random.pick([0.1, 1, 8]) : random.between(5, 150), run);
+      this.#isBooted = true;
+    };
+    const report = pipeTo<ExecutorReport>(onTheWay, (message) => this.#isOver || events.report(message));
+    const executor = realm.create({
+      nowMs: init.nowMs,
+      send: (message) => report(message as ExecutorReport),
+      soon: (run) => host.later(0, () => this.#enter(run)),
+      later: (afterMs, run) => {
+        let planned: typeof run | undefined = run;
+        host.later(afterMs, () => planned && this.#enter(planned));
+        return () => (planned = undefined);
+      },
+      tell: (told) => this.#calls.push(() => init.tell(told)),
+      work: (work, done) => this.#calls.push(() => init.work(work, (reply) => this.#enter(() => done(reply)))),
+    });
+    this.#order = pipeTo(onTheWay, (order) => this.#enter(() => executor.take(order as never)));
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  send(order: ExecutorOrder): void {
+    if (order.type === 'begin') this.runs.set(order.execution, order.run);
+    if (order.type === 'drop') this.runs.delete(order.execution);
+    this.#order(order);
+  }
+
+  close(): void {
+    this.#isOver = true;
+  }
+
+  /** The reports that are on their way are lost. */
+  crash(): void {
+    this.#init.host.later(0, () => {
+      if (this.#isOver) return;
+      this.close();
+      this.#init.events.broken('its process was ended by SIGKILL');
+    });
+  }
+
+  #enter(piece: () => void): void {
+    if (this.#isOver) return;
+    this.#init.realm.run(piece);
+    for (const call of this.#calls.splice(0)) call();
+  }
+}

@@ -1,0 +1,49 @@
+import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EventPage, RunDetail } from '../../node/flows/model/views.ts';
+import type { Told } from './border.ts';
+
+/** The instance of a flow agent whose executor did something. `version`: that of the executor's code. */
+export interface Place {
+  node: NodeId;
+  agent: string;
+  epoch: number;
+  version: number;
+  wallMs: number;
+}
+
+/**
+ * What functions, services and users have seen. Values from the outside carry a **mark** such as `<17>`, which occurs once
+ * in a simulation, so a checker can follow each one.
+ */
+export type Fact =
+  | (Told & { at: Place })
+  /** A task has added this text to the state of an agent. */
+  | { type: 'stored'; agent: string; task: string; text: string }
+  | { type: 'tried'; at: Place; step: string; key: string }
+  /** A step may return this value. */
+  | { type: 'produced'; step: string; value: string }
+  /** `request` is the same in each try of a step, until an operator has retried its failure. */
+  | { type: 'paid'; at: Place; step: string; request: string; tokens: number }
+  /** The journal has confirmed to the gateway that the answer is kept. */
+  | { type: 'answerKept'; at: Place; step: string; request: string; tokens: number; answer: string }
+  /** The gateway gives a step an answer from the journal. */
+  | { type: 'answerReused'; at: Place; request: string; answer: string }
+  /** `known`: the highest position that any reader of the run had when this one asked. */
+  | { type: 'read'; agent: string; run: string; after: number; known: number; page: EventPage }
+  | { type: 'answerAccepted'; action: string; answer: string }
+  /** A person allows a run its budget once more. `occasion` is the same if the request is repeated. */
+  | { type: 'raised'; run: string; occasion: string }
+  /** An operator retries a run that did not end at its budget. */
+  | { type: 'resumed'; run: string }
+  | { type: 'succeeded'; detail: RunDetail }
+  | { type: 'forgotten'; agent: string; run: string };
+
+export type FactOf<T extends Fact['type']> = Extract<Fact, { type: T }>;
+
+/** Has a method for each kind of fact that it judges, and throws a `Violation` at the fact that breaks a guarantee. */
+export type FlowChecker = { readonly name: string } & { [T in Fact['type']]?: (fact: FactOf<T>) => void };
+
+export const marksIn = (text: string): string[] => text.match(/<\d+>/g) ?? [];
+
+/** The value that a user sends for an event. */
+export const eventValueOf = (action: string): string => JSON.stringify(`sent for ${action}`);

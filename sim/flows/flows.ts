@@ -1,0 +1,236 @@
+import type { NodeId } from '../../node/core/wire/message.ts';
+import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
+import { deploymentOf } from '../clients/deployment.ts';
+import { PatientClient } from '../clients/patient-client.ts';
+import { retried } from '../clients/retried.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import { type FlowSettings, gap } from '../faults/plan.ts';
+import type { World } from '../world/world.ts';
+import { Approvers } from './approvers.ts';
+import { BegunOnce } from './checkers/begun-once.ts';
+import { DurableFirst } from './checkers/durable-first.ts';
+import { FiredOnce } from './checkers/fired-once.ts';
+import { OneAnswer } from './checkers/one-answer.ts';
+import { PaidOnce } from './checkers/paid-once.ts';
+import { Positions } from './checkers/positions.ts';
+import { RightResult } from './checkers/right-result.ts';
+import { StepOnce } from './checkers/step-once.ts';
+import { WithinBudget } from './checkers/within-budget.ts';
+import { ExecutorRealm, type SimExecutor } from './executor.ts';
+import type { Fact, FlowChecker, Place } from './facts.ts';
+import { flowProgram, sourceOfVersion } from './program.ts';
+import { FlowRequests } from './requests.ts';
+import { RunUser, type UserParts } from './run-user.ts';
+import type { Script } from './script.ts';
+import { Scripts } from './scripts.ts';
+import { Services } from './services.ts';
+
+const type = 'flow';
+/** The log takes the version that flows need only while no node is joining. */
+const askedAgain = new Set([...retried, 'agentUnplaceable', 'commandInvalid'] as const);
+/** Longer than a function that waits stays in its executor, ms. */
+const restingMs = 1_500;
+
+/** A run that waits through all faults: its event comes at the end. */
+const parked: Script = {
+  id: 'parked',
+  flow: 'plain',
+  actions: [
+    { kind: 'step', id: 'step-before', requests: [], tokens: 0 },
+    { kind: 'event', id: 'event-at-the-end' },
+    { kind: 'step', id: 'step-after', requests: [], tokens: 0 },
+  ],
+};
+
+/** The flows of a simulation: their type, their users, their own faults and their checkers. */
+export class Flows {
+  readonly agents: string[];
+  /** What the verdict shows. */
+  readonly counts = { runs: 0, tries: 0, answersReused: 0, retries: 0, forgotten: 0, executorCrashes: 0 };
+  entryNodes: readonly NodeId[] | undefined;
+  /** Factor by which users wait longer between their runs. */
+  thinkFactor = 1;
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #parts: UserParts;
+  readonly #scripts = new Scripts();
+  readonly #checkers: readonly FlowChecker[];
+  readonly #schedule = new FiredOnce();
+  readonly #results = new RightResult(this.#scripts);
+  readonly #approvers: Approvers[];
+  readonly #users = new Set<RunUser>();
+  readonly #executors = new Map<SimExecutor, Place>();
+  #parked: RunUser | undefined;
+  /** The latest time that a clock has shown to a flow agent. */
+  #latestMs = 0;
+  #isStopping = false;
+
+  /** `code`: the bundle of `code.ts`. */
+  constructor(world: World, settings: FlowSettings, code: string, disks: Pick<AcknowledgedByMajority, 'isDurable'>) {
+    const random = world.random.fork('flows');
+    const scripts = this.#scripts;
+    let count = 0;
+    const unique = (): string => `u${++count}`;
+    const note = (fact: Fact): void => this.#note(fact);
+    const services = new Services({ random: random.fork('services'), scripts, busyChance: settings.busyChance, note });
+    const client = new PatientClient({ world, random, askedAgain, entryNodes: () => this.entryNodes });
+    this.agents =
+      settings.agents === 1 ? [type] : Array.from({ length: settings.agents }, (_, i) => `${type}-${i + 1}`);
+    this.#world = world;
+    this.#random = random;
+    this.#parts = { world, settings, random, requests: new FlowRequests(client, unique), services, note };
+    this.#approvers = this.agents.map((agent) => new Approvers(this.#parts, agent));
+    this.#checkers = [
+      new DurableFirst(disks),
+      new StepOnce(),
+      new PaidOnce(),
+      new BegunOnce(),
+      new OneAnswer(),
+      new Positions(),
+      new WithinBudget(scripts),
+      this.#schedule,
+      this.#results,
+    ];
+    const realm = new ExecutorRealm(code);
+    const onExecutor = (executor: SimExecutor, at: Place): void => void this.#executors.set(executor, at);
+    world.install(type, flowProgram({ ...this.#parts, random: random.fork('executors'), realm, unique, onExecutor }));
+    world.watch({
+      ended: (node) => this.#executors.forEach((at, executor) => at.node === node && executor.close()),
+      happened: (node, event) => event.type === 'taskRan' && this.#readClock(node),
+    });
+  }
+
+  get isDeployed(): boolean {
+    return this.#parked !== undefined;
+  }
+
+  get isDrained(): boolean {
+    return this.#users.size === 0;
+  }
+
+  begin(): void {
+    const { requests, settings } = this.#parts;
+    requests.ask({ ...deploymentOf(type, settings.agents, settings.holders), source: sourceOfVersion(1) }, () => {
+      this.#parked = this.#userOf(this.#scripts.add(parked), () => {});
+      this.#parked.start(true);
+      for (const approvers of this.#approvers) approvers.look();
+      for (let user = 1; user <= settings.users; user++) this.#next(this.#random.fork(`user ${user}`));
+    });
+  }
+
+  stop(): void {
+    this.#isStopping = true;
+  }
+
+  #next(random: Random): void {
+    this.#world.timeline.after(random.between(0, 1_000) * this.thinkFactor ** 2, () => {
+      if (!this.#isStopping) this.#userOf(this.#scripts.draw(random), () => this.#next(random)).start();
+    });
+  }
+
+  #userOf(script: Script, done: () => void): RunUser {
+    const user = new RunUser(this.#parts, this.#random.pick(this.agents), script, () => {
+      this.#users.delete(user);
+      done();
+    });
+    this.#users.add(user);
+    return user;
+  }
+
+  #note(fact: Fact): void {
+    const counted = countedAs[fact.type];
+    if (counted !== undefined) this.counts[counted] += 1;
+    if ('at' in fact) this.#readClock(fact.at.node);
+    for (const checker of this.#checkers) (checker[fact.type] as ((fact: Fact) => void) | undefined)?.(fact);
+  }
+
+  #readClock(node: NodeId): void {
+    this.#latestMs = Math.max(this.#latestMs, this.#world.host(node).clock.wallMs(this.#world.nowMs));
+    this.#results.latestMs = this.#latestMs;
+  }
+
+  // ---- faults ----
+
+  /** Crashes executors and upgrades the type, beside the faults of the plan. */
+  disturbUntil(untilMs: number): void {
+    const world = this.#world;
+    const { crashEveryMs, upgradeEveryMs } = this.#parts.settings;
+    const repeat = (name: string, everyMs: number | undefined, strike: (random: Random) => void): void => {
+      const random = this.#random.fork(name);
+      if (everyMs === undefined || everyMs < 1) return;
+      for (let atMs = world.nowMs + gap(random, everyMs); atMs < untilMs; atMs += gap(random, everyMs))
+        world.timeline.at(atMs, () => strike(random));
+    };
+    let version = 1;
+    repeat('crashes', crashEveryMs, (random) => this.#crashExecutor(random));
+    repeat('upgrades', upgradeEveryMs, (random) => {
+      if (world.running.length === 0) return;
+      world.act('fault', 'world', `an operator rolls out version ${++version} of the flows`);
+      const rules = { source: sourceOfVersion(version), settleMs: random.pick([20, 500]) };
+      world.request(random.pick(world.running), { type: 'upgrade', agentType: type, ...rules });
+    });
+  }
+
+  #crashExecutor(random: Random): void {
+    const working = this.#liveExecutors();
+    if (working.length === 0) return;
+    const [executor, { node, agent }] = random.pick(working);
+    this.#world.act('fault', node, `an executor of ${agent} crashes`);
+    this.counts.executorCrashes += 1;
+    executor.crash();
+  }
+
+  #liveExecutors(): [SimExecutor, Place][] {
+    for (const executor of this.#executors.keys()) if (executor.isOver) this.#executors.delete(executor);
+    return [...this.#executors];
+  }
+
+  // ---- end of the run ----
+
+  /** Waits until every run has ended. The cluster is healthy, and users start no further runs. */
+  judge(withinMs: number): void {
+    const world = this.#world;
+    const nextTimeMs = this.#setClocksRight();
+    let executedMs = world.nowMs;
+    const isResting = (): boolean => {
+      const isExecuted = this.#liveExecutors().some(([{ runs }]) => runs.values().some((run) => run === parked.id));
+      if (isExecuted) executedMs = world.nowMs;
+      return world.nowMs - executedMs >= restingMs;
+    };
+    world.runUntil(isResting, withinMs, 'that a run which waits is in no executor', 'eventually-resting');
+    this.#parked?.sendEvents();
+    const missing = (): string | undefined => {
+      const [user] = this.#users;
+      return user
+        ? `${user.script.id} has not ended; its last error: ${user.lastError}`
+        : this.#schedule.missing(nextTimeMs);
+    };
+    const endMs = world.nowMs + withinMs;
+    while (missing() !== undefined && world.nowMs < endMs) world.runFor(100);
+    const what = missing();
+    if (what !== undefined) throw world.failure(what, new Violation('eventually-right-result', what));
+    for (const approvers of this.#approvers) approvers.stop();
+  }
+
+  /**
+   * Sleeps and schedules follow the wall clock, so they would wait for an hour at a host whose clock is that far behind.
+   * Returns a time that the schedule of every version has, and that is still to come.
+   */
+  #setClocksRight(): number {
+    const world = this.#world;
+    for (const node of world.nodes) this.#readClock(node);
+    for (const { clock } of world.nodes.map((node) => world.host(node)))
+      clock.step(this.#latestMs - clock.wallMs(world.nowMs));
+    world.act('mend', 'world', 'all wall clocks show the same time');
+    return Math.ceil((this.#latestMs + 1) / 4_000) * 4_000;
+  }
+}
+
+const countedAs: { [T in Fact['type']]?: keyof Flows['counts'] } = {
+  succeeded: 'runs',
+  tried: 'tries',
+  answerReused: 'answersReused',
+  resumed: 'retries',
+  forgotten: 'forgotten',
+};

@@ -1,0 +1,43 @@
+import { Random } from '../engine/random.ts';
+import { drawPlan, type FlowSettings, type Plan, type Wishes } from '../faults/plan.ts';
+
+/** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
+export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
+  const random = new Random(seed).fork('flows plan');
+  // Older programs cannot run flows. The other workloads would only take time.
+  const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = drawPlan(seed, wishes);
+  return {
+    ...plan,
+    agentsMax: 100,
+    // A sleep ends by the wall clock, so a large offset keeps runs from meeting further faults.
+    clockOffsetMsMax: random.pick([0, 300, 2_000, 60_000]),
+    workload: { ...plan.workload, agents: Math.min(2, plan.workload.agents ?? 1), clients: 1 },
+    // A journal is a hundred times as large as a counter.
+    settings: {
+      ...plan.settings,
+      statePartBytes: random.pick([1_000, 16_384]),
+      stateChunkBytes: random.pick([2_000, 262_144]),
+      stateFetchBytesMax: random.pick([8_000, 1_048_576]),
+      stateChangesMax: random.pick([8, 256]),
+      stateChangesBytesMax: random.pick([4_000, 500_000]),
+    },
+    flows: drawFlows(random.fork('flows'), wishes),
+  };
+}
+
+function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
+  const crashEveryMs = random.pick([0, 700, 3_000]);
+  const upgradeEveryMs = random.pick([0, 0, 4_000]);
+  return {
+    agents: random.pick([1, 2, 3, 3]),
+    holders: random.pick([1, 2, 3, 3, 3]),
+    users: random.pick([3, 5, 8]),
+    finishedBytesMax: random.pick([3_000, 12_000, 1_000_000]),
+    segmentBytes: random.pick([500, 4_000]),
+    lingerMs: random.pick([5, 100, 1_000]),
+    busyChance: random.pick([0, 0.1, 0.4]),
+    cancelChance: random.pick([0, 0.2, 0.5]),
+    ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
+    ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
+  };
+}

@@ -1,0 +1,156 @@
+import type { Outcome } from '../../node/core/interface/operation.ts';
+import type { Node } from '../../node/core/node.ts';
+import { noBytes } from '../../node/core/primitives/bytes.ts';
+import { fromBytes, reasonBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { FlowAgent } from '../../node/flows/hosting/flow-agent.ts';
+import type { ExecutorEvents, FlowPorts } from '../../node/flows/hosting/ports.ts';
+import { Directory } from '../../node/flows/model/directory.ts';
+import { type Code, type Manifest, manifestIn, sourceOf } from '../../node/flows/model/manifest.ts';
+import type { Answer, Program, ProgramContext, ProgramHost, Running } from '../engine/program.ts';
+import type { Random } from '../engine/random.ts';
+import type { FlowSettings } from '../faults/plan.ts';
+import type { World } from '../world/world.ts';
+import { type ExecutorRealm, SimExecutor } from './executor.ts';
+import type { Fact, Place } from './facts.ts';
+import { periodOf, scheduledFlow, scriptedFlows } from './script.ts';
+import type { Caller, Services } from './services.ts';
+
+export interface FlowProgramParts {
+  world: World;
+  settings: FlowSettings;
+  random: Random;
+  realm: ExecutorRealm;
+  services: Services;
+  unique(): string;
+  note(fact: Fact): void;
+  onExecutor(executor: SimExecutor, at: Place): void;
+}
+
+/** The source of a version of the simulated flows. The reference of its code is the number of the version. */
+export function sourceOfVersion(version: number): string {
+  const flows = Object.entries(scriptedFlows).map(([name, options]) => ({ name, ...options }));
+  const schedule = { cron: `*/${periodOf(version)} * * * * *`, input: '' };
+  const code = { blob: String(version).padStart(64, '0'), runtime: 'node' } as const;
+  return sourceOf({ code, flows: [...flows, { name: scheduledFlow, schedule }] });
+}
+
+/** The production `FlowAgent` as the code of simulated agents. */
+export function flowProgram(parts: FlowProgramParts, source = sourceOfVersion(1)): Program {
+  return {
+    version: (other) => flowProgram(parts, other),
+    start: (context, state, _change, host) =>
+      new FlowInstance(parts, manifestIn(source) as Manifest, context, host as ProgramHost, state ?? noBytes),
+  };
+}
+
+/** Does for one instance what `node-code-runner.ts` and `node-flows.ts` do in a live node. */
+class FlowInstance implements Running {
+  readonly state: Uint8Array;
+  readonly endures = true;
+  readonly #parts: FlowProgramParts;
+  readonly #context: ProgramContext;
+  readonly #host: ProgramHost;
+  readonly #code: FlowAgent;
+  readonly #underWay: Caller['underWay'] = new Map();
+  #epoch: number;
+
+  constructor(
+    parts: FlowProgramParts,
+    manifest: Manifest,
+    context: ProgramContext,
+    host: ProgramHost,
+    state: Uint8Array,
+  ) {
+    this.state = state;
+    this.#parts = parts;
+    this.#context = context;
+    this.#host = host;
+    this.#epoch = context.epoch;
+    const { finishedBytesMax, segmentBytes, lingerMs } = parts.settings;
+    this.#code = new FlowAgent({
+      agent: context.agent,
+      type: context.type,
+      manifest,
+      ports: this.#ports(),
+      limits: { finishedBytesMax, segmentBytes, garbageBytesMin: segmentBytes },
+      times: { lingerMs, executorIdleMs: 2 * lingerMs },
+    });
+    // A live node restores a state in parts, which end in the middle of a line.
+    const cut = parts.random.below(state.byteLength);
+    for (const part of [state.subarray(0, cut), state.subarray(cut)]) this.#code.restore(part);
+    this.#code.start();
+  }
+
+  handle(payload: Uint8Array, _cancelled?: boolean, task = ''): Answer {
+    const { state } = this;
+    const { result, change, refusal, send = [], timers = [] } = this.#code.run(task, payload);
+    if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
+    if (change)
+      this.#parts.note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
+    const outputs = send.length + timers.length === 0 ? undefined : toBytes(JSON.stringify({ send, timers }));
+    return { ok: true, value: toBytes(JSON.stringify(result)), state, change, outputs };
+  }
+
+  renew(epoch: number): void {
+    this.#epoch = epoch;
+  }
+
+  query(question: string, answer: (bytes: Uint8Array) => void): void {
+    this.#code.query(question, answer);
+  }
+
+  stepped(): void {
+    this.#code.stepped();
+  }
+
+  stop(): void {
+    this.#code.stop();
+  }
+
+  #ports(): FlowPorts {
+    const { world, unique } = this.#parts;
+    const { node, later } = this.#host;
+    const directory = new Directory();
+    return {
+      nowMs: this.#context.wallMs,
+      later(afterMs, run) {
+        let planned: typeof run | undefined = run;
+        later(afterMs, () => planned?.());
+        return () => (planned = undefined);
+      },
+      unique,
+      ask(task, done) {
+        const process = world.host(node).runner;
+        world.request(node, task, ({ outcome }) => {
+          if (outcome && world.host(node).runner === process) later(0, () => done(outcome as Outcome<'task'>));
+        });
+      },
+      types: () => directory.read((world.host(node).node as Node | undefined)?.nodeCodeTypes('flows') ?? []),
+      openExecutor: (code, events) => this.#openExecutor(code, events),
+      print() {},
+    };
+  }
+
+  #openExecutor({ blob }: Code, events: ExecutorEvents): SimExecutor {
+    const { realm, random, services, note, onExecutor } = this.#parts;
+    const { agent, wallMs } = this.#context;
+    const host = this.#host;
+    const caller: Caller = {
+      place: () => ({ node: host.node, agent, epoch: this.#epoch, version: Number(blob), wallMs: wallMs() }),
+      later: host.later,
+      beginModelCall: (header, request) => this.#code.beginModelCall(header, request),
+      underWay: this.#underWay,
+    };
+    const executor = new SimExecutor({
+      realm,
+      host,
+      random,
+      events,
+      nowMs: wallMs,
+      tell: (told) => note({ ...told, at: caller.place() }),
+      work: (work, done) => services.work(caller, work, done),
+    });
+    onExecutor(executor, caller.place());
+    return executor;
+  }
+}

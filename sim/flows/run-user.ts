@@ -1,0 +1,127 @@
+import type { RunDetail } from '../../node/flows/model/views.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { FlowSettings } from '../faults/plan.ts';
+import type { World } from '../world/world.ts';
+import { eventValueOf, type Fact } from './facts.ts';
+import type { FlowRequests } from './requests.ts';
+import { brokenName, type Script } from './script.ts';
+import { actionsIn } from './scripts.ts';
+import type { Services } from './services.ts';
+
+export interface UserParts {
+  world: World;
+  settings: FlowSettings;
+  random: Random;
+  requests: FlowRequests;
+  services: Services;
+  note(fact: Fact): void;
+}
+
+const waitMs = 2_000;
+const rereadChance = 0.15;
+
+/** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded. */
+export class RunUser {
+  readonly script: Script;
+  /** The last failure, for the report about a run that does not end. */
+  lastError = 'none';
+  readonly #parts: UserParts;
+  readonly #agent: string;
+  readonly #done: () => void;
+  #position = 0;
+  #isRetried = false;
+  #isOver = false;
+
+  constructor(parts: UserParts, agent: string, script: Script, done: () => void) {
+    this.script = script;
+    this.#parts = parts;
+    this.#agent = agent;
+    this.#done = done;
+  }
+
+  /** `holdsEvents`: the events wait for `sendEvents`. */
+  start(holdsEvents = false): void {
+    const { world, requests, random, settings } = this.#parts;
+    const { id: run, flow } = this.script;
+    const start = { kind: 'start', run, flow, input: JSON.stringify(this.script), by: 'user' } as const;
+    requests.command(this.#agent, start, (result) => {
+      if (!result.ok) throw new Violation('flows', `${run} was not started: ${result.error.message}`);
+      this.#read(0, (isOver) => this.#follow(isOver));
+      if (holdsEvents) return;
+      this.sendEvents();
+      if (!random.chance(settings.cancelChance)) return;
+      world.timeline.after(random.between(0, 1_000), () => {
+        if (!this.#isOver) requests.command(this.#agent, { kind: 'cancel', run, by: 'user' });
+      });
+    });
+  }
+
+  sendEvents(): void {
+    const { world, random } = this.#parts;
+    for (const { kind, id } of actionsIn(this.script.actions)) {
+      if (kind === 'event') world.timeline.after(random.pick([0, 300, 1_500]), () => this.#signal(id));
+    }
+  }
+
+  /** A run that has failed refuses events until it is retried. */
+  #signal(name: string): void {
+    if (this.#isOver) return;
+    const { world, requests } = this.#parts;
+    const signal = { kind: 'signal', run: this.script.id, name, id: name, value: eventValueOf(name) } as const;
+    requests.command(this.#agent, signal, ({ ok }) => ok || world.timeline.after(300, () => this.#signal(name)));
+  }
+
+  #follow(isOver: boolean): void {
+    const { world, random, requests } = this.#parts;
+    if (random.chance(rereadChance)) this.#read(random.below(this.#position), () => {});
+    if (isOver) requests.query(this.#agent, { kind: 'run', run: this.script.id }, (detail) => this.#onEnd(detail));
+    else world.timeline.after(random.pick([0, 50, 300]), () => this.#read(this.#position, (is) => this.#follow(is)));
+  }
+
+  #read(after: number, done: (isOver: boolean) => void): void {
+    const { requests, note } = this.#parts;
+    const [agent, run, known] = [this.#agent, this.script.id, this.#position];
+    requests.query(agent, { kind: 'events', run, after, waitMs }, (page) => {
+      if (page === null) return done(true);
+      note({ type: 'read', agent, run, after, known, page });
+      this.#position = Math.max(this.#position, after + page.events.length);
+      done(page.isOver);
+    });
+  }
+
+  #onEnd(detail: RunDetail | null): void {
+    const { note } = this.#parts;
+    if (detail === null) note({ type: 'forgotten', agent: this.#agent, run: this.script.id });
+    else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
+    else if (detail.endedMs === undefined) return this.#follow(false);
+    else if (this.#isWorthRetrying(detail)) return this.#retry(detail);
+    this.#isOver = true;
+    this.#done();
+  }
+
+  /** Throws if nothing in the simulation explains the failure. */
+  #isWorthRetrying({ id, status, error }: RunDetail): boolean {
+    const { name = '', message } = error ?? {};
+    this.lastError = `${name}: ${message}`;
+    if (status === 'cancelled' || [brokenName, 'BudgetExceeded', 'Crashed'].includes(name)) return true;
+    // A called run that failed may be forgotten before its caller is retried.
+    if (name === 'RunLost' && this.#isRetried && this.#parts.settings.finishedBytesMax < 1_000_000) return false;
+    throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);
+  }
+
+  #retry({ id: run, error, endedMs = 0, position }: RunDetail): void {
+    const { world, random, requests, services, note } = this.#parts;
+    this.#isRetried = true;
+    if (error?.name === brokenName) services.mended.add(error.message);
+    note(
+      error?.name === 'BudgetExceeded' ? { type: 'raised', run, occasion: `${position}` } : { type: 'resumed', run },
+    );
+    const retry = { kind: 'retry', run, endedMs } as const;
+    world.timeline.after(random.pick([0, 50, 600]), () => {
+      // An impatient operator asks twice.
+      if (random.chance(0.2)) requests.command(this.#agent, retry);
+      requests.command(this.#agent, retry, () => this.#follow(false));
+    });
+  }
+}

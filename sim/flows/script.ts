@@ -1,0 +1,46 @@
+import type { FlowOptions } from '../../sdk/flow/flow.ts';
+
+/** The input of a simulated run: what its function does. Every id occurs once in a simulation. */
+export interface Script {
+  id: string;
+  flow: keyof typeof scriptedFlows;
+  actions: Action[];
+}
+
+export interface StepAction {
+  kind: 'step';
+  id: string;
+  /** Its requests to a model, which may be equal, and the tokens that each costs. */
+  requests: string[];
+  tokens: number;
+  /** `untilRetry`: the step fails until an operator has seen that. `caught`: it always fails, and the function goes on. */
+  fails?: 'untilRetry' | 'caught';
+}
+
+export type Action =
+  | StepAction
+  | { kind: 'stream'; id: string; pieces: number }
+  | { kind: 'call'; id: string; script: Script }
+  | { kind: 'approval'; id: string; timeoutMs?: number }
+  | { kind: 'event'; id: string }
+  | { kind: 'sleep'; id: string; ms: number }
+  | { kind: 'all'; id: string; branches: Action[][] };
+
+export const budgetTokens = 100;
+
+/** The flows that take a script. They differ in their options only. */
+export const scriptedFlows = {
+  plain: {},
+  narrow: { parallel: 1 },
+  thrifty: { budget: { tokens: budgetTokens } },
+  asking: { budget: { tokens: budgetTokens, onLimit: 'ask' } },
+} as const satisfies Record<string, FlowOptions>;
+
+/** The flow with a schedule. */
+export const scheduledFlow = 'tick';
+
+/** The seconds between two times of the schedule, which an upgrade changes. */
+export const periodOf = (version: number): number => (version % 3 === 0 ? 4 : 2);
+
+/** The name of the error of a step that `fails`. Its message is the id of the step. */
+export const brokenName = 'Broken';

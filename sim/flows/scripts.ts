@@ -1,0 +1,92 @@
+import type { Random } from '../engine/random.ts';
+import { type Action, type Script, scriptedFlows } from './script.ts';
+
+/** Where an action stands. */
+export interface Listed {
+  action: Action;
+  /** The run that a user started. */
+  root: string;
+  /** The ids of the scripts with a budget that it is part of. */
+  budgets: readonly string[];
+}
+
+interface Frame {
+  depth: number;
+  isRoot: boolean;
+  /**
+   * A budget is exact while no step costs more than the most expensive one before it, or while steps take turns. So the
+   * steps under a budget all cost the same (`even`), or none runs beside another (`serial`).
+   */
+  style: 'free' | 'even' | 'serial';
+}
+
+const kinds = ['step', 'step', 'step', 'stream', 'call', 'call', 'all', 'all', 'approval', 'event', 'sleep'] as const;
+const depthMax = 2;
+const evenTokens = 30;
+
+/** The actions of a script's own run. */
+export const actionsIn = (actions: readonly Action[]): Action[] =>
+  actions.flatMap((action) => (action.kind === 'all' ? actionsIn(action.branches.flat()) : [action]));
+
+/** Draws scripts, and lists them for the checkers. */
+export class Scripts {
+  readonly scripts = new Map<string, Script>();
+  readonly #actions = new Map<string, Listed>();
+  #count = 0;
+
+  /** Throws for an id that no script has. */
+  of(id: string): Listed {
+    const listed = this.#actions.get(id);
+    if (listed === undefined) throw new RangeError(`no script has the action ${id}`);
+    return listed;
+  }
+
+  add(script: Script, root = script.id, above: readonly string[] = []): Script {
+    const budgets = 'budget' in scriptedFlows[script.flow] ? [...above, script.id] : above;
+    this.scripts.set(script.id, script);
+    for (const action of actionsIn(script.actions)) {
+      this.#actions.set(action.id, { action, root, budgets });
+      if (action.kind === 'call') this.add(action.script, root, budgets);
+    }
+    return script;
+  }
+
+  draw(random: Random): Script {
+    const flow = random.pick(['plain', 'plain', 'narrow', 'thrifty', 'asking'] as const);
+    const style = flow === 'thrifty' || flow === 'asking' ? random.pick(['even', 'even', 'serial'] as const) : 'free';
+    const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true, style });
+    return this.add({ id: `run-${++this.#count}`, flow, actions });
+  }
+
+  #drawActions(random: Random, length: number, frame: Frame): Action[] {
+    return Array.from({ length }, () => this.#drawAction(random, frame));
+  }
+
+  #drawAction(random: Random, frame: Frame): Action {
+    const { depth, isRoot, style } = frame;
+    const kind = random.pick(kinds);
+    const id = `${kind}-${++this.#count}`;
+    if (kind === 'stream') return { kind, id, pieces: 1 + random.below(4) };
+    if (kind === 'sleep') return { kind, id, ms: random.pick([10, 300, 1_500]) };
+    if (kind === 'approval') return { kind, id, ...(random.chance(0.4) && { timeoutMs: random.pick([100, 600]) }) };
+    // A user knows the address of a root run only.
+    if (kind === 'event' && isRoot) return { kind, id };
+    if (kind === 'all' && depth < depthMax && style !== 'serial') {
+      const branch = (): Action[] => this.#drawActions(random, 1 + random.below(2), { ...frame, depth: depth + 1 });
+      return { kind, id, branches: Array.from({ length: 2 + random.below(2) }, branch) };
+    }
+    if (kind !== 'call' || depth >= depthMax) return this.#drawStep(random, style);
+    const flow = random.pick(['plain', 'plain', 'narrow', 'asking'] as const);
+    const inner = { depth: depth + 1, isRoot: false, style: flow === 'asking' && style === 'free' ? 'even' : style };
+    const actions = this.#drawActions(random, 1 + random.below(3), inner as Frame);
+    return { kind, id, script: { id: `run-of-${id}`, flow, actions } };
+  }
+
+  #drawStep(random: Random, style: Frame['style']): Action {
+    const step = { kind: 'step', id: `step-${++this.#count}` } as const;
+    if (style === 'even') return { ...step, requests: ['a'], tokens: evenTokens };
+    const requests = random.pick([[], ['a'], ['a', 'b'], ['a', 'a']]);
+    const fails = style === 'free' && random.chance(0.2) && random.pick(['untilRetry', 'caught'] as const);
+    return { ...step, requests, tokens: random.pick([5, 25, 50]), ...(fails && { fails }) };
+  }
+}
