@@ -66,10 +66,10 @@ export class SmallCluster {
   }
 
   /** Deploys or upgrades a type. The first flow is its main one. */
-  deploy(type: string, flows: readonly Flow<never>[], replicas = 1): void {
+  deploy(type: string, flows: readonly Flow[], replicas = 1): void {
     const blob = String(++this.#count).padStart(64, '0');
-    this.#codes.set(blob, flows as Flow[]);
-    const specs = new Executor(flows as Flow[], undefined as never).specs();
+    this.#codes.set(blob, flows);
+    const specs = new Executor(flows, undefined as never).specs();
     this.#manifests.set(type, { code: { blob, runtime: 'node' }, flows: specs });
     for (let number = 1; number <= replicas; number++) {
       const id = `${type}-${number}`;

@@ -93,10 +93,9 @@ test('a stream is an artifact, which a new try replaces, and a subscriber at ano
   }
   expect(begun.map(brief)).toEqual(['task TASK_STATE_SUBMITTED ', 'TASK_STATE_WORKING', 'report = "try 1"']);
   await one.server.close();
+  const [id = ''] = (await cluster.service.runs({}, 1)).items.map((run) => run.id);
   const seen: string[] = [];
-  for await (const event of (await connect(other.url, 'read')).resubscribeTask(
-    named((begun[0]?.payload?.value as Task).id),
-  )) {
+  for await (const event of (await connect(other.url, 'read')).resubscribeTask(named(id))) {
     if (seen.push(brief(event)) > 1) continue;
     cluster.crash('writer-1');
     Object.assign(node.answers, { query });
