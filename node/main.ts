@@ -22,6 +22,7 @@ import { nodeCodeOf } from './core/model/flows/node-code.ts';
 import type { Settings } from './core/model/settings.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
 import { Node } from './core/node.ts';
+import { ClusterState } from './core/state-machine/cluster-state.ts';
 import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from './data-directory.ts';
 import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
@@ -36,6 +37,7 @@ import { createShard } from './runtime/blobs/live-shard.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
+import { GatewayOnDemand } from './runtime/gateway/gateway-on-demand.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
@@ -114,6 +116,7 @@ let tracing: Tracing | undefined;
 let backups: BackupsOnDemand;
 let blobs: BlobStore;
 let flows: FlowsOnDemand;
+let gateway: GatewayOnDemand;
 let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the process that runs the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
@@ -203,6 +206,7 @@ async function openParts(environment: Environment) {
   });
   return {
     sponsor,
+    identity,
     store,
     records,
     rejoin,
@@ -357,7 +361,9 @@ function createHost(
     keys,
     createRunner: (events, printed) => {
       const hooks: RunnerHooks = { events, printed, node: () => host.node, ask: (operation) => host.ask(operation) };
-      runner = createRunner(environment, parts, hooks, log, reportEvent);
+      runner = gateway.agents.around(hooks.events, (events) =>
+        createRunner(environment, parts, { ...hooks, events }, log, reportEvent),
+      );
       return runner;
     },
     createNode: (at) => {
@@ -458,6 +464,21 @@ function createBackups(environment: Environment, { keys }: Parts, host: LiveHost
   });
 }
 
+function createGateway({ siteLinks }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
+  return new GatewayOnDemand({
+    load: () => import(new URL('./gateway.mjs', import.meta.url).href),
+    self: parts.transport.self,
+    identity: parts.identity.raw,
+    state: () => host().node?.stateForGateway() ?? new ClusterState(),
+    ask: (operation) => host().ask(operation),
+    beginModelCall: (...request) => flows.beginModelCall(...request),
+    blobs,
+    fileVariables: parts.agentVariables,
+    proxyVariables: siteLinks.proxyVariables,
+    warn: (text) => log.warn(text),
+  });
+}
+
 function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
   return new FlowsOnDemand({
     load: () => import(new URL('./flows.mjs', import.meta.url).href),
@@ -466,7 +487,8 @@ function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts,
     interpreters,
     variables: parts.agentVariables,
     tracer: tracing?.runs,
-    gatewayVariables: async () => ({}),
+    gatewayVariables: gateway.variablesOfFlows,
+    variablesVersion: gateway.variablesVersion,
     blobs,
     host,
     warn: (text) => log.warn(text),
@@ -516,6 +538,7 @@ function watchLoad(host: LiveHost): void {
     memory.sample(probe.ownCpu);
     void links.follow();
     flows.follow();
+    gateway.follow();
     waitLog.look(performance.now(), host.node?.waitsFor());
   }, loadSampleMs);
 }
@@ -550,6 +573,7 @@ function openServer(
         : host.ask(operation, ...more),
     nodeName: name,
     backups: backups.service,
+    sealSecret: gateway.sealSecret,
     protocols: {
       a2a: () => import(new URL('./a2a.mjs', import.meta.url).href),
       mcp: () => import(new URL('./mcp.mjs', import.meta.url).href),
@@ -632,6 +656,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   links = createLinks(environment, () => host, log);
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
+  gateway = createGateway(environment, parts, () => host, log);
   flows = createFlows(environment, parts, () => host, log);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });

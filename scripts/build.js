@@ -170,6 +170,13 @@ function bundles() {
       outfile: 'dist/flows.mjs',
       minifyWhitespace: true,
     },
+    {
+      ...program,
+      entryPoints: ['node/runtime/gateway/node-gateway.ts'],
+      outfile: 'dist/gateway.mjs',
+      plugins: [lightHttp, noKerberos],
+      minifyWhitespace: true,
+    },
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     { ...program, entryPoints: ['node/runtime/discovery/survey.ts'], outfile: 'dist/survey.mjs' },
     { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs' },

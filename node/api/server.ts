@@ -37,6 +37,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   leader(): LeaderView | undefined;
   keys: Api['keys'];
   backups: Api['backups'];
+  sealSecret: Api['sealSecret'];
   protocols: Api['protocols'];
   blobs: Api['blobs'];
   schedules: Api['schedules'];
@@ -169,6 +170,7 @@ function servicesOf(init: ServerInit): Api {
     siteTransport: init.siteTransport,
     keys: init.keys,
     backups: init.backups,
+    sealSecret: init.sealSecret,
     protocols: init.protocols,
     routes: allRoutes,
     blobs: init.blobs,

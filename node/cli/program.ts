@@ -18,6 +18,9 @@ import { registerRestore } from './commands/backup/restore.ts';
 import { down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
+import { registerProvider } from './commands/gateway/provider.ts';
+import { registerSecret } from './commands/gateway/secret.ts';
+import { registerUsage } from './commands/gateway/usage.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerHub } from './commands/hub/hub.ts';
@@ -108,6 +111,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
+  Models: ['secret', 'provider', 'usage'],
   'Keys and values': ['kv'],
   Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
 };
@@ -170,6 +174,9 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerRebalance(program, session);
   registerTimeouts(program, session);
   registerRejoin(program, session);
+  registerSecret(program, session);
+  registerProvider(program, session);
+  registerUsage(program, session);
   registerKvCommands(program, session);
   registerApiCommand(program, session);
   registerSimCommand(program, session);

@@ -42,6 +42,7 @@ import { Addressing } from './requests/addressing.ts';
 import { Restores } from './requests/backup/restores.ts';
 import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
 import { Queries } from './requests/flows/queries.ts';
+import { Lender } from './requests/gateway/lender.ts';
 import { HubParts } from './requests/hub/parts.ts';
 import { isUrgent, validate } from './requests/operation-table.ts';
 import { Operator } from './requests/operator.ts';
@@ -52,6 +53,7 @@ import { linkEvents, Sites } from './sites/sites.ts';
 import type { Applied } from './state-machine/applied.ts';
 import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
+import type { ClusterState } from './state-machine/cluster-state.ts';
 import { queuedTask } from './tasks/task-queue.ts';
 import {
   type Message,
@@ -169,6 +171,7 @@ export class Node {
   readonly #operator: Operator;
   readonly #views: Views;
   readonly #restores: Restores;
+  readonly #lender: Lender;
   readonly #requests: Requests;
   readonly #hub: HubParts;
   readonly #queries: Queries;
@@ -239,6 +242,7 @@ export class Node {
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder);
+    this.#lender = new Lender(context, decisions);
     const preview = manager.preview.bind(manager);
     this.#sites = new Sites({
       context,
@@ -263,7 +267,13 @@ export class Node {
     };
     this.#backups = this.#createBackups();
     const forBackups = { backups: this.#backups, restores: this.#restores };
-    this.#requests = new Requests({ ...parts, ...forBackups, keys: this.#keys, events: this.#taskEvents });
+    this.#requests = new Requests({
+      ...parts,
+      ...forBackups,
+      lender: this.#lender,
+      keys: this.#keys,
+      events: this.#taskEvents,
+    });
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
@@ -335,6 +345,11 @@ export class Node {
   /** The types whose code is part of the node's program, as far as this node has applied the log. */
   nodeCodeTypes(code: NodeCode): NodeCodeType[] {
     return nodeCodeTypes(this.#decisions.state, code);
+  }
+
+  /** The state for this node's model gateway, as far as this node has applied the log. Only to be read. */
+  stateForGateway(): ClusterState {
+    return this.#decisions.state;
   }
 
   /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */
@@ -424,6 +439,7 @@ export class Node {
     this.#hub.tick();
     this.#queries.tick();
     this.#restores.uploads.tick();
+    this.#lender.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
     this.#timeouts.reconcile();

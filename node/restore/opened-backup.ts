@@ -3,6 +3,7 @@ import { type RestoreOperation, restoreChecks } from '../core/interface/restore-
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
 import type { StepName } from '../core/model/branch.ts';
+import { putCommand } from '../core/model/gateway/secret.ts';
 import { decodeMailbox } from '../core/model/mailbox.ts';
 import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
 import { joined } from '../core/primitives/bytes.ts';
@@ -114,6 +115,11 @@ export class OpenedBackup {
   get lacking(): string[] {
     const agents = [...this.#index.state.agents.values()];
     return agents.filter((agent) => lacksCheckpoint(this.#index, agent)).map(({ id }) => id);
+  }
+
+  /** The commands that give the backup's secrets their values again. */
+  get secretCommands(): string[] {
+    return this.#index.state.gateway.secrets.map(putCommand);
   }
 
   /** The steps of a whole restore. The checkpoints of the agents are due before `end`. */

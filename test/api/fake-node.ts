@@ -388,6 +388,18 @@ const defaults: Required<Answers> = {
   audit: () => ({ entries: [], gapThrough: 0 }),
   rebalance: () => rebalanceView(),
   settling: () => ({ waitsFor: '' }),
+  secrets: () => [],
+  putSecret: ({ secret: { name, agentType } }) => [
+    { name, agentType, changedMs: 1_000, isForProvider: false, isLost: false },
+  ],
+  deleteSecret: () => [],
+  shareSecretKey: () => ({}),
+  providers: () => [],
+  setProvider: ({ provider }) => [provider],
+  deleteProvider: () => [],
+  usage: () => [],
+  reportUsage: () => ({}),
+  borrow: () => ({ waitMs: 1_000 }),
   accounts: () => [],
   addAccount: ({ account }) => [{ ...account, changedMs: 1_000 }],
   setAccountPassword: () => [],
@@ -489,6 +501,7 @@ export class FakeNode {
       callContainer: async () => ({ status: 200, headers: {}, body: new Uint8Array(0) }),
       siteTransport: fakeTransport,
       blobs: this.blobs,
+      sealSecret: async (name, value) => ({ ...name, sealed: btoa(`${value.length}`), key: { id: 'k1', copies: [] } }),
       isRevoked: (id) => id === 'revoked',
       backups: async () =>
         createNodeBackups({

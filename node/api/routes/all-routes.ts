@@ -15,6 +15,8 @@ import { flowDeployRoutes } from './flows/deploy-routes.ts';
 import { runEventRoutes } from './flows/run-event-routes.ts';
 import { runRoutes } from './flows/run-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
+import { providerRoutes } from './gateway/provider-routes.ts';
+import { secretRoutes } from './gateway/secret-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { messageRoutes } from './hub/message-routes.ts';
@@ -67,6 +69,8 @@ export const allRoutes: readonly Route[] = [
   ...blobRoutes,
   ...groupRoutes,
   ...flowDeployRoutes,
+  ...secretRoutes,
+  ...providerRoutes,
   ...siteRoutes,
   ...siteJoinRoutes,
   ...homeRoutes,

@@ -7,6 +7,7 @@ import type { SiteTransport } from '../../core/interface/site-transport.ts';
 import { tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
 import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
+import type { SealedSecret, SecretName } from '../../core/model/gateway/secret.ts';
 import { validate } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type * as Schedules from '../../flows/model/schedule.ts';
@@ -64,6 +65,8 @@ export interface Api {
   protocols: Protocols;
   /** Those of this server. */
   routes: readonly Route[];
+  /** Encrypts the value for the members of the cluster. */
+  sealSecret(name: SecretName, value: string): Promise<SealedSecret>;
   settling: Settling;
   keys: ApiKeys;
   /** Whether the token with this id is revoked, as far as this node has applied the log. */

@@ -37,6 +37,7 @@ import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 import type { FlowOperation, FlowResults } from './flow-operations.ts';
+import type { GatewayOperation, GatewayResults } from './gateway-operations.ts';
 import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
@@ -134,6 +135,7 @@ export type Operation =
   | { type: 'timeouts'; consistency: 'leader' }
   | { type: 'setTimeouts'; profile: TimeoutProfile }
   | AccountOperation
+  | GatewayOperation
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
   | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing'; publicKey: string }))
@@ -464,6 +466,7 @@ export interface Results
     ScheduleResults,
     HubResults,
     FlowResults,
+    GatewayResults,
     RegistrantResults,
     RestoreResults,
     SiteResults {

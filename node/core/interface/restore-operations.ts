@@ -13,6 +13,7 @@ import {
 import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
+import { checkProvider, checkSecretName, isUsageRow } from './gateway-operations.ts';
 import {
   type Check,
   checkConsistency,
@@ -84,6 +85,10 @@ const recordChecks: Record<RestoredRecord['kind'], Check> = {
     return isId(kind) && isText(text, auditLimits.textLengthMax) && isText(requester, 1_024) ? undefined : 'change';
   },
   rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
+  provider: checkProvider,
+  secret: (f) =>
+    typeof f.changedMs === 'number' && typeof f.isForProvider === 'boolean' ? checkSecretName(f) : 'secret',
+  usage: ({ row }) => (isUsageRow(row) ? undefined : 'usage'),
   timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
 };
 

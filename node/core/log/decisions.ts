@@ -39,7 +39,7 @@ type News = Extract<Applied, { ok: true }>;
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
 const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
 /** Commands on which no decision depends. */
-const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress']);
+const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress', 'usageReport', 'shareLend']);
 
 /** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
 const burstAgentsMin = 64;

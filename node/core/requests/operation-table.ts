@@ -3,6 +3,7 @@ import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
 import type { Context } from '../interface/context.ts';
+import { gatewayChecks } from '../interface/gateway-operations.ts';
 import { moveChecks } from '../interface/move-operations.ts';
 import type {
   Consistency,
@@ -29,6 +30,7 @@ import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
+import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import { atSite } from '../state-machine/sites/site-names.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
@@ -42,6 +44,8 @@ import { createShard } from './flows/blob-shards.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
 import { checkQuery, type Queries } from './flows/queries.ts';
 import { checkRunNote, noteRun } from './flows/run-notes.ts';
+import { changeGateway, usageIn } from './gateway/gateway-requests.ts';
+import type { Lender } from './gateway/lender.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
@@ -78,6 +82,7 @@ export interface Parts {
   queries: Queries;
   keys: KeyRotation;
   restores: Restores;
+  lender: Lender;
   sites: Sites;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
@@ -425,6 +430,22 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   home: query(siteChecks.home, 'leader', (_, at) => readHome(at)),
   homeAllow: command<'homeAllow'>(siteChecks.homeAllow, changeHome),
   homeLeave: command(siteChecks.homeLeave, leaveHome),
+  secrets: query(gatewayChecks.secrets, 'leader', (_, at) => ({ ok: true, result: secretViews(at.decisions.state) })),
+  putSecret: command<'putSecret'>(gatewayChecks.putSecret, changeGateway),
+  deleteSecret: command<'deleteSecret'>(gatewayChecks.deleteSecret, changeGateway),
+  shareSecretKey: command<'shareSecretKey'>(gatewayChecks.shareSecretKey, changeGateway),
+  providers: query(gatewayChecks.providers, 'leader', (_, { decisions }) => ({
+    ok: true,
+    result: [...decisions.state.gateway.providers],
+  })),
+  setProvider: command<'setProvider'>(gatewayChecks.setProvider, changeGateway),
+  deleteProvider: command<'deleteProvider'>(gatewayChecks.deleteProvider, changeGateway),
+  usage: query(gatewayChecks.usage, 'leader', (asked, at) => ({
+    ok: true,
+    result: usageIn(at.decisions.state, asked),
+  })),
+  reportUsage: command<'reportUsage'>(gatewayChecks.reportUsage, changeGateway),
+  borrow: command(gatewayChecks.borrow, ({ lender }, ...info) => lender.lend(...info)),
   backupSchedule: query(backupChecks.backupSchedule, 'self', (_, at) => scheduleOf(at)),
   setBackupSchedule: command(backupChecks.setBackupSchedule, setBackupSchedule),
   recordBackup: command(backupChecks.recordBackup, recordBackup),

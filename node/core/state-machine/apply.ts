@@ -32,6 +32,7 @@ import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
 import { drainAppliers, drainOfNextStart } from './appliers/drain-apply.ts';
 import { exitReasonAppliers } from './appliers/exit-reason-apply.ts';
+import { gatewayAppliers } from './appliers/gateway-apply.ts';
 import { goneMembersAppliers } from './appliers/gone-members-apply.ts';
 import { forgetGroup, groupAppliers, setGroup, whyNotGroup, whyNotGrow, whyNotShrink } from './appliers/group-apply.ts';
 import { kvAppliers } from './appliers/kv-apply.ts';
@@ -88,6 +89,7 @@ const appliers: Appliers = {
   ...rebalanceAppliers,
   ...registrantAppliers,
   ...accountAppliers,
+  ...gatewayAppliers,
   ...backupAppliers,
   ...tokenAppliers,
   ...goneMembersAppliers,

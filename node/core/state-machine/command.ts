@@ -34,6 +34,7 @@ import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { MembersForgetCommand } from './appliers/gone-members-apply.ts';
+import type { GatewayCommand } from './gateway-table.ts';
 import type { TopicsCommand } from './topics.ts';
 
 /** A preempted agent, as it was when it was chosen. */
@@ -117,6 +118,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   | RolloutCommand
   | CrashLoopCommand
   | AccountCommand
+  | GatewayCommand
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand

@@ -13,6 +13,7 @@ import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './access/admissions.ts';
 import type { StoredTrail } from './access/audit-trail.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
+import type { StoredGateway } from './gateway-table.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
 import type { StoredHome } from './sites/home-state.ts';
 import type { StoredSites } from './sites/site-table.ts';
@@ -53,6 +54,7 @@ interface Head {
   sites?: StoredSites | undefined;
   home?: StoredHome | undefined;
   siteMoves?: readonly SiteMove[] | undefined;
+  gateway?: StoredGateway | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
@@ -161,6 +163,7 @@ function headOf(state: ClusterState): Head {
     sites: state.sites.encode(),
     home: state.home.encode(),
     siteMoves: state.siteMoves.encode(),
+    gateway: state.gateway.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
@@ -247,6 +250,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.sites.load(head.sites);
   state.home.load(head.home);
   state.siteMoves.load(head.siteMoves);
+  state.gateway.load(head.gateway);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);

@@ -129,7 +129,8 @@ export class Executions {
   }
 
   #executorFor({ id, crashes, start: { code } }: Run): OpenExecutor | undefined {
-    const key = crashes < flowLimits.crashesBeforeAlone ? code.blob : `${code.blob} ${id}`;
+    const shared = `${code.blob} ${this.#init.ports.variablesVersion?.() ?? ''}`;
+    const key = crashes < flowLimits.crashesBeforeAlone ? shared : `${shared} ${id}`;
     const known = this.#executors.get(key);
     if (known !== undefined) return known;
     if (this.#executors.size >= executorsMax) {

@@ -253,6 +253,7 @@ export class FlowAgent implements NodeAgent {
     while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
     const request = `${hash}.${occurrence}`;
     requests.add(request);
+    const { failures, reopenings } = step;
     const journal = this.#journal;
     const { traceparent } = run.start;
     const place = { agent: run.agent, run: run.id, round: run.retries, key: step.key };
@@ -262,6 +263,12 @@ export class FlowAgent implements NodeAgent {
       key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
       kept: step.answers?.get(request),
       traceparent: traceparent && (this.#ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
+      isWanted: () =>
+        !this.#isStopped &&
+        run.end === undefined &&
+        step.closed === undefined &&
+        step.failures === failures &&
+        step.reopenings === reopenings,
       abandon: () => void requests.delete(request),
       keep: (answer, usage, done) => {
         if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);

@@ -37,6 +37,8 @@ export interface FlowPorts {
   /** The deployed types, as far as this node has applied the log. */
   types(): readonly FlowType[];
   openExecutor(code: Code, events: ExecutorEvents): Executor;
+  /** Changes with the variables that a new executor would get. Executions that begin then get such an executor. */
+  variablesVersion?(): string;
   /** Adds a line to the agent's output. */
   print(line: string): void;
   /** A run has ended, durably. The call is left out if the agent leaves the node at that moment. */

@@ -24,6 +24,7 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
   blobs: Blobs;
   /** The address of the model gateway, and the agent's key for it. */
   gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
+  variablesVersion?(type: string): string;
   ended?: FlowPorts['ended'];
   tracer?: FlowPorts['tracer'];
 }
@@ -105,6 +106,7 @@ export class NodeFlows {
       ask: (task, done) =>
         void (host().ask(task, undefined, tracer && unsampled) as Promise<Outcome<'task'>>).then(done),
       types: () => this.#types(),
+      variablesVersion: () => this.#init.variablesVersion?.(type) ?? '',
       openExecutor: ({ blob, runtime }, events) =>
         new ProcessExecutor({
           prepare: async () => {

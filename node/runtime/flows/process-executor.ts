@@ -89,7 +89,7 @@ export class ProcessExecutor implements Executor {
       try {
         return await work();
       } catch (error) {
-        this.#init.print(`${what} of a run waits for the store of blobs: ${(error as Error).message}`);
+        this.#init.print(`${what} of a run is not ready, so the run waits: ${(error as Error).message}`);
         await delay(delayAfter(failures, retryPause), undefined, { ref: false });
       }
     }

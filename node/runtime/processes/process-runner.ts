@@ -96,7 +96,8 @@ class Processes {
     });
   }
 
-  open({ agent, source, interpreter = '' }: StartedInstance, { line, broken }: LineChannelEvents): AgentProcess {
+  open(order: StartedInstance, { line, broken }: LineChannelEvents): AgentProcess {
+    const { agent, source, interpreter = '', variables } = order;
     const { interpreters, log } = this.#init;
     const path = interpreters.get(interpreter);
     if (path === undefined) throw new Error(`this node has no interpreter "${interpreter}"`);
@@ -104,7 +105,7 @@ class Processes {
     const opened = new AgentProcess({
       interpreter: path,
       file: this.#files.fileOf(source),
-      variables: this.#init.variables,
+      variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
       table: this.#table,
       dataMbMax: memoryMbMax + reservedMb,

@@ -106,6 +106,8 @@ export interface StartedInstance extends RunnableCode {
   change?: VersionChange | undefined;
   /** The rest of a large state, which follows `state`. Only for modules in threads. */
   more?: readonly Uint8Array[];
+  /** Environment variables of this agent, beside those of all agents. Only for threads and processes. */
+  variables?: Record<string, string> | undefined;
   /** Where a remote agent runs. */
   target?: RemoteTarget | undefined;
 }

@@ -48,7 +48,8 @@ function covers(entry: string, address: URL): boolean {
   if (network !== undefined) return isInNetwork(host, network, Number(bits));
   const [, inBrackets, plain, port] = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/.exec(entry) ?? [];
   const name = (inBrackets ?? plain ?? entry).toLowerCase().replace(/^\*?\./, '');
-  if (port !== undefined && port !== (address.port || (address.protocol === 'wss:' ? '443' : '80'))) return false;
+  if (port !== undefined && port !== (address.port || (['wss:', 'https:'].includes(address.protocol) ? '443' : '80')))
+    return false;
   return host === name || (isIP(host) === 0 && host.endsWith(`.${name}`));
 }
 

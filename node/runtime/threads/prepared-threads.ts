@@ -29,7 +29,13 @@ export class PreparedThreads {
   /**
    * Prepares a thread and reports the result as `prepared`. Throws the system's error when there are no more threads.
    */
-  prepare(agent: string, migration: number, source: string, moduleUrl: string): void {
+  prepare(
+    agent: string,
+    migration: number,
+    source: string,
+    moduleUrl: string,
+    variables?: Record<string, string>,
+  ): void {
     this.#drop(agent);
     const worker = this.#threads.take();
     const end = (reason: string): void => {
@@ -56,7 +62,7 @@ export class PreparedThreads {
       worker.off('message', onMessage).off('error', onError).off('exit', onExit);
     };
     this.#byAgent.set(agent, { migration, source, worker, timer, isLoaded: false, leave });
-    worker.postMessage({ type: 'load', moduleUrl } satisfies ToWorker);
+    worker.postMessage({ type: 'load', moduleUrl, variables } satisfies ToWorker);
   }
 
   /** The thread that was prepared for this agent and this code, without listeners; undefined if there is none. */

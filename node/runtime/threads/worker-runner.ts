@@ -180,7 +180,7 @@ class WorkerRunner implements Runner {
     const newerUrl = change?.newer && this.#modules.urlOf(change.newer.source);
     const versions = change && { from: change.from, to: change.to, newerUrl };
     const context = { agent: identity?.agent ?? agent, type, epoch: identity?.epoch ?? epoch };
-    thread.start(slot, { moduleUrl, context, state, change: versions }, more);
+    thread.start(slot, { moduleUrl, context, state, change: versions, variables: order.variables }, more);
   }
 
   run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
@@ -199,7 +199,7 @@ class WorkerRunner implements Runner {
   }
 
   /** Agents that share a thread need no preparation. */
-  prepare({ agent, source, isolation, migration }: Parameters<Runner['prepare']>[0]): void {
+  prepare({ agent, source, isolation, migration, variables }: Parameters<Runner['prepare']>[0]): void {
     if (this.#isStopped) return;
     const { prepared } = this.#init.events;
     if (isolation === 'type' && !this.#separatedAgents.has(agent)) {
@@ -207,7 +207,7 @@ class WorkerRunner implements Runner {
       return;
     }
     try {
-      this.#preparedThreads.prepare(agent, migration, source, this.#modules.urlOf(source));
+      this.#preparedThreads.prepare(agent, migration, source, this.#modules.urlOf(source), variables);
     } catch (error) {
       setImmediate(() => prepared(agent, migration, `it cannot be started: ${thrownText(error)}`));
     }

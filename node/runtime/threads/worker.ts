@@ -1,6 +1,7 @@
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
+import { env } from 'node:process';
 import { parentPort } from 'node:worker_threads';
 import { AgentCode, progressPerSMax } from '../../core/hosting/agent-code.ts';
 import { changeBetween, type StateChange } from '../../core/model/state-change.ts';
@@ -22,7 +23,7 @@ import { ThreadBoard } from './thread-board.ts';
  * one round of the event loop, when everything that was ready is done.
  */
 export type ToWorker =
-  | { type: 'load'; moduleUrl: string }
+  | { type: 'load'; moduleUrl: string; variables?: Record<string, string> | undefined }
   | { type: 'open'; board: SharedArrayBuffer; shared: boolean }
   | {
       type: 'start';
@@ -31,6 +32,7 @@ export type ToWorker =
       context: AgentContext;
       state: Uint8Array | undefined;
       change?: ThreadChange | undefined;
+      variables?: Record<string, string> | undefined;
     }
   | { type: 'state'; slot: number; bytes: Uint8Array }
   | { type: 'more'; slot: number }
@@ -281,6 +283,8 @@ function next(): void {
 }
 
 function take(message: ToWorker): void {
+  // Each thread has its own copy of the environment, and a module may read it as it is loaded.
+  if ('variables' in message) Object.assign(env, message.variables);
   if (message.type === 'load') {
     const loaded = (reason: string): void => parentPort?.postMessage({ type: 'loaded', reason } satisfies FromWorker);
     void import(message.moduleUrl).then(

@@ -72,6 +72,13 @@ function tieLines(what: readonly string[], takesOver: boolean): string[] {
   return [`Left to the old cluster: ${what.join(' and ')}. Once it is gone for good, repeat with "--take-over".`];
 }
 
+function secretLines(commands: readonly string[]): string[] {
+  if (commands.length === 0) return [];
+  const advice =
+    'A backup has only the names of secrets. Put again those that this cluster lacks; flows wait for them:';
+  return [advice, ...commands.map((command) => `  ${command}`)];
+}
+
 export function clusterRestore(
   backup: OpenedBackup,
   checkpoints: () => AsyncIterable<AgentCheckpoint>,
@@ -84,6 +91,7 @@ export function clusterRestore(
   const notes = [
     ...(lacking.length > 0 ? [`Left out, as the backup has no state to go on from: ${counted(lacking.length)}.`] : []),
     ...tieLines(ties.what, takesOver),
+    ...secretLines(backup.secretCommands),
   ];
   const look = async (cluster: Restoring) => clusterForecast(id, agents.length, await cluster.status());
   const fill = async (cluster: Restoring, rounds = roundsMax): Promise<void> => {

@@ -3,6 +3,9 @@ import type { AuditEntry } from '../access/audit.ts';
 import type { ListedToken } from '../access/listed-token.ts';
 import type { RequesterLine } from '../access/requester.ts';
 import type { StepName } from '../branch.ts';
+import type { Provider } from '../gateway/provider.ts';
+import type { SecretName } from '../gateway/secret.ts';
+import type { UsageRow } from '../gateway/usage-ledger.ts';
 import type { GroupRecord } from '../group.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
 import type { Home } from '../sites/home.ts';
@@ -92,6 +95,10 @@ export type RestoredRecord =
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
   | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
   | { kind: 'rebalance'; suspended: boolean }
+  | { kind: 'provider'; provider: Provider }
+  /** Only nodes of the old cluster can read the value. */
+  | ({ kind: 'secret'; changedMs: number; isForProvider: boolean } & SecretName)
+  | { kind: 'usage'; row: UsageRow }
   | { kind: 'timeouts'; profile: TimeoutProfile };
 
 /** A piece of what a backup has about its cluster's sites, or about its home. */

@@ -4,8 +4,11 @@ import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf } from '../../interface/operation.ts';
 import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
+import type { RestoredRecord } from '../../model/backup/restore.ts';
 import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/restore.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import { nodeCodeOf } from '../../model/flows/node-code.ts';
+import type { LogFeature } from '../../model/settings.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
@@ -40,7 +43,8 @@ export class Restores {
       done(result.ok ? { ok: true, result: { awaited } } : result);
     };
     if (taken !== undefined) return this.#refuse(errors.agentExists({ agent: taken }), by, answer);
-    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, done)) return;
+    const feature = featureOf([{ kind: 'code', code }]);
+    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#decisions.propose(draft, answer);
   }
@@ -55,7 +59,8 @@ export class Restores {
   }
 
   addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
-    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
+    if (this.#prepare(undefined, done, featureOf(records)))
+      this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
   }
 
   end({ id, keys }: OperationOf<'restoreEnd'>, inUse: string[], by: Serial, done: StatusDone): void {
@@ -76,8 +81,8 @@ export class Restores {
   }
 
   /** Proposes the version and the index that the next command needs. Returns false after a refusal. */
-  #prepare(above: number | undefined, done: Done<never>): boolean {
-    const reason = this.#manager.logUpgrade.raise('restore');
+  #prepare(above: number | undefined, done: Done<never>, feature: LogFeature = 'restore'): boolean {
+    const reason = this.#manager.logUpgrade.raise(feature);
     if (reason !== undefined) done(refusal(errors.commandInvalid({ reason })));
     else if (above !== undefined && above > this.#decisions.state.index)
       this.#decisions.propose({ kind: 'indexRaise', above });
@@ -96,4 +101,13 @@ export class Restores {
   #refuse(error: ConclaveError, by: Serial | undefined, done: (result: Result) => void): void {
     this.#decisions.propose({ kind: 'outcome', error: toErrorBody(error), ...(by && { by }) }, done);
   }
+}
+
+/** A backup without flows, blobs, secrets and providers leaves the way back to an older program open. */
+function featureOf(records: readonly RestoredRecord[]): LogFeature {
+  const isOfFlows = (record: RestoredRecord): boolean =>
+    record.kind === 'code'
+      ? nodeCodeOf(record.code.source ?? '') !== undefined
+      : ['provider', 'secret', 'usage'].includes(record.kind);
+  return records.some(isOfFlows) ? 'flows' : 'restore';
 }

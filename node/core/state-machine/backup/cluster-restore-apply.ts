@@ -6,6 +6,7 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
+import { isSameSecret, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
 import { kvAppliers } from '../appliers/kv-apply.ts';
 import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -63,6 +64,15 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
   rebalance(state, { suspended }) {
     state.rebalance ??= { suspended, askedAt: 0 };
   },
+  provider(state, { provider }) {
+    const isKnown = state.gateway.providers.some(({ name }) => name === provider.name);
+    return isKnown || storeProvider(state, provider) ? undefined : full('providers');
+  },
+  secret(state, secret) {
+    const isKnown = state.gateway.secrets.some((other) => isSameSecret(other, secret));
+    return isKnown || storeSecret(state, { ...secret, key: '', sealed: '' }) ? undefined : full('secrets');
+  },
+  usage: ({ gateway }, { row }) => gateway.usage.restore(row),
   timeouts: (state, { profile }) => void applyTimeoutsSet(state, { kind: 'timeoutsSet', profile, atMs: 0 }),
 };
 

@@ -22,6 +22,10 @@ const releasedCommands = [
   `accountAdd accountPassword accountRemove invitationCreate invitationRedeem invitationWithdraw keysConfirm keysRetire
    memberRemove networkKeyOrder networkKeyReplace signingKeyAdd registrantAdd registrantExpire registrantForget
    registrantNetworks registrantReach registrantRemove registrantReturn`,
+  `agentArrive agentUnseal agentsRestore backupRecord backupSchedule homeAcknowledged homeAddresses homeAllow homeIntent
+   homeJoin homeLeave homeLine homeRemoved indexRaise intentAccept intentSettle intentsRenumber restoreBegin restoreEnd
+   restoreRecords restoreTies siteCut siteEvent siteEventsLost siteInvite siteLeft siteLink siteMoveAbort siteMoveBegin
+   siteMoveCommit siteMoveCopy siteMoveEnd siteMoveSeal siteRedeem siteRemove siteStatus timeoutsSet`,
 ];
 const versionOf = new Map(releasedCommands.flatMap((kinds, at) => kinds.split(/\s+/).map((kind) => [kind, at + 1])));
 

@@ -1,0 +1,50 @@
+import type { NodeId } from '../../wire/message.ts';
+
+export const secretsMax = 256;
+export const secretBytesMax = 8 * 1024;
+/** The number of nodes that one command gives a key to. */
+export const copiesOfCommandMax = 256;
+/** A secret becomes an environment variable. */
+export const secretNamePattern = /^[A-Za-z_][A-Za-z0-9_]{0,127}$/;
+
+export interface SecretName {
+  name: string;
+  /** Undefined: for all types. A secret for a type takes the place of the one for all. */
+  agentType?: string | undefined;
+}
+
+export interface Secret extends SecretName {
+  /** The id of its key; empty for a secret from a backup, which has no key. */
+  key: string;
+  /** The encrypted value, in base 64. */
+  sealed: string;
+  changedMs: number;
+  /** A provider has or had it as its key, so no agent gets it. */
+  isForProvider: boolean;
+}
+
+/** A key that encrypts secrets (ADR 77). */
+export interface SecretKey {
+  id: string;
+  /** The key, encrypted for the identity of each node. */
+  copies: [node: NodeId, copy: string][];
+  /** A node that is no member any more has had the key, so it encrypts no new secret. */
+  isRetired?: boolean | undefined;
+}
+
+/** A secret as an entry node hands it to the leader. */
+export interface SealedSecret extends SecretName {
+  sealed: string;
+  key: SecretKey;
+}
+
+export interface SecretView extends SecretName {
+  changedMs: number;
+  isForProvider: boolean;
+  /** No member has its key. */
+  isLost: boolean;
+}
+
+/** The command that puts a secret, for messages. */
+export const putCommand = ({ name, agentType }: SecretName): string =>
+  `conclave secret put ${name}${agentType === undefined ? '' : ` --type ${agentType}`}`;

@@ -1,0 +1,102 @@
+import type { NodeId } from '../../wire/message.ts';
+
+export interface UsageRow {
+  /** In UTC, as 2026-01-31. */
+  day: string;
+  agentType: string;
+  /** Empty for the agents that share a thread, and for those beyond `agentsOfDayMax`. */
+  agent: string;
+  requests: number;
+  inputTokens: number;
+  outputTokens: number;
+  usd: number;
+}
+
+/** A node sends a batch until it is in the log, and only then the next one. */
+export interface UsageBatch {
+  node: NodeId;
+  /** Unique among the batches of the node. */
+  id: string;
+  rows: UsageRow[];
+}
+
+export interface StoredUsage {
+  rows: UsageRow[];
+  batches: [NodeId, string][];
+}
+
+export const rowsOfBatchMax = 250;
+export const agentsOfDayMax = 200;
+export const usageDaysMax = 92;
+export const usageRowsMax = 10_000;
+export const dayPattern = /^\d{4}-\d\d-\d\d$/;
+
+export const usageKeyOf = ({ agentType, agent }: UsageRow): string => `${agentType} ${agent}`;
+
+export const addedRows = (row: UsageRow, before: UsageRow | undefined): UsageRow => ({
+  day: row.day,
+  agentType: row.agentType,
+  agent: row.agent,
+  requests: row.requests + (before?.requests ?? 0),
+  inputTokens: row.inputTokens + (before?.inputTokens ?? 0),
+  outputTokens: row.outputTokens + (before?.outputTokens ?? 0),
+  usd: row.usd + (before?.usd ?? 0),
+});
+
+/** What the calls of models have cost, by day, type and agent. */
+export class UsageLedger {
+  readonly #days = new Map<string, Map<string, UsageRow>>();
+  /** The id of each node's last batch. */
+  readonly #batches = new Map<NodeId, string>();
+
+  /** From the oldest day on. */
+  rows(): UsageRow[] {
+    return [...this.#days.keys()].sort().flatMap((day) => [...(this.#days.get(day)?.values() ?? [])]);
+  }
+
+  /** A batch counts once, however often it comes. */
+  count({ node, id, rows }: UsageBatch, isMember: (node: NodeId) => boolean): void {
+    if (this.#batches.get(node) === id) return;
+    for (const other of this.#batches.keys()) if (!isMember(other)) this.#batches.delete(other);
+    this.#batches.set(node, id);
+    for (const row of rows) {
+      const day = this.#dayOf(row);
+      const own = day.has(usageKeyOf(row)) || day.size < agentsOfDayMax ? row : { ...row, agent: '' };
+      day.set(usageKeyOf(own), addedRows(own, day.get(usageKeyOf(own))));
+    }
+    this.#forgetOldDays();
+  }
+
+  /** Takes a row of a backup, unless the ledger has it. */
+  restore(row: UsageRow): void {
+    const day = this.#dayOf(row);
+    if (!day.has(usageKeyOf(row))) day.set(usageKeyOf(row), addedRows(row, undefined));
+    this.#forgetOldDays();
+  }
+
+  encode(): StoredUsage {
+    return { rows: this.rows(), batches: [...this.#batches] };
+  }
+
+  load({ rows, batches }: StoredUsage): void {
+    this.#days.clear();
+    this.#batches.clear();
+    for (const row of rows) this.#dayOf(row).set(usageKeyOf(row), row);
+    for (const [node, id] of batches) this.#batches.set(node, id);
+  }
+
+  #dayOf({ day }: UsageRow): Map<string, UsageRow> {
+    const rows = this.#days.get(day) ?? new Map<string, UsageRow>();
+    this.#days.set(day, rows);
+    return rows;
+  }
+
+  #forgetOldDays(): void {
+    let count = this.#days.values().reduce((sum, { size }) => sum + size, 0);
+    for (const day of [...this.#days.keys()].sort()) {
+      if (this.#days.size <= usageDaysMax && count <= usageRowsMax) return;
+      count -= this.#days.get(day)?.size ?? 0;
+      this.#days.delete(day);
+    }
+  }
+}

@@ -1,0 +1,66 @@
+import type { SealedSecret, SecretName } from '../../core/model/gateway/secret.ts';
+import { AgentAccess } from './agent-access.ts';
+import type { Caller } from './agent-keys.ts';
+import type { NodeGateway, NodeGatewayInit } from './node-gateway.ts';
+
+export interface GatewayOnDemandInit extends Omit<NodeGatewayInit, 'runsHere'> {
+  load(): Promise<{ NodeGateway: typeof NodeGateway }>;
+  warn(text: string): void;
+}
+
+/** Loads the bundle of the gateway when the cluster has flows, providers or secrets, so that others do not pay for it. */
+export class GatewayOnDemand {
+  readonly agents = new AgentAccess((caller) => (this.#isInUse() ? this.#forAgent(caller) : undefined));
+  readonly #init: GatewayOnDemandInit;
+  #loading: Promise<NodeGateway> | undefined;
+
+  constructor(init: GatewayOnDemandInit) {
+    this.#init = init;
+  }
+
+  /** Rejects while a secret cannot be read: a run can wait, and would fail without it. */
+  readonly variablesOfFlows = async (agent: string, type: string): Promise<Record<string, string>> => {
+    const { variables, problem } = await (await this.#load()).variablesOf({ agent, type });
+    if (problem !== undefined) throw new Error(problem);
+    return variables;
+  };
+
+  /** Changes when the secrets that are variables of a type change. */
+  readonly variablesVersion = (type: string): string =>
+    this.#init
+      .state()
+      .gateway.secrets.filter(({ agentType = type, isForProvider }) => agentType === type && !isForProvider)
+      .map(({ sealed }) => sealed.slice(0, 8))
+      .join();
+
+  readonly sealSecret = async (name: SecretName, value: string): Promise<SealedSecret> =>
+    (await this.#load()).vault.seal(name, value);
+
+  /** To be called each second. */
+  follow(): void {
+    if (this.#loading === undefined && !this.#isInUse()) return;
+    this.#load()
+      .then((gateway) => gateway.follow())
+      .catch((error: Error) => this.#init.warn(`the model gateway does not work: ${error.message}`));
+  }
+
+  #isInUse(): boolean {
+    const { providers, secrets } = this.#init.state().gateway;
+    return providers.length + secrets.length > 0;
+  }
+
+  /** An agent starts even without its variables: it may not need them, and its state would be out of reach. */
+  async #forAgent(caller: Caller): Promise<Record<string, string>> {
+    const { variables, problem } = await this.#load()
+      .then((gateway) => gateway.variablesOf(caller))
+      .catch((error: Error) => ({ variables: {}, problem: `The model gateway does not work: ${error.message}` }));
+    if (problem !== undefined) this.#init.warn(`an agent of the type ${caller.type} lacks variables. ${problem}`);
+    return variables;
+  }
+
+  #load(): Promise<NodeGateway> {
+    const runsHere = (caller: Caller): boolean => this.agents.runsHere(caller);
+    this.#loading ??= this.#init.load().then((bundle) => new bundle.NodeGateway({ ...this.#init, runsHere }));
+    return this.#loading;
+  }
+}

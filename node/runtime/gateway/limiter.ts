@@ -1,0 +1,109 @@
+import type { Operation, Outcome } from '../../core/interface/operation.ts';
+import { Allowance } from '../../core/model/gateway/allowance.ts';
+import { limitsOf, type Share } from '../../core/model/gateway/loans.ts';
+import type { Provider } from '../../core/model/gateway/provider.ts';
+import type { NodeId } from '../../core/wire/message.ts';
+import { Refusal } from './refusal.ts';
+
+/** Corrects the estimate of a call by the tokens that it has used. */
+export type Settle = (realTokens: number) => void;
+
+export interface LimiterInit {
+  provider: string;
+  node: NodeId;
+  ask(operation: Operation): Promise<Outcome>;
+  nowMs(): number;
+}
+
+interface Waiter {
+  cost: Share;
+  limits: Share;
+  untilMs: number;
+  resolve(settle: Settle): void;
+  reject(refusal: Refusal): void;
+}
+
+const askAgainMs = 1_000;
+const retryAfterMsMax = 600_000;
+
+/** Keeps this node's calls of one provider within its loans, and borrows ahead so that calls seldom wait. */
+export class Limiter {
+  readonly #init: LimiterInit;
+  readonly #allowance = new Allowance();
+  #waiting: Waiter[] = [];
+  #isAsking = false;
+  #askFromMs = 0;
+  /** The leader expects nothing to be free before this time. */
+  #freeFromMs = 0;
+  /** The time that the last refused call was told. */
+  #lastTurnMs = 0;
+
+  constructor(init: LimiterInit) {
+    this.#init = init;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length === 0;
+  }
+
+  /** Rejects with a `Refusal` if the call cannot begin within `waitMs`. */
+  take(provider: Provider, tokens: number, waitMs: number): Promise<Settle> {
+    const limits = limitsOf(provider);
+    // A call that is larger than the limit would wait for ever.
+    const cost = { requests: 1, tokens: Math.min(tokens, limits.tokens) };
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ cost, limits, untilMs: this.#init.nowMs() + waitMs, resolve, reject });
+      this.follow();
+    });
+  }
+
+  /** To be called each second. */
+  follow(): void {
+    const { provider, node, ask } = this.#init;
+    const nowMs = this.#init.nowMs();
+    this.#serve(nowMs);
+    if (this.#isAsking || nowMs < this.#askFromMs) return;
+    const waiting = this.#waiting.map(({ cost }) => cost.tokens);
+    const borrowing = this.#allowance.next(waiting, nowMs);
+    if (borrowing === undefined) return;
+    this.#isAsking = true;
+    void ask({ type: 'borrow', provider, node, ...borrowing }).then((outcome) =>
+      this.#onAnswer(outcome as Outcome<'borrow'>, nowMs, waiting.length > 0),
+    );
+  }
+
+  #onAnswer(outcome: Outcome<'borrow'>, askedMs: number, wasNeeded: boolean): void {
+    const nowMs = this.#init.nowMs();
+    const { loan, waitMs } = outcome.ok ? outcome.result : { loan: undefined, waitMs: 0 };
+    this.#isAsking = false;
+    if (loan !== undefined) this.#allowance.add(loan.id, loan, askedMs);
+    if (wasNeeded) this.#freeFromMs = nowMs + waitMs;
+    if (loan === undefined && (wasNeeded || !outcome.ok)) this.#askFromMs = nowMs + askAgainMs;
+    // Borrowing ahead is tried again by the next call or second.
+    if (this.#waiting.length > 0) this.follow();
+  }
+
+  #serve(nowMs: number): void {
+    // Limits change and loans come back, so the leader's word holds only until it may be asked again.
+    const hopeFromMs = nowMs < this.#askFromMs ? this.#freeFromMs : nowMs;
+    let isBlocked = false;
+    this.#waiting = this.#waiting.filter((waiter) => {
+      const settle = isBlocked ? undefined : this.#allowance.take(waiter.cost.tokens, nowMs);
+      if (settle !== undefined) waiter.resolve(settle);
+      else if (waiter.untilMs < hopeFromMs) waiter.reject(this.#refusal(waiter, nowMs));
+      else isBlocked = true;
+      return settle === undefined && waiter.untilMs >= hopeFromMs;
+    });
+  }
+
+  /** Refused calls are told to come back at the pace of the limit, and not all at once. */
+  #refusal({ cost, limits }: Waiter, nowMs: number): Refusal {
+    const paceMs = 60_000 * Math.max(cost.requests / limits.requests, cost.tokens / limits.tokens);
+    const turnMs = Math.max(this.#lastTurnMs + paceMs, this.#freeFromMs, nowMs + askAgainMs);
+    this.#lastTurnMs = Math.min(turnMs, nowMs + retryAfterMsMax);
+    const message =
+      `The cluster's limit for the provider "${this.#init.provider}" is used up, or the leader does not answer. ` +
+      'No provider was asked. Try again later, or raise the limit with "conclave provider set".';
+    return new Refusal(429, 'rate_limit_exceeded', message, this.#lastTurnMs - nowMs);
+  }
+}

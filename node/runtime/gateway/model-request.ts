@@ -1,0 +1,67 @@
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { Refusal } from './refusal.ts';
+
+export const modelPaths = ['/chat/completions', '/responses', '/embeddings'] as const;
+export type ModelPath = (typeof modelPaths)[number];
+
+export interface ModelRequest {
+  path: ModelPath;
+  model: string;
+  body: string;
+  /** The body that also asks for the usage of a stream, if the client has not. */
+  bodyWithUsage: string | undefined;
+  choices: number;
+  /** Estimates. */
+  inputTokens: number;
+  outputTokens: number;
+}
+
+const charactersOfToken = 4;
+/** For a request that sets no limit to its answer. */
+const outputTokensDefault = 500;
+/** An image or a file costs about as much as this many characters, however long its encoding is. */
+const attachmentLength = 4_000;
+
+export const tokensIn = (characters: number): number => Math.ceil(characters / charactersOfToken);
+
+export function fieldsIn(json: string): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(json);
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export const countIn = (value: unknown): number | undefined =>
+  Number.isInteger(value) && Number(value) >= 0 && Number(value) < 2 ** 32 ? Number(value) : undefined;
+
+function lengthOf(body: string): number {
+  const [first = '', ...others] = body.split(';base64,');
+  return others.reduce((sum, part) => sum + attachmentLength + part.length - part.indexOf('"'), first.length);
+}
+
+function withUsage(body: string, fields: Fields): string | undefined {
+  const { stream, stream_options: options } = fields;
+  if (stream !== true || (isObject(options) && options.include_usage === true)) return undefined;
+  // The text is kept if possible, since a seed may be a number that JavaScript rounds.
+  if (options === undefined) return `${body.trimEnd().slice(0, -1)},"stream_options":{"include_usage":true}}`;
+  return JSON.stringify({ ...fields, stream_options: { ...(isObject(options) && options), include_usage: true } });
+}
+
+/** Throws `Refusal`. */
+export function readRequest(path: ModelPath, body: string): ModelRequest {
+  const fields = fieldsIn(body);
+  if (typeof fields?.model !== 'string' || fields.model.length > 256)
+    throw new Refusal(400, 'invalid_body', 'The body is no JSON object with a "model". No provider was asked.');
+  const outputMax = countIn(fields.max_completion_tokens ?? fields.max_output_tokens ?? fields.max_tokens);
+  return {
+    path,
+    model: fields.model,
+    body,
+    bodyWithUsage: path === '/chat/completions' ? withUsage(body, fields) : undefined,
+    choices: countIn(fields.n) ?? 1,
+    inputTokens: tokensIn(lengthOf(body)),
+    outputTokens: path === '/embeddings' ? 0 : (outputMax ?? outputTokensDefault),
+  };
+}

@@ -1,0 +1,42 @@
+import type { OutgoingHttpHeaders } from 'node:http';
+
+/** An answer that is no stream. */
+export interface Reply {
+  status: number;
+  headers: OutgoingHttpHeaders;
+  body: string;
+}
+
+/** For a provider that is busy and does not say for how long. */
+const retryAfterSDefault = 5;
+
+/** A failure that the client gets in OpenAI's form. */
+export class Refusal extends Error {
+  readonly reply: Reply;
+
+  constructor(status: number, code: string, message: string, retryAfterMs?: number) {
+    super(message);
+    const type = status === 429 ? 'rate_limit_error' : status >= 500 ? 'server_error' : 'invalid_request_error';
+    const later = retryAfterMs === undefined ? {} : { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) };
+    const body = JSON.stringify({ error: { message, type, param: null, code } });
+    this.reply = { status, headers: { 'content-type': 'application/json', ...later }, body };
+  }
+}
+
+/** The message of an unexpected error is left out: it may quote a header with a key. */
+export const replyTo = (error: unknown): Reply =>
+  error instanceof Refusal
+    ? error.reply
+    : new Refusal(500, 'gateway_failed', `The model gateway failed with ${reasonOf(error)}. Try again.`).reply;
+
+export const reasonOf = (error: unknown): string => {
+  const { code, name } = Object(error) as NodeJS.ErrnoException;
+  return code ?? name;
+};
+
+/** A library must not wait for a busy provider inside a step: the flow waits, and holds nothing meanwhile. */
+export function forStep(reply: Reply): Reply {
+  if (reply.status !== 429 && reply.status !== 503) return reply;
+  const headers = { 'retry-after': String(retryAfterSDefault), ...reply.headers, 'x-should-retry': 'false' };
+  return { ...reply, headers };
+}

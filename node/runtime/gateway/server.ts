@@ -1,0 +1,186 @@
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Provider } from '../../core/model/gateway/provider.ts';
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import type { StepHeader } from '../../flows/model/executor-protocol.ts';
+import type { BeginModelCall, ModelCall } from '../../flows/model/model-call.ts';
+import { type Blobs, textOf, type Value } from '../../flows/model/value.ts';
+import type { Caller } from './agent-keys.ts';
+import { decodeAnswer, type Tokens } from './answers.ts';
+import { Exchange, type Target } from './exchange.ts';
+import type { Settle } from './limiter.ts';
+import { fieldsIn, type ModelRequest, modelPaths, readRequest } from './model-request.ts';
+import { forStep, Refusal, replyTo } from './refusal.ts';
+import { readText, type Upstream } from './upstream.ts';
+
+export interface GatewayServerInit {
+  /** Undefined unless the key is that of an agent that runs here. */
+  callerOf(key: string): Caller | undefined;
+  /** Throws `Refusal`. */
+  targetOf(type: string, model: string): Target;
+  /** The providers that a type can use now, each with a test of the models that it serves. */
+  targetsOf(type: string): (Target & { serves(model: string): boolean })[];
+  admit(provider: Provider, tokens: number, waitMs: number): Promise<Settle> | undefined;
+  count(caller: Caller, tokens: Tokens, usd: number): void;
+  beginModelCall: BeginModelCall;
+  blobs: Blobs;
+  upstream: Upstream;
+}
+
+const stepHeader: StepHeader = 'x-conclave-step';
+const bodyBytesMax = 32 * 1024 * 1024;
+const exchangesMax = 10_000;
+/** The time for which a call waits for room in a limit. A step waits better outside of the gateway. */
+const stepWaitMs = 2_000;
+const otherWaitMs = 10_000;
+const listWithinMs = 10_000;
+/** Longer than libraries keep an idle connection, so that the client is the side that closes it. */
+const keepAliveTimeout = 620_000;
+
+const hashOf = (...texts: string[]): string =>
+  texts.reduce((hash, text) => hash.update(`${text}\n`), createHash('sha256')).digest('base64url');
+
+const authorizationOf = ({ key }: Target): OutgoingHttpHeaders => (key ? { authorization: `Bearer ${key}` } : {});
+
+function readBody(request: IncomingMessage): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    request.on('data', (chunk: Buffer) => {
+      bytes += chunk.byteLength;
+      if (bytes <= bodyBytesMax) chunks.push(chunk);
+    });
+    request.on('error', reject).on('end', () => {
+      if (bytes <= bodyBytesMax) return resolve(Buffer.concat(chunks).toString());
+      reject(new Refusal(413, 'request_too_large', 'The request has more than 32 MiB. No provider was asked.'));
+    });
+  });
+}
+
+/** The HTTP server of the gateway, on loopback. */
+export class GatewayServer {
+  readonly #init: GatewayServerInit;
+  /** The exchanges of steps by the key of their call; each of the others is its own key. */
+  readonly #exchanges = new Map<string | Exchange, Exchange>();
+  readonly #server = createServer({ noDelay: true, keepAliveTimeout }, (request, response) => {
+    this.#serve(request, response).catch((error) => {
+      const { status, headers, body } = stepHeader in request.headers ? forStep(replyTo(error)) : replyTo(error);
+      if (response.headersSent) response.destroy();
+      else response.writeHead(status, headers).end(body);
+    });
+  });
+
+  constructor(init: GatewayServerInit) {
+    this.#init = init;
+  }
+
+  /** Resolves with the address for `OPENAI_BASE_URL`. */
+  async listen(): Promise<string> {
+    await once(this.#server.listen(0, '127.0.0.1').unref(), 'listening');
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}/v1`;
+  }
+
+  /** To be called each second. */
+  follow(): void {
+    for (const exchange of this.#exchanges.values()) exchange.review();
+  }
+
+  close(): void {
+    this.#server.close().closeAllConnections();
+  }
+
+  async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { method, headers, url = '' } = incoming;
+    const caller = this.#init.callerOf(headers.authorization?.replace(/^Bearer +/i, '') ?? '');
+    if (caller === undefined) {
+      const message = 'The key is not that of an agent that runs on this node. Use the variable OPENAI_API_KEY.';
+      throw new Refusal(401, 'invalid_api_key', message);
+    }
+    const [asked] = url.split('?');
+    if (method === 'GET' && asked === '/v1/models') return this.#listModels(caller, response);
+    const path = modelPaths.find((one) => method === 'POST' && asked === `/v1${one}`);
+    if (path === undefined) {
+      const served = `POST for /v1${modelPaths.join(', /v1')}, and GET for /v1/models`;
+      throw new Refusal(404, 'unknown_url', `The model gateway has only ${served}. No provider was asked.`);
+    }
+    const request = readRequest(path, await readBody(incoming));
+    if (response.closed) return;
+    const step = headers[stepHeader] as string | undefined;
+    const call = this.#init.beginModelCall(caller.agent, step, hashOf(path, request.body).slice(0, 22));
+    if (call === 'over')
+      throw new Refusal(400, 'step_over', 'The step of this request is over. No provider was asked. Await the call.');
+    try {
+      await this.#answer({ caller, request, call, incoming, response });
+    } catch (error) {
+      call?.abandon();
+      throw error;
+    }
+  }
+
+  async #answer({ caller, request, call, incoming, response }: Asked): Promise<void> {
+    const key = call && `${caller.agent} ${call.key}`;
+    const running = key === undefined ? undefined : this.#exchanges.get(key);
+    running?.review();
+    if (running?.isAborted === false) return running.attach(response, call);
+    if (call?.kept) return this.#replay(call.kept, response);
+    if (this.#exchanges.size >= exchangesMax)
+      throw new Refusal(429, 'gateway_full', `This node has ${exchangesMax} calls of models. Try again.`, 1_000);
+    const { targetOf, admit, count, upstream, blobs } = this.#init;
+    const target = targetOf(caller.type, request.model);
+    const own = incoming.headers['idempotency-key'];
+    const once = key ?? (own && `${caller.type} ${caller.agent} ${own}`);
+    const exchange = new Exchange({
+      ...target,
+      request,
+      headers: {
+        'content-type': 'application/json',
+        'user-agent': incoming.headers['user-agent'] ?? 'conclave',
+        ...authorizationOf(target),
+        ...(once && { 'idempotency-key': hashOf(once) }),
+      },
+      upstream,
+      blobs,
+      admit: () => admit(target.provider, request.inputTokens + request.outputTokens, call ? stepWaitMs : otherWaitMs),
+      count: (tokens, usd) => count(caller, tokens, usd),
+    });
+    this.#exchanges.set(key ?? exchange, exchange);
+    exchange.attach(response, call);
+    await exchange.run();
+    if (this.#exchanges.get(key ?? exchange) === exchange) this.#exchanges.delete(key ?? exchange);
+  }
+
+  async #replay(kept: Value, response: ServerResponse): Promise<void> {
+    const stored = await textOf(kept, this.#init.blobs).catch(() => {
+      throw new Refusal(503, 'answer_not_readable', 'The kept answer cannot be read now. Try again.', 1_000);
+    });
+    const { isStream, text } = await decodeAnswer(stored);
+    const type = isStream ? 'text/event-stream' : 'application/json';
+    response.writeHead(200, { 'content-type': type, 'x-conclave-replayed': 'true' }).end(text);
+  }
+
+  /** A provider that does not answer is left out. */
+  async #listModels({ type }: Caller, response: ServerResponse): Promise<void> {
+    const signal = AbortSignal.timeout(listWithinMs);
+    const lists = this.#init.targetsOf(type).map(async (target): Promise<Fields[]> => {
+      const asked = { url: `${target.provider.url}/models`, headers: authorizationOf(target), signal };
+      const text = await this.#init.upstream
+        .send(asked)
+        .then(readText)
+        .catch(() => '');
+      const models = [fieldsIn(text)?.data].flat().filter(isObject);
+      return models.filter(({ id }) => typeof id === 'string' && target.serves(id));
+    });
+    const data = (await Promise.all(lists)).flat();
+    response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify({ object: 'list', data }));
+  }
+}
+
+interface Asked {
+  caller: Caller;
+  request: ModelRequest;
+  call: ModelCall | undefined;
+  incoming: IncomingMessage;
+  response: ServerResponse;
+}
