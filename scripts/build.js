@@ -238,6 +238,14 @@ function readNativeLevels() {
   throw new Error(`classic-level has no binary for ${own}. Nothing was built. Use a platform it has.`);
 }
 
+/** The Python package, which the command line packs with flows and pip installs: path in its folder → bytes. */
+function readPythonPackage() {
+  const folder = join(root, 'sdk', 'python');
+  const isSource = (path) => /^(conclave[\\/].*|[^\\/]*)\.(py|typed|toml)$/.test(path);
+  const paths = readdirSync(folder, { recursive: true }).filter(isSource);
+  return paths.map((path) => [path, readFileSync(join(folder, path))]);
+}
+
 /** Files that only the command line needs: no part of an image. */
 const notForNodes = new Set([
   'cli.mjs',
@@ -302,6 +310,7 @@ export async function buildAll() {
   // After the files of the hash, because no node runs them.
   const hash = hashOf(files, version);
   for (const [path, text] of types) files.set(join('types', path), Buffer.from(text));
+  for (const [path, bytes] of readPythonPackage()) files.set(join('python', path), bytes);
   files.set('build.json', Buffer.from(`${JSON.stringify({ version, hash, formats: await readFormats() })}\n`));
   writeDist(files);
 }

@@ -48,6 +48,8 @@ export class SmallCluster {
   loses: (what: 'message' | 'answer') => boolean = () => false;
   /** For the agents that start from now on. */
   tracer: FlowPorts['tracer'];
+  /** Takes the place of the executors in this process. */
+  openExecutor: FlowPorts['openExecutor'] | undefined;
   readonly service = new FlowService({
     ask: (operation) => this.ask(operation),
     blobs: { put: () => Promise.reject(new Error('no blobs')), get: () => Promise.reject(new Error('no blobs')) },
@@ -263,7 +265,8 @@ export class SmallCluster {
       unique: () => `u${++this.#count}`,
       ask: ({ task, payload }, done) => this.#task(agent, task, payload, done),
       types: () => new Directory().read(this.#types()),
-      openExecutor: ({ blob }, events) => this.#openExecutor(agent, this.#codes.get(blob) ?? [], events),
+      openExecutor: (code, events) =>
+        this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob) ?? [], events),
       print: (line) => void this.printed.push(line),
       tracer: this.tracer,
     };

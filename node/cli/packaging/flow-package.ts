@@ -10,6 +10,7 @@ import { typeOf, typePattern } from './bundle.ts';
 import { bundleFlows } from './flow-bundle.ts';
 import type { FlowFolder } from './flow-folder.ts';
 import { readFlowSpecs } from './flow-specs.ts';
+import { packPythonFlows } from './python-flows.ts';
 
 /** The flows of a folder, ready to be deployed. */
 export interface FlowPackage {
@@ -28,8 +29,7 @@ const deployWorkMs = 30_000;
 
 /** Packs the code of a folder into one text. `rebuild`: of an incremental bundler. Throws `UsageError`. */
 export async function flowCodeOf(folder: FlowFolder, rebuild?: () => Promise<BuildResult>): Promise<string> {
-  if (folder.runtime === 'python3') throw new UsageError('This program cannot pack flows in Python.');
-  const code = await bundleFlows(folder, rebuild);
+  const code = await (folder.runtime === 'python3' ? packPythonFlows(folder.folder) : bundleFlows(folder, rebuild));
   const bytes = Buffer.byteLength(code);
   if (bytes <= flowLimits.valueBytesMax) return code;
   throw new UsageError(

@@ -64,7 +64,8 @@ function load([program, script]: readonly [string, string], cwd: string, file: s
       const result = answer ?? otherwise;
       resolve(typeof result === 'string' && printed !== '' ? `${result}\n${printed}` : result);
     };
-    child.on('error', ({ message }) => finish(`${program} cannot be started here (${message}).`));
+    const advice = program === 'python3' ? ' Reading the flows needs Python 3.9 or newer as python3 in the PATH.' : '';
+    child.on('error', ({ message }) => finish(`${program} cannot be started here (${message}).${advice}`));
     // A program that the code has started may keep the pipes open.
     child.on('exit', () => Array.isArray(answer) && finish(''));
     child.on('exit', (code) => setTimeout(() => finish(`its process ended with code ${code}.`), 200).unref());

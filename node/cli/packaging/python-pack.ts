@@ -29,7 +29,7 @@ const declaredEncoding = /^(?:[^\n\r]*(?:\r\n?|\n))?[ \t\f]*#[^\n\r]*?coding[:=]
  * Decodes a Python file. Its line ends become line feeds, as Python reads them, so that a checkout on Windows is the same
  * version of the code.
  */
-function pythonText(bytes: Uint8Array): string {
+export function pythonText(bytes: Uint8Array): string {
   const text = fileText(bytes);
   const encoding = isGarbled(text) ? declaredEncoding.exec(text)?.[1] : undefined;
   if (encoding === undefined) return withLineFeeds(text);
@@ -42,18 +42,21 @@ function pythonText(bytes: Uint8Array): string {
   }
 }
 
+/** The names and texts of a folder's Python files, without packages. Throws `UsageError` when there are too many. */
+export async function pythonFilesIn(folder: string): Promise<[name: string, text: string][]> {
+  const names = (await readdir(folder)).filter((name) => moduleName.test(name)).sort();
+  if (names.length > modulesMax) {
+    throw new UsageError(`${folder} has more than ${modulesMax} Python files. Nothing was changed. Join some of them.`);
+  }
+  return Promise.all(names.map(async (name) => [name, pythonText(await readFile(join(folder, name)))]));
+}
+
 /**
  * Packs a folder's Python files into one text, as nodes expect it: `agent.py` runs, and can import the others by name.
  * Packages are not included. Throws `UsageError` when there are too many files.
  */
 export async function packPython(folder: string): Promise<string> {
-  const names = (await readdir(folder)).filter((name) => moduleName.test(name)).sort();
-  if (names.length > modulesMax) {
-    throw new UsageError(`${folder} has more than ${modulesMax} Python files. Nothing was changed. Join some of them.`);
-  }
-  const modules: [string, string][] = [];
-  for (const name of names)
-    modules.push([name.slice(0, -'.py'.length), pythonText(await readFile(join(folder, name)))]);
+  const modules = (await pythonFilesIn(folder)).map(([name, text]) => [name.slice(0, -'.py'.length), text]);
   // A JSON object of strings is valid Python.
   return `import importlib.util, sys\n_modules = ${JSON.stringify(Object.fromEntries(modules))}\n${loader.trimStart()}`;
 }

@@ -44,6 +44,8 @@ const silentRoundsMax = 15;
 const graceMs = 250;
 /** The next spare process does not take the processor from the one that has just got work. */
 const spareAfterMs = 1_000;
+/** Python orders a set of texts differently in each process without this, and a replay would take another way. */
+const sameHashes = { PYTHONHASHSEED: '0' };
 const mb = 1024 * 1024;
 
 /** The processes in which users' flows run. They protect the node against accidents, not against attacks. */
@@ -72,7 +74,7 @@ export class ExecutorProcesses {
 
   /** Throws if the process cannot be started. */
   start(runtime: Code['runtime'], file: string, events: ProcessEvents): ExecutorProcess {
-    const watched = runtime === 'node' ? this.#takeNode() : this.#spawn(this.#interpreter(runtime), file);
+    const watched = runtime === 'node' ? this.#takeNode() : this.#spawn(this.#interpreter(runtime), file, sameHashes);
     watched.events = events;
     this.#working.add(watched);
     this.#watch ??= setInterval(() => void this.#look(), roundMs).unref();

@@ -1,0 +1,161 @@
+"""Talks to a cluster through any of its nodes, as node/cli/client/client.ts does."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import threading
+import time
+import uuid
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from http.client import HTTPException, HTTPResponse
+from typing import Any, Callable, Iterator
+from urllib.parse import quote, urlencode, urlsplit
+
+from ..errors import ClusterUnreachable, ConclaveError
+from ..values import from_json
+from .server_events import ServerEvent, read_events
+from .trust import Trust
+
+_RETRIED = (408, 429, 502, 503)
+_PAUSE_S = 0.15
+_WATCH_INTERVAL_S = 1.0
+_PROBE_TIMEOUT_S = 1.5
+_ANSWER_GRACE_S = 5.0
+"""Beyond the time after which a node gives up by itself."""
+_SILENCE_S_MAX = 60.0
+"""A stream has keep-alive comments more often."""
+
+
+class _NeverSent(OSError):
+    """The connection failed before any of the request was on it."""
+
+
+def path_of(*parts: str, **query: object) -> str:
+    """A path below the base of the API, with the parameters that are not None."""
+    if wrong := [part for part in parts if part in ("", ".", "..")]:
+        raise ValueError(f'"{wrong[0]}" cannot be a name. No request was sent.')
+    given = urlencode({name: value for name, value in query.items() if value is not None})
+    return "".join(f"/{quote(part, safe='')}" for part in parts) + (f"?{given}" if given else "")
+
+
+def _refusal_of(status: int, text: str, address: str) -> ConclaveError:
+    with suppress(ValueError, LookupError, TypeError):
+        error = from_json(text)["error"]
+        return ConclaveError(error["message"], error["code"], status, error.get("details"))
+    message = f"{address} answered with status {status}, but not as a Conclave node does."
+    return ConclaveError(f"{message} Check which program listens there.", status=status)
+
+
+def _is_final(failure: Exception) -> bool:
+    # A cut line to a site is the same on every node.
+    return isinstance(failure, ConclaveError) and (failure.status not in _RETRIED or failure.code == "siteUnreachable")
+
+
+class Nodes:
+    """Keeps to one node, and turns to the next when that one does not answer or cannot serve now."""
+
+    def __init__(self, addresses: list[str], token: Callable[[], str], trust: Trust, timeout_s: float) -> None:
+        self.addresses = addresses
+        self._token = token
+        self._trust = trust
+        self._timeout_s = timeout_s
+        self._current = 0
+
+    def call(self, method: str, path: str, body: str | bytes | None = None, work_s: float = 0) -> Any:
+        """Every try carries the same idempotency key. `body` is JSON or bytes; `work_s`, what the node may need."""
+        deadline = time.monotonic() + self._timeout_s + work_s
+        headers = {"idempotency-key": str(uuid.uuid4())}
+        if body is not None:
+            headers["content-type"] = "application/json" if isinstance(body, str) else "application/octet-stream"
+        content = body.encode() if isinstance(body, str) else body
+        is_unsure = False
+        while True:
+            at = self._current
+            within_s = max(0, deadline - time.monotonic()) + _ANSWER_GRACE_S
+            try:
+                with self._open(at, method, path, headers, content, within_s) as answer:
+                    text = answer.read().decode(errors="replace")
+                try:
+                    return from_json(text)
+                except ValueError:
+                    raise _refusal_of(answer.status, "", self.addresses[at]) from None
+            except (OSError, HTTPException, ConclaveError) as failure:
+                is_unsure |= method != "GET" and not isinstance(failure, (_NeverSent, ConclaveError))
+                self._pass_over(at, failure, deadline, is_unsure)
+
+    def follow(self, path: Callable[[], str]) -> Iterator[ServerEvent]:
+        """Yields the events of a stream for ever. When it breaks off, the next node gets the `path` of that moment."""
+        deadline = time.monotonic() + self._timeout_s
+        while True:
+            at, has_served = self._current, False
+            try:
+                with self._open(at, "GET", path(), {"accept": "text/event-stream"}, None, _SILENCE_S_MAX) as answer:
+                    if not answer.headers.get("content-type", "").startswith("text/event-stream"):
+                        raise _refusal_of(answer.status, "", self.addresses[at])
+                    has_served = True
+                    for event in read_events(iter(partial(answer.read1, 65_536), b"")):
+                        if event.event == "error":
+                            raise _refusal_of(from_json(event.data)["status"], event.data, self.addresses[at])
+                        yield event
+                raise OSError("the stream has ended")
+            except (OSError, HTTPException, ConclaveError) as failure:
+                if has_served:
+                    deadline = time.monotonic() + self._timeout_s
+                self._pass_over(at, failure, deadline, False)
+
+    def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool) -> None:
+        """Turns to the next node after a pause, or raises the error that ends the call."""
+        left_s = deadline - time.monotonic()
+        if _is_final(failure) or (left_s <= 0 and isinstance(failure, ConclaveError) and not is_unsure):
+            raise failure
+        is_untrusted = isinstance(failure.__cause__, ssl.SSLCertVerificationError)
+        if left_s <= 0 or (is_untrusted and len(self.addresses) == 1):
+            effect = "It is not known whether the request took effect" if is_unsure else "Nothing was changed"
+            advice = (
+                "Give tls_fingerprint= or tls_ca=" if is_untrusted else "Check the addresses, and that the nodes run"
+            )
+            where = ", ".join(self.addresses)
+            raise ClusterUnreachable(f"No node answers at {where} ({failure}). {effect}. {advice}.") from failure
+        self._current = (at + 1) % len(self.addresses)
+        asked_ms = failure.details.get("retry_after_ms") if isinstance(failure, ConclaveError) else None
+        time.sleep(min(left_s, asked_ms / 1_000 if isinstance(asked_ms, (int, float)) else _PAUSE_S))
+
+    @contextmanager
+    def _open(
+        self, at: int, method: str, path: str, headers: dict[str, str], body: bytes | None, within_s: float
+    ) -> Iterator[HTTPResponse]:
+        address, authorization = self.addresses[at], f"Bearer {self._token()}"
+        try:
+            connection = self._trust.connect(address, 2 * _PROBE_TIMEOUT_S)
+        except OSError as error:
+            raise _NeverSent(str(error)) from error
+        ended = threading.Event()
+        try:
+            connection.sock.settimeout(within_s)
+            threading.Thread(target=self._watch, args=(address, connection.sock, ended), daemon=True).start()
+            target = f"{urlsplit(address).path}/api/v1{path}"
+            # A node may refuse a large body before it has read it, and its answer says why.
+            with suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method, target, body, {**headers, "authorization": authorization})
+            with connection.getresponse() as answer:
+                if not 200 <= answer.status <= 299:
+                    raise _refusal_of(answer.status, answer.read().decode(errors="replace"), address)
+                yield answer
+        finally:
+            ended.set()
+            connection.close()
+
+    def _watch(self, address: str, watched: socket.socket, ended: threading.Event) -> None:
+        """Cuts the connection when its node fails a health check. A frozen process keeps its connections open."""
+        while not ended.wait(_WATCH_INTERVAL_S):
+            try:
+                with closing(self._trust.connect(address, _PROBE_TIMEOUT_S)) as probe:
+                    probe.request("GET", f"{urlsplit(address).path}/health/live")
+                    probe.getresponse().read()
+            except (OSError, HTTPException):
+                with suppress(OSError):
+                    # The method of a TLS socket would also take away the state that the reading thread uses.
+                    socket.socket.shutdown(watched, socket.SHUT_RDWR)
+                return

@@ -1,0 +1,136 @@
+"""A run, as a client sees it."""
+
+from __future__ import annotations
+
+import math
+import time
+import uuid
+from typing import Any, Callable, Generic, Iterator, cast
+
+from ..durations import Duration, ms_of
+from ..errors import RunFailed
+from ..flows import Output
+from ..values import from_json, json_of
+from .nodes import Nodes, path_of
+
+_WAIT_MS_MAX = 25_000
+_ENDS = ("succeeded", "failed", "cancelled")
+
+
+class _StreamText:
+    """What a reader has got of one stream, and how much of that the present try has repeated."""
+
+    def __init__(self) -> None:
+        self._shown = ""
+        self._repeated = 0
+
+    def restart(self) -> None:
+        self._repeated = 0
+
+    def add(self, piece: str) -> tuple[str, bool]:
+        """Returns the text that is new to the reader, and whether it replaces what the reader has."""
+        start = self._repeated
+        self._repeated += len(piece)
+        known = self._shown[start : self._repeated]
+        if not piece.startswith(known):
+            self._shown = self._shown[:start] + piece
+            return self._shown, True
+        self._shown += piece[len(known) :]
+        return piece[len(known) :], False
+
+    def end(self) -> str | None:
+        """Returns the whole text if the last try has ended before what the reader has."""
+        return self._shown[: self._repeated] if self._repeated < len(self._shown) else None
+
+
+class RunHandle(Generic[Output]):
+    """Every method asks the cluster, through whichever node answers. Dicts have the fields of docs/api.md."""
+
+    def __init__(self, nodes: Nodes, flow: str, id: str) -> None:
+        self.flow = flow
+        self.id = id
+        self._nodes = nodes
+
+    def __repr__(self) -> str:
+        return f"<run {self.id} of {self.flow}>"
+
+    def status(self) -> dict[str, Any]:
+        """The run with its `status`, `steps`, `usage`, `input` and `result`."""
+        return self._call("GET", self._path())
+
+    def result(self, timeout: Duration | None = None) -> Output:
+        """Waits for the end. Raises `RunFailed`, or after the timeout `TimeoutError`; the run then goes on."""
+        deadline = math.inf if timeout is None else time.monotonic() + ms_of(timeout) / 1_000
+        while True:
+            wait_ms = math.ceil(max(0, min(_WAIT_MS_MAX, (deadline - time.monotonic()) * 1_000)))
+            run = self._nodes.call("GET", self._path(wait_ms=wait_ms), work_s=wait_ms / 1_000)
+            if run["status"] == "succeeded":
+                return cast(Output, run["result"])
+            if run["status"] in _ENDS:
+                raise RunFailed(run)
+            if time.monotonic() >= deadline:
+                raise TimeoutError(f"The run {self.id} is still {run['status']}, and goes on.")
+
+    def events(self, after: int = 0) -> Iterator[dict[str, Any]]:
+        """The events behind a position, up to the end of the run, each once and with its `type` and `position`."""
+        for event in self._nodes.follow(lambda: self._path("events", after=after)):
+            if event.event == "over":
+                return
+            if event.id is not None and int(event.id) > after:
+                after = int(event.id)
+                yield {**from_json(event.data), "position": after}
+
+    def text(self, name: str | None = None, *, on_restart: Callable[[str], object] | None = None) -> Iterator[str]:
+        """The pieces of the run's streams, or of those with this name, up to the end of the run.
+
+        A stream that is tried again yields only what goes beyond its earlier text. If the new try says something else,
+        its text comes from the beginning: after a line break, or after a call of `on_restart` with the stream's name.
+        """
+        streams: dict[tuple[str, str], _StreamText] = {}
+
+        def anew(called: str, text: str) -> Iterator[str]:
+            if on_restart is not None:
+                on_restart(called)
+            yield text if on_restart is not None else f"\n{text}"
+
+        has_succeeded = False
+        for event in self.events():
+            has_succeeded = event.get("status") == "succeeded"
+            if event["type"] not in ("piece", "restarted") or name not in (None, event["name"]):
+                continue
+            stream = streams.setdefault((event["stream"], event["name"]), _StreamText())
+            if event["type"] == "restarted":
+                stream.restart()
+                continue
+            text, is_other = stream.add(event["text"])
+            if is_other:
+                yield from anew(event["name"], text)
+            elif text:
+                yield text
+        for (_, called), stream in streams.items():
+            if has_succeeded and (shorter := stream.end()) is not None:
+                yield from anew(called, shorter)
+
+    def approvals(self) -> list[dict[str, Any]]:
+        """The questions that this run waits for."""
+        return list(self._call("GET", path_of("approvals", flow=self.flow, run=self.id))["approvals"])
+
+    def send(self, name: str, value: Any = None, *, id: str | None = None) -> dict[str, Any]:
+        """Sends the event that `run.event(name)` waits for. Of several with the same `id`, the first counts."""
+        body = json_of({"id": id or str(uuid.uuid4()), "value": value}, f'The event "{name}"')
+        return self._call("POST", self._path("events", name), body)
+
+    def cancel(self) -> dict[str, Any]:
+        return self._call("POST", self._path("cancel"), "{}")
+
+    def retry(self) -> dict[str, Any]:
+        """Lets a run that failed or was cancelled go on after its kept steps."""
+        # The time of the end keeps a repeated request from retrying a later failure.
+        ended_at = self._call("GET", self._path(values="false"))["ended_at"]
+        return self._call("POST", self._path("retry"), json_of({"ended_at": ended_at} if ended_at else {}, "The end"))
+
+    def _path(self, *rest: str, **query: object) -> str:
+        return path_of("flows", self.flow, "runs", self.id, *rest, **query)
+
+    def _call(self, method: str, path: str, body: str | None = None) -> dict[str, Any]:
+        return cast("dict[str, Any]", self._nodes.call(method, path, body))

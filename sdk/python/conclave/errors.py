@@ -1,0 +1,56 @@
+"""The errors that flows and clients meet."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+class FinalError(Exception):
+    """A step that raises this is not tried again."""
+
+    retry = False
+
+
+class OperationError(Exception):
+    """An operation of a run has failed. A replay has only the `name` and the `message` of the original error."""
+
+    def __init__(self, name: str, message: str, key: str | None = None) -> None:
+        super().__init__(name, message, key)
+        self.name = name
+        self.message = message
+        self.key = key
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.message}"
+
+
+class ConclaveError(Exception):
+    """A call of the client has failed. `code` is one of docs/errors.md; `status` is 0 without an HTTP answer."""
+
+    def __init__(self, message: str, code: str = "internal", status: int = 0, details: Any = None) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = status
+        self.details: dict[str, Any] = details if isinstance(details, dict) else {}
+
+
+class ClusterUnreachable(ConclaveError):
+    """No node was found, or none has answered in time."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, "clusterUnreachable")
+
+
+class RunFailed(Exception):
+    """A run has failed or was cancelled. `run` is its description, `name` and `message` are those of its error."""
+
+    def __init__(self, run: dict[str, Any]) -> None:
+        super().__init__(run)
+        error = run.get("error") or {}
+        self.run = run
+        self.name: str = error.get("name", "Error")
+        self.message: str = error.get("message", "")
+
+    def __str__(self) -> str:
+        ended = "was cancelled" if self.run["status"] == "cancelled" else "has failed"
+        return f"The run {self.run['id']} {ended}: {self.name}: {self.message}"
