@@ -1,14 +1,13 @@
-"""A client: `python3 ask.py "tidal power"` deploys this folder, shows the report as it is written, and waits for the end."""
+"""A client: `python3 ask.py "tidal power"` deploys this folder, and shows the report as it is written."""
 
 import sys
 from pathlib import Path
 
 import conclave
-from agent import research
 
 cluster = conclave.connect()
-cluster.deploy(Path(__file__).parent)
-run = cluster.start(research, sys.argv[1])
+deployed = cluster.deploy(Path(__file__).parent)
+run = cluster.start(deployed["type"], sys.argv[1])
 print(f'The run {run.id} has started. After its report, "conclave approvals" shows its question.')
 for piece in run.text():
     print(piece, end="", flush=True)

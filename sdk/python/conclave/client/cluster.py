@@ -39,7 +39,8 @@ class Client:
         """Starts a run, unless the flow has one with this id and input. Returns when the start is durable."""
         body = json_of({"id": str(uuid.uuid4()) if id is None else id, "input": input}, "The input")
         started = self._nodes.call("POST", path_of("flows", _name_of(flow), "runs"), body)
-        return RunHandle(self._nodes, _name_of(flow), started["id"])
+        # The type finds the run even after a version that has no such flow.
+        return RunHandle(self._nodes, started["type"], started["id"])
 
     @overload
     def run(self, flow: Flow[Any, Output], id: str) -> RunHandle[Output]: ...
@@ -78,9 +79,9 @@ class Client:
     def reject(self, approval: str, comment: str | None = None) -> dict[str, Any]:
         return self._answer(approval, False, comment)
 
-    def task(self, agent: str, payload: Any, *, id: str | None = None, ttl: Duration = 30) -> Any:
-        """Gives an ordinary agent a task, and returns its result. A task with the same id takes effect once."""
-        body = json_of({"id": id or str(uuid.uuid4()), "payload": payload, "ttl_ms": ms_of(ttl)}, "The task")
+    def task(self, agent: str, payload: Any, *, id: str | None = None, ttl: Duration = 30, **more: Any) -> Any:
+        """Gives an ordinary agent a task, and returns its result. `more` takes `priority` and `key`."""
+        body = json_of({**more, "id": id or str(uuid.uuid4()), "payload": payload, "ttl_ms": ms_of(ttl)}, "The task")
         return self._nodes.call("POST", path_of("cluster", "agents", agent, "tasks"), body, ms_of(ttl) / 1_000)[
             "result"
         ]

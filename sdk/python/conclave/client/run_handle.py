@@ -14,7 +14,6 @@ from ..values import from_json, json_of
 from .nodes import Nodes, path_of
 
 _WAIT_MS_MAX = 25_000
-_ENDS = ("succeeded", "failed", "cancelled")
 
 
 class _StreamText:
@@ -54,22 +53,26 @@ class RunHandle(Generic[Output]):
     def __repr__(self) -> str:
         return f"<run {self.id} of {self.flow}>"
 
-    def status(self) -> dict[str, Any]:
+    def get(self) -> dict[str, Any]:
         """The run with its `status`, `steps`, `usage`, `input` and `result`."""
         return self._call("GET", self._path())
 
     def result(self, timeout: Duration | None = None) -> Output:
         """Waits for the end. Raises `RunFailed`, or after the timeout `TimeoutError`; the run then goes on."""
         deadline = math.inf if timeout is None else time.monotonic() + ms_of(timeout) / 1_000
+        with_values = True
         while True:
             wait_ms = math.ceil(max(0, min(_WAIT_MS_MAX, (deadline - time.monotonic()) * 1_000)))
-            run = self._nodes.call("GET", self._path(wait_ms=wait_ms), work_s=wait_ms / 1_000)
+            path = self._path(wait_ms=wait_ms, values="true" if with_values else "false")
+            run = self._nodes.call("GET", path, work_s=wait_ms / 1_000)
             if run["status"] == "succeeded":
-                return cast(Output, run["result"])
-            if run["status"] in _ENDS:
+                return cast(Output, (run if with_values else self.get())["result"])
+            if run["status"] in ("failed", "cancelled"):
                 raise RunFailed(run)
             if time.monotonic() >= deadline:
                 raise TimeoutError(f"The run {self.id} is still {run['status']}, and goes on.")
+            # A long wait does not fetch the input, which may be large, again and again.
+            with_values = False
 
     def events(self, after: int = 0) -> Iterator[dict[str, Any]]:
         """The events behind a position, up to the end of the run, each once and with its `type` and `position`."""
@@ -84,14 +87,14 @@ class RunHandle(Generic[Output]):
         """The pieces of the run's streams, or of those with this name, up to the end of the run.
 
         A stream that is tried again yields only what goes beyond its earlier text. If the new try says something else,
-        its text comes from the beginning: after a line break, or after a call of `on_restart` with the stream's name.
+        its text comes from the beginning, after the line "[restarted]" or a call of `on_restart` with its name.
         """
         streams: dict[tuple[str, str], _StreamText] = {}
 
         def anew(called: str, text: str) -> Iterator[str]:
             if on_restart is not None:
                 on_restart(called)
-            yield text if on_restart is not None else f"\n{text}"
+            yield text if on_restart is not None else f"\n[restarted]\n{text}"
 
         has_succeeded = False
         for event in self.events():
@@ -113,7 +116,10 @@ class RunHandle(Generic[Output]):
 
     def approvals(self) -> list[dict[str, Any]]:
         """The questions that this run waits for."""
-        return list(self._call("GET", path_of("approvals", flow=self.flow, run=self.id))["approvals"])
+        # The parameter `flow` would take the name of a type for its main flow alone.
+        run = self._call("GET", self._path(values="false"))
+        path = path_of("approvals", flow=f"{run['type']}:{run['flow']}", run=self.id)
+        return list(self._call("GET", path)["approvals"])
 
     def send(self, name: str, value: Any = None, *, id: str | None = None) -> dict[str, Any]:
         """Sends the event that `run.event(name)` waits for. Of several with the same `id`, the first counts."""
