@@ -473,6 +473,7 @@ function createGateway({ siteLinks }: Environment, parts: Parts, host: () => Liv
     ask: (operation) => host().ask(operation),
     beginModelCall: (...request) => flows.beginModelCall(...request),
     blobs,
+    startModelSpan: tracing?.startModelSpan,
     fileVariables: parts.agentVariables,
     proxyVariables: siteLinks.proxyVariables,
     warn: (text) => log.warn(text),

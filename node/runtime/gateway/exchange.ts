@@ -1,9 +1,11 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
+import { interrupted } from '../../core/interface/span.ts';
 import { type Provider, usdOf } from '../../core/model/gateway/provider.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
 import { type Blobs, type Value, valueOf } from '../../flows/model/value.ts';
+import type { ModelOutcome } from '../tracing/model-span.ts';
 import { type Answer, encodeAnswer, StreamReader, type Tokens, tokensOfBody } from './answers.ts';
 import type { Settle } from './limiter.ts';
 import type { ModelRequest } from './model-request.ts';
@@ -49,6 +51,7 @@ export class Exchange {
   #streamed = '';
   #settle: Settle | undefined;
   #isPaid = false;
+  readonly #outcome: ModelOutcome = { tokens: undefined, error: undefined };
 
   constructor(init: ExchangeInit) {
     this.#init = init;
@@ -81,7 +84,7 @@ export class Exchange {
   }
 
   /** Resolves when the client has its answer or its error. */
-  async run(): Promise<void> {
+  async run(): Promise<ModelOutcome> {
     try {
       const admitted = this.#init.admit();
       if (admitted !== undefined) this.#settle = await admitted;
@@ -92,6 +95,7 @@ export class Exchange {
       this.#fail(replyTo(error instanceof Refusal ? error : new Refusal(502, 'provider_unreachable', message)));
     }
     this.#settle?.(0);
+    return this.isAborted ? { ...this.#outcome, error: interrupted } : this.#outcome;
   }
 
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
@@ -130,6 +134,7 @@ export class Exchange {
       return void this.#detach()?.end(rest);
     }
     this.#count(reader.tokens);
+    this.#outcome.error = reader.hasFailed ? 'stream_failed' : 'stream_broken';
     if (!reader.hasFailed) return this.#fail(undefined);
     this.#abandon()?.end(this.#withoutKey(rest));
   }
@@ -138,6 +143,7 @@ export class Exchange {
     const { provider, request, count } = this.#init;
     const usd = usdOf(provider, request.model, tokens);
     count(tokens, usd);
+    this.#outcome.tokens = tokens;
     this.#settle?.(tokens.input + tokens.output);
     this.#settle = undefined;
     return usd;
@@ -170,6 +176,7 @@ export class Exchange {
 
   /** A stream that has begun is cut, since a library would take a proper end for the end of the answer. */
   #fail(reply: Reply | undefined): void {
+    this.#outcome.error ??= String(reply?.status);
     const client = this.#abandon();
     if (reply === undefined || client?.headersSent) return void client?.socket?.destroySoon();
     const { status, headers, body } = this.#call === undefined ? reply : forStep(reply);

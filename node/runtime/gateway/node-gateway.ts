@@ -10,7 +10,7 @@ import { AgentKeys, type Caller } from './agent-keys.ts';
 import type { Target } from './exchange.ts';
 import { Limiter, type Settle } from './limiter.ts';
 import { Refusal } from './refusal.ts';
-import { GatewayServer } from './server.ts';
+import { GatewayServer, type GatewayServerInit } from './server.ts';
 import { Upstream } from './upstream.ts';
 import { UsageReports } from './usage-reports.ts';
 import { Vault, type VaultInit } from './vault.ts';
@@ -20,6 +20,7 @@ export interface NodeGatewayInit extends VaultInit {
   runsHere(caller: Caller): boolean;
   beginModelCall: BeginModelCall;
   blobs: Blobs;
+  startModelSpan?: GatewayServerInit['startModelSpan'];
   /** The variables from the operator's file, which come before all others. */
   fileVariables: Readonly<Record<string, string>>;
   proxyVariables: Readonly<Record<string, string | undefined>>;
@@ -66,6 +67,7 @@ export class NodeGateway {
       },
       beginModelCall: init.beginModelCall,
       blobs: init.blobs,
+      startModelSpan: init.startModelSpan,
       upstream: this.#upstream,
     });
   }

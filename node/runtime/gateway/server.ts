@@ -7,6 +7,7 @@ import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import type { StepHeader } from '../../flows/model/executor-protocol.ts';
 import type { BeginModelCall, ModelCall } from '../../flows/model/model-call.ts';
 import { type Blobs, textOf, type Value } from '../../flows/model/value.ts';
+import type { StartModelSpan } from '../tracing/model-span.ts';
 import type { Caller } from './agent-keys.ts';
 import { decodeAnswer, type Tokens } from './answers.ts';
 import { Exchange, type Target } from './exchange.ts';
@@ -27,6 +28,8 @@ export interface GatewayServerInit {
   beginModelCall: BeginModelCall;
   blobs: Blobs;
   upstream: Upstream;
+  /** Undefined while tracing is off. */
+  startModelSpan?: StartModelSpan | undefined;
 }
 
 const stepHeader: StepHeader = 'x-conclave-step';
@@ -147,7 +150,10 @@ export class GatewayServer {
     });
     this.#exchanges.set(key ?? exchange, exchange);
     exchange.attach(response, call);
-    await exchange.run();
+    const about = { path: request.path, model: request.model, provider: target.provider, agent: caller.agent };
+    const endSpan = this.#init.startModelSpan?.(about, call?.traceparent ?? incoming.headers['traceparent']);
+    const outcome = await exchange.run();
+    endSpan?.(outcome);
     if (this.#exchanges.get(key ?? exchange) === exchange) this.#exchanges.delete(key ?? exchange);
   }
 

@@ -156,3 +156,39 @@ export const describeOperation = ({
     ...spent(usage),
   },
 });
+
+export interface ModelRequestAbout {
+  /** The path below `/v1`. */
+  path: string;
+  model: string;
+  provider: { name: string; url: string };
+  agent: string;
+}
+
+export interface ModelTokens {
+  input: number;
+  output: number;
+}
+
+/** One request of the model gateway to a provider, with its wait for room in the provider's limits. */
+export function describeModelRequest({ path, model, provider, agent }: ModelRequestAbout): SpanDescription {
+  const operation = path === '/embeddings' ? 'embeddings' : 'chat';
+  const { hostname, port, protocol } = new URL(provider.url);
+  return {
+    name: `${operation} ${model}`,
+    kind: SpanKind.CLIENT,
+    attributes: {
+      'gen_ai.operation.name': operation,
+      'gen_ai.provider.name': provider.name,
+      'gen_ai.request.model': model,
+      'server.address': hostname,
+      'server.port': Number(port || (protocol === 'https:' ? 443 : 80)),
+      'conclave.agent': agent,
+    },
+  };
+}
+
+export const describeTokens = ({ input, output }: ModelTokens): Attributes => ({
+  'gen_ai.usage.input_tokens': input,
+  'gen_ai.usage.output_tokens': output,
+});

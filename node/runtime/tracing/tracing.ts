@@ -5,6 +5,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
 import { defaultResource, detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources';
 import { BatchSpanProcessor, type SpanExporter, TracerProvider } from '@opentelemetry/sdk-trace';
 import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
+import { modelSpansOf, type StartModelSpan } from './model-span.ts';
 import { NodeSpans } from './node-spans.ts';
 import { type RequestSpan, startRequestSpan } from './request-span.ts';
 import { ChosenIds, RunSpans } from './run-spans.ts';
@@ -19,6 +20,7 @@ export interface TracingInit {
 export interface Tracing {
   spans: NodeSpans;
   runs: RunSpans;
+  startModelSpan: StartModelSpan;
   startRequest(request: HttpRequest, headers: Readonly<Record<string, unknown>>): RequestSpan;
   /** Ends the open spans and sends all that wait. Resolves after `flushWithinMs` at the latest, and never rejects. */
   stop(): Promise<void>;
@@ -55,6 +57,7 @@ export function startTracing({ variables, node, log }: TracingInit): Tracing | u
   return {
     spans,
     runs: new RunSpans(tracer, sampler, idGenerator),
+    startModelSpan: modelSpansOf(tracer),
     startRequest: (request, requestHeaders) => startRequestSpan(tracer, request, requestHeaders),
     async stop() {
       spans.interruptAll();

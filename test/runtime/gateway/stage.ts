@@ -31,6 +31,7 @@ export class Step {
   readonly answers = new Map<string, { answer: Value; usage: Usage }>();
   isWanted = true;
   abandoned = 0;
+  traceparent: string | undefined;
   /** While it is set, an answer becomes durable only when the test calls what is added here. */
   writes: ((isKept: boolean) => void)[] | undefined;
 
@@ -40,7 +41,7 @@ export class Step {
       flow: 'research',
       key: `r1:${request}`,
       kept: this.answers.get(request)?.answer,
-      traceparent: undefined,
+      traceparent: this.traceparent,
       isWanted: () => this.isWanted,
       abandon: () => void (this.abandoned += 1),
       keep: (answer, usage, done) => {

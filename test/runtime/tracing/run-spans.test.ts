@@ -8,9 +8,11 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import { expect, test } from 'vitest';
+import { modelSpansOf } from '../../../node/runtime/tracing/model-span.ts';
 import { ChosenIds, RunSpans } from '../../../node/runtime/tracing/run-spans.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { SmallCluster } from '../../flows/small-cluster.ts';
+import { openStage } from '../gateway/stage.ts';
 
 const request = { traceId: 'ab'.repeat(16), spanId: 'cd'.repeat(8) };
 const traceparent = `00-${request.traceId}-${request.spanId}-01`;
@@ -32,7 +34,7 @@ function traced(root: Sampler = new AlwaysOnSampler()) {
     const { run } = await cluster.settle(cluster.service.start(name, '"secret input"', { by: 'test', traceparent }));
     return { ...run, run: run.id };
   };
-  return { cluster, spans, tree, start };
+  return { cluster, spans, tree, start, startModelSpan: modelSpansOf(provider.getTracer('test')) };
 }
 
 test('a run, its steps and the run that it calls are in the trace of the request once, across a recovery', async () => {
@@ -99,4 +101,29 @@ test('a run that the sampler leaves out has no spans', async () => {
   expect(await cluster.end(await cluster.start('daily'))).toBe(1);
   await cluster.pass(100);
   expect(spans).toEqual([]);
+});
+
+test('each request to a provider has a span below its step, with tokens or a status, and a kept answer has none', async () => {
+  const { spans, tree, startModelSpan } = traced();
+  const { step, inStep, mock } = await openStage(
+    { fault: ({ number }) => (number === 1 ? { status: 429 } : undefined) },
+    { startModelSpan },
+  );
+  step.traceparent = traceparent;
+  const ask = () => inStep.chat.completions.create({ model: 'gpt-5', messages: [{ role: 'user', content: 'secret' }] });
+  await expect(ask()).rejects.toMatchObject({ status: 429 });
+  const { usage } = await ask();
+  await ask();
+  expect(tree()).toEqual(Array(2).fill(`${request.spanId} > chat gpt-5`));
+  expect(spans[0]?.attributes['error.type']).toBe('429');
+  expect(spans[1]?.attributes).toEqual({
+    'gen_ai.operation.name': 'chat',
+    'gen_ai.provider.name': 'openai',
+    'gen_ai.request.model': 'gpt-5',
+    'gen_ai.usage.input_tokens': usage?.prompt_tokens,
+    'gen_ai.usage.output_tokens': usage?.completion_tokens,
+    'server.address': '127.0.0.1',
+    'server.port': Number(new URL(mock.url).port),
+    'conclave.agent': 'writer-1',
+  });
 });
