@@ -5,6 +5,7 @@ import { type Step, StepTry } from './step-try.ts';
 import type { Surroundings } from './surroundings.ts';
 
 type OrderOf<T> = Extract<ToExecutor<string>, { type: T }>;
+type End = Outcome<string> & { cause?: string; isUnhandled?: true };
 export type StepWork = Pick<Step, 'work' | 'timeoutMs' | 'retries'>;
 
 interface Pending {
@@ -32,8 +33,8 @@ export class Replay {
   readonly #tries = new Map<string, StepTry>();
   /** The steps that have reported their end and wait for their outcome. */
   readonly #reported = new Set<string>();
-  /** The errors that operations have thrown, with their keys. */
-  readonly #causes = new WeakMap<object, string>();
+  /** The errors that operations have thrown, with their keys and the number of operations by then. */
+  readonly #causes = new WeakMap<object, { cause: string; opened: number }>();
   readonly #outcomes: OrderOf<'outcome'>[] = [];
   #taken = 0;
   #opened = 0;
@@ -152,18 +153,19 @@ export class Replay {
 
   #errorOf(key: string, { name, message }: Failure): Error {
     const error = Object.assign(new Error(message), { name });
-    this.#causes.set(error, key);
+    this.#causes.set(error, { cause: key, opened: this.#opened });
     return error;
   }
 
   #onThrown(thrown: unknown): void {
-    const cause = this.#causes.get(Object(thrown));
+    const { cause, opened } = this.#causes.get(Object(thrown)) ?? {};
     if (cause === undefined && !this.#isOver) this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
     const error = failureOf(thrown);
-    this.#onEnded({ error, ...(cause !== undefined && { cause }) }, `threw "${error.message}"`);
+    const why = cause !== undefined && { cause, ...(opened === this.#opened && { isUnhandled: true as const }) };
+    this.#onEnded({ error, ...why }, `threw "${error.message}"`);
   }
 
-  #onEnded(end: Outcome<string> & { cause?: string }, how: string): void {
+  #onEnded(end: End, how: string): void {
     const next = String(this.#opened + 1);
     if (this.#known.has(next)) this.#onMismatch(next, how);
     else this.#end(end);
@@ -177,7 +179,7 @@ export class Replay {
     this.#end({ error: { name: 'ReplayMismatch', message } });
   }
 
-  #end(end: Outcome<string> & { cause?: string }): void {
+  #end(end: End): void {
     if (this.#isOver) return;
     this.drop('The run has ended.');
     this.#there.send({ type: 'end', execution: this.begin.execution, ...end });

@@ -76,6 +76,47 @@ test("an operator's retry goes on behind the kept steps, in the run that failed 
   expect(done.sort()).toEqual(['quick', 'slow']);
 });
 
+test('a retry opens a failed step again although another branch went on while the failure was stored', async () => {
+  const cluster = new SmallCluster();
+  let isBroken = true;
+  const both = flow('both', (run) =>
+    Promise.all([
+      run.step('first', () => 1).then(() => run.step('second', () => 2)),
+      run.step('broken', async () => (isBroken ? Promise.reject(new Error('broken')) : 3), { retries: 0 }),
+    ]),
+  );
+  cluster.deploy('both', [both]);
+  const run = await cluster.start('both');
+  expect(await cluster.end(run)).toBe('broken');
+  expect((await cluster.detail(run)).steps.map(({ name }) => name)).toEqual(['first', 'broken', 'second']);
+  isBroken = false;
+  await retry(cluster, 'both', 'r');
+  expect(await cluster.end(run)).toEqual([2, 3]);
+});
+
+test('what a called run streams after the end of its caller reaches the readers after a retry', async () => {
+  const cluster = new SmallCluster();
+  const part = flow('part', (run) =>
+    run.stream('text', async function* () {
+      yield 'early';
+      await cluster.pause(100);
+      yield 'late';
+    }),
+  );
+  cluster.deploy('team', [flow('team', (run) => run.call(part, null)), part]);
+  const run = await cluster.start('team');
+  const texts = async () => (await cluster.events(run)).flatMap((event) => ('text' in event ? event.text : []));
+  await cluster.pass(50);
+  cluster.loses = (what) => what === 'message';
+  await cluster.settle(cluster.service.cancel(run, 'test'));
+  await cluster.pass(500);
+  cluster.loses = () => false;
+  await cluster.pass(5_000);
+  expect(await texts()).toEqual(['early']);
+  await retry(cluster, 'team', 'r');
+  expect([await cluster.end(run), await texts()]).toEqual(['earlylate', ['early', 'late']]);
+});
+
 /** Three runs at a time, each with five steps of 100 tokens. */
 function spenders(budget: FlowOptions['budget'] & object) {
   const cluster = new SmallCluster();

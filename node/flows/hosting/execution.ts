@@ -98,12 +98,9 @@ export class Execution {
     if (report.type === 'idle') return;
     if (report.type === 'open') return this.#onOpen(report);
     if (report.type === 'end') {
-      const { error, value = '', cause } = report;
-      return endRun(
-        journal,
-        run,
-        error ? { status: 'failed', error, ...(cause && { cause }) } : { status: 'succeeded', value },
-      );
+      const { error, value = '', cause, isUnhandled } = report;
+      const why = cause && { cause, ...(isUnhandled && { isUnhandled }) };
+      return endRun(journal, run, error ? { status: 'failed', error, ...why } : { status: 'succeeded', value });
     }
     const { step } = this.tries.get(report.key) ?? {};
     if (step === undefined) return;

@@ -112,7 +112,8 @@ export function addPiece(journal: Journal, run: Run, step: Operation, text: stri
 }
 
 export function addStreamEvent(journal: Journal, run: Run, event: StreamEvent): void {
-  if (run.end !== undefined || endIfTooLarge(journal, run)) return;
+  // After a retry the readers need what a called run has streamed before it learned of the failure.
+  if (run.end?.status === 'succeeded' || endIfTooLarge(journal, run)) return;
   journal.write(run, { t: 'streamed', event });
   tellParent(journal, run, { kind: 'stream', event });
 }
@@ -216,9 +217,11 @@ export const cancelRun = (journal: Journal, run: Run, message: string): void =>
  * function has done something about that failure: a replay has to take the same way.
  */
 export function retryRun(journal: Journal, run: Run): void {
-  const { cause = '', error } = run.end ?? {};
+  const { cause = '', isUnhandled, error } = run.end ?? {};
   const failed = run.operations.get(cause);
-  const isLast = failed?.closed?.error !== undefined && failed.closed.operations === run.operations.size;
+  // Only the executor knows whether a later operation came from another branch, before the function got the failure.
+  const isLast =
+    failed?.closed?.error !== undefined && (isUnhandled || failed.closed.operations === run.operations.size);
   // A call that found no flow has no run to retry, so only a new run of the caller can make it.
   const isReopened = isLast && (failed.kind !== 'call' || failed.child !== undefined);
   if (error?.name === budgetExceeded && failed === undefined) journal.write(run, { t: 'raised' });

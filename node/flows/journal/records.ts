@@ -27,7 +27,8 @@ export interface Child extends RunAddress {
   created: number;
 }
 
-export type RunEnd = { status: EndStatus; cause?: string } & Outcome<Value>;
+/** `cause` and `isUnhandled` are those of the executor's `end`. */
+export type RunEnd = { status: EndStatus; cause?: string; isUnhandled?: true } & Outcome<Value>;
 
 /** What a run tells the run that called it, or one that it called. */
 export type Note =

@@ -50,6 +50,8 @@ export class Run {
   /** The closed operations of the function, in the order in which a replay has to learn of them. */
   outcomes: Operation[] = [];
   readonly events: RunEvent[];
+  /** The events of called runs that came after the end. Readers get them after a retry. */
+  lateEvents: RunEvent[] | undefined;
   readonly links = new Map<string, Link>();
   /** Events that were sent to the run, by id; `undefined` once an operation has taken one. */
   signals: Map<string, { name: string; value: Value } | undefined> | undefined;
@@ -148,7 +150,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     step.hasPieces = true;
     run.events.push({ type: 'piece', ...streamOf(run, step), text });
   },
-  streamed: (run, { event }) => void run.events.push(event),
+  streamed: (run, { event }) => void (run.end === undefined ? run.events : (run.lateEvents ??= [])).push(event),
   threw(run, { key, error, dueMs, counts }) {
     const step = run.operation(key);
     step.lastFailure = error;
@@ -205,6 +207,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.crashes = 0;
     run.retries += 1;
     run.events.push({ type: 'retried', atMs });
+    for (const event of run.lateEvents?.splice(0) ?? []) run.events.push(event);
     if (reopened !== undefined) {
       const operation = run.operation(reopened);
       run.outcomes = run.outcomes.filter((other) => other !== operation);

@@ -72,8 +72,11 @@ export type FromExecutor<V> =
   | { type: 'threw'; execution: number; key: string; error: Failure; again?: { afterMs: number; counts: boolean } }
   /** No step works, and the function waits for its operations. `seen`: the number of `outcome` and `go` so far. */
   | { type: 'idle'; execution: number; seen: number }
-  /** The function has ended. `cause`: the key of the operation whose failure it threw. */
-  | ({ type: 'end'; execution: number; cause?: string } & Outcome<V>);
+  /**
+   * The function has ended. `cause`: the key of the operation whose failure it threw. `isUnhandled`: it has asked for no
+   * operation since it got that failure.
+   */
+  | ({ type: 'end'; execution: number; cause?: string; isUnhandled?: true } & Outcome<V>);
 
 /**
  * An executor adds this header to the requests that a step sends to the model gateway. Its value is

@@ -69,8 +69,13 @@ export function readReport(line: string): FromExecutor<string> | undefined {
   const execution = count(given.execution, 'execution');
   if (type === 'idle') return { type, execution, seen: count(given.seen, 'count') };
   if (type === 'end' && given.error === undefined) return { type, execution, value: text(given.value, 'value') };
-  if (type === 'end')
-    return { type, execution, error: failureOf(given.error), ...(cause !== undefined && { cause: keyOf(cause) }) };
+  if (type === 'end') {
+    const why = cause !== undefined && {
+      cause: keyOf(cause),
+      ...(given.isUnhandled === true && { isUnhandled: true as const }),
+    };
+    return { type, execution, error: failureOf(given.error), ...why };
+  }
   const key = keyOf(given.key);
   if (type === 'open') return { type, execution, key, operation: operationOf(given.operation) };
   if (type === 'done') return { type, execution, key, value: text(given.value, 'value') };
