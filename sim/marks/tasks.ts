@@ -23,7 +23,7 @@ const isBehind = ({ agent, epoch, task }: RunTask, { node, world }: Scene): bool
 /** The id in the payload of a desk agent's task tells how it was addressed. Empty for a retry by an operator. */
 function idIn(payload: Uint8Array): string {
   if (payload.byteLength === 0) return '';
-  const { id } = JSON.parse(fromBytes(payload)) as Partial<DeskTask>;
+  const { id } = (JSON.parse(fromBytes(payload)) ?? {}) as Partial<DeskTask>;
   return typeof id === 'string' ? id : '';
 }
 

@@ -1,0 +1,159 @@
+import type { Mutant } from '../mutant.ts';
+
+const area = 'flows';
+const [journal, hosting] = ['node/flows/journal', 'node/flows/hosting'];
+
+/** Defects of the journal and of the executor. The swarm of flows runs them. */
+export const flows: readonly Mutant[] = [
+  {
+    name: 'replay-does-a-kept-step',
+    area,
+    what: 'A replay begins every step at once, and takes the kept outcome only afterwards.',
+    file: 'sdk/flow/replay.ts',
+    edits: [
+      { from: 'known === undefined && !isBudgeted', to: '(known === undefined || known.isClosed) && !isBudgeted' },
+    ],
+  },
+  {
+    name: 'outcome-before-it-is-durable',
+    area,
+    what: 'A function goes on when its host has the outcome of a step, before the other holders do.',
+    file: `${hosting}/execution.ts`,
+    edits: [
+      {
+        from: 'this.#parts.flushes.whenDurable(() => this.#isDropped || this.executor.send(order));',
+        to: 'this.#parts.flushes.request();\n    this.executor.send(order);',
+      },
+    ],
+  },
+  {
+    name: 'new-try-forgets-model-answers',
+    area,
+    what: 'Each try of a step begins without the answers that earlier tries have paid for.',
+    file: `${journal}/run.ts`,
+    edits: [{ from: 'step.tries += 1;', to: 'step.tries += 1;\n    step.answers = undefined;' }],
+  },
+  {
+    name: 'retry-starts-a-called-run-anew',
+    area,
+    what: "An operator's retry of the caller replaces the run that was called by a new one.",
+    file: `${journal}/links.ts`,
+    edits: [
+      {
+        from: "journal.write(run, { t: 'round', round: note.round });",
+        to: `if (run.end?.error) {
+        const anew = journal.startRun({ ...run.start, atMs: journal.nowMs() });
+        return journal.write(anew, { t: 'round', round: note.round });
+      }
+      journal.write(run, { t: 'round', round: note.round });`,
+      },
+    ],
+  },
+  {
+    name: 'answer-of-a-call-comes-twice',
+    area,
+    what: 'A retry that finds the called run finished gets its answer again, and the caller takes it as a new one.',
+    file: `${journal}/links.ts`,
+    edits: [
+      {
+        from: '  const news = notes.slice(heard - first);\n',
+        to: `  const news = notes.slice(heard - first);
+  if (run.end?.value !== undefined && news.some(({ kind }) => kind === 'retry'))
+    tellParent(journal, run, { kind: 'end', round: run.round, value: run.end.value });\n`,
+      },
+      {
+        from: 'closeOperation(journal, run, call, { value: end.value });',
+        to: "journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: link, value: end.value });",
+      },
+    ],
+  },
+  {
+    name: 'old-failure-counts-after-a-retry',
+    area,
+    what: 'A called run was cancelled with its caller, and the note about that fails the caller after its retry.',
+    file: `${journal}/links.ts`,
+    edits: [{ from: ' && end.round >= call.round', to: '' }],
+  },
+  {
+    name: 'second-approval-is-confirmed',
+    area,
+    what: 'A person who answers an approval that has its answer is told that the answer counts.',
+    file: `${journal}/commands.ts`,
+    edits: [{ from: 'if (operation.closed !== undefined) {', to: 'if (operation.closed?.error !== undefined) {' }],
+  },
+  {
+    name: 'restore-leaves-out-pieces',
+    area,
+    what: 'A new host skips the pieces of streams to save memory, so the later events of a run change their positions.',
+    file: `${journal}/journal.ts`,
+    edits: [
+      {
+        from: 'else this.#apply(run, record, bytes);',
+        to: "else if (record.t !== 'piece') this.#apply(run, record, bytes);",
+      },
+    ],
+  },
+  {
+    name: 'new-try-of-a-stream-is-not-announced',
+    area,
+    what: 'The readers of a caller are not told that a stream of the called run begins again.',
+    file: `${journal}/lifecycle.ts`,
+    edits: [{ from: 'const isRestart = step.hasPieces === true;', to: 'const isRestart = false;' }],
+  },
+  {
+    name: 'late-pieces-are-dropped',
+    area,
+    what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
+    file: `${journal}/lifecycle.ts`,
+    edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
+  },
+  {
+    name: 'budget-ignores-steps-under-way',
+    area,
+    what: 'A budget is compared with what was spent so far, so steps that begin together all pass it.',
+    file: `${journal}/budget.ts`,
+    edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
+  },
+  {
+    name: 'calls-escape-the-budget',
+    area,
+    what: 'The steps of a called run need no permit from the budget of its caller.',
+    file: `${journal}/lifecycle.ts`,
+    edits: [{ from: 'isBudgeted: run.isBudgeted }', to: 'isBudgeted: false }' }],
+  },
+  {
+    name: 'every-agent-fires-the-schedule',
+    area,
+    what: 'Each agent of a type starts a run at the times of the schedule.',
+    file: `${journal}/schedules.ts`,
+    edits: [{ from: '!this.#host.isOldest() || ', to: '' }],
+  },
+  {
+    name: 'waiting-run-stays-in-its-executor',
+    area,
+    what: 'A run that was suspended is queued again at once, so it keeps an executor alive for days.',
+    file: `${hosting}/executions.ts`,
+    edits: [
+      {
+        from: "    this.#init.journal.write(execution.run, { t: 'suspended' });",
+        to: '    this.review(execution.run);',
+      },
+    ],
+  },
+  {
+    name: 'restore-loses-sleeps',
+    area,
+    what: 'A new host does not plan the times of the operations that it restores, so their runs never wake.',
+    file: `${journal}/journal.ts`,
+    edits: [
+      { from: 'if (dueMs !== undefined) this.#push', to: 'if (dueMs !== undefined && !this.#restoring) this.#push' },
+    ],
+  },
+  {
+    name: 'other-branch-handles-a-failure',
+    area,
+    what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
+    file: `${journal}/lifecycle.ts`,
+    edits: [{ from: '(isUnhandled || failed.closed', to: '(failed.closed' }],
+  },
+];
