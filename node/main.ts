@@ -480,7 +480,13 @@ function createGateway({ siteLinks }: Environment, parts: Parts, host: () => Liv
   });
 }
 
-function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
+function createFlows(
+  { dataDirectory, interpreters }: Environment,
+  parts: Parts,
+  host: () => LiveHost,
+  log: Logger,
+  report: ReportEvent,
+) {
   return new FlowsOnDemand({
     load: () => import(new URL('./flows.mjs', import.meta.url).href),
     executorProgram: fileURLToPath(new URL('./executor.mjs', import.meta.url)),
@@ -492,6 +498,7 @@ function createFlows({ dataDirectory, interpreters }: Environment, parts: Parts,
     variablesVersion: gateway.variablesVersion,
     blobs,
     host,
+    report,
     warn: (text) => log.warn(text),
   });
 }
@@ -593,6 +600,7 @@ function openServer(
       ...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
       ...(webhookSender?.metrics() ?? []),
       ...registrantCalls.metrics(),
+      ...flows.metrics(),
     ],
     leader: () => host.node?.leader(),
     self: transport.self,
@@ -658,7 +666,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   links = createLinks(environment, () => host, log);
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
   gateway = createGateway(environment, parts, () => host, log);
-  flows = createFlows(environment, parts, () => host, log);
+  flows = createFlows(environment, parts, () => host, log, reportEvent);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);

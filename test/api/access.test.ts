@@ -74,6 +74,7 @@ const read = [
   'GET /api/v1/runs',
   'GET /api/v1/flows/:flow/runs/:run',
   'GET /api/v1/flows/:flow/runs/:run/events',
+  'GET /api/v1/flows/:flow/runs/:run/chart',
   'GET /api/v1/approvals',
   'GET /groups',
   'GET /groups/:group',

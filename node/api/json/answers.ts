@@ -245,6 +245,7 @@ export const AgentAnswer = Type.Object(
       'the last move that failed',
     ),
     partition: Type.Enum(['fenced', 'autonomous']),
+    runtime: Type.Optional(text('only of an agent that keeps runs (`flows`) or large values (`blobs`)')),
     branches: list(BranchAnswer, 'what the agent did on sides without a majority'),
     version: number("version of its type's code"),
     crash_loop: orNull(

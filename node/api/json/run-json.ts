@@ -105,7 +105,7 @@ export const runJson = (run: RunSummary): RunAnswer => ({
   error: failureJson(run.error),
 });
 
-const StepAnswer = Type.Object(
+export const StepAnswer = Type.Object(
   {
     key: text(),
     kind: Kind,
@@ -123,7 +123,7 @@ const StepAnswer = Type.Object(
 );
 export type StepAnswer = Static<typeof StepAnswer>;
 
-const stepJson = (step: OperationView): StepAnswer => ({
+export const stepJson = (step: OperationView): StepAnswer => ({
   key: step.key,
   kind: step.kind,
   name: step.name,

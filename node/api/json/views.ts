@@ -294,6 +294,7 @@ export function agentJson(agent: AgentView): Static<typeof AgentAnswer> {
     migration: agent.migration === undefined ? null : migrationJson(agent.migration),
     migration_end: agent.migrationEnd ?? null,
     partition: agent.partition ?? 'fenced',
+    ...(agent.runtime && { runtime: agent.runtime }),
     branches: (agent.branches ?? []).map(branchJson),
     version: agent.version ?? 1,
     crash_loop: agent.crashLoop === undefined ? null : crashLoopJson(agent.crashLoop),

@@ -15,6 +15,7 @@ import {
 import { agentJson, lossJson, stateText, waitsJson } from '../json/views.ts';
 import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
+import { readState } from './flows/journal-state.ts';
 import { cutToPage, next, pageIn } from './page.ts';
 import { type Api, agentOf, base, consistencyIn, namedBy, perform, type Route, read, siteErrors } from './route.ts';
 
@@ -122,11 +123,12 @@ export const agentRoutes: readonly Route[] = [
     method: 'GET',
     url: `${base}/agents/:agent/state`,
     summary: "Returns an agent's state",
+    description:
+      'Of an agent of flows, the answer has the numbers of its runs and open approvals in place of its journal.',
     answer: StateAnswer,
     errors: ['agentUnknown', 'agentNotReady', 'stateTooLargeToTell', ...siteErrors],
     params: AgentParams,
-    handle: async (api, request) =>
-      stateText(await perform(api, { type: 'state', agent: agentOf(request), ttlMs: stateTtlMs })),
+    handle: async (api, request) => stateText(await readState(api, agentOf(request), stateTtlMs)),
   },
   {
     method: 'POST',

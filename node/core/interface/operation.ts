@@ -19,6 +19,7 @@ import type { DrainView } from '../model/drain.ts';
 import type { ErrorBody } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
+import type { NodeCode } from '../model/flows/node-code.ts';
 import type { GroupCondition, GroupSpec, GroupView } from '../model/group.ts';
 import type { HealthView } from '../model/health-score.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../model/holder-views.ts';
@@ -322,6 +323,8 @@ export interface AgentView {
   /** End of the last migration that did not bring the agent to its target. */
   migrationEnd: MigrationEnd | undefined;
   partition?: Partition;
+  /** Set if the agent's code is part of the node's program. */
+  runtime?: NodeCode;
   /** Branches in partitions without a majority, and how they were reconciled. */
   branches?: readonly BranchEntry[];
   crashLoop?: CrashLoop | undefined;

@@ -193,6 +193,7 @@ export const eventCodes = {
   rolloutTurned: cluster('warn', 'the new version failed, and the agents return to the one before: see the reason'),
   rolloutEnded: cluster('info', 'all agents of the type have their version'),
   // Runs of flows.
+  approvalAsked: reported('info', 'a run waits for a person: see `conclave approvals`'),
   approvalGiven: cluster('info', 'a person approved what a run asked'),
   approvalRefused: cluster('info', 'a person rejected what a run asked'),
   runCancelled: cluster('info', 'an operator cancelled a run'),

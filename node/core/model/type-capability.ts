@@ -1,4 +1,5 @@
 import { type ContainerSpec, isSameContainer } from './container-spec.ts';
+import { nodeCodeOf } from './flows/node-code.ts';
 import { limits } from './settings.ts';
 
 /**
@@ -70,7 +71,14 @@ export const isSameCode = (a: TypeRuntime & { source: string }, b: TypeRuntime &
   a.source === b.source && isSameContainer(a.container, b.container);
 
 /** Describes a runtime for people. */
-export function runtimeName({ interpreter, container, remote }: TypeRuntime): string {
+export function runtimeName({
+  interpreter,
+  container,
+  remote,
+  source = '',
+}: TypeRuntime & { source?: string }): string {
   if (remote) return 'the runtime remote';
-  return container === undefined ? (interpreter ?? 'worker threads') : `containers of ${container.image}`;
+  return container === undefined
+    ? (interpreter ?? nodeCodeOf(source) ?? 'worker threads')
+    : `containers of ${container.image}`;
 }

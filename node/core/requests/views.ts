@@ -28,6 +28,7 @@ import { programOf } from '../membership/member-program.ts';
 import type { VoterChanges } from '../membership/voter-changes.ts';
 import type { DrainView } from '../model/drain.ts';
 import { refusal } from '../model/errors.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { Migration, MigrationView } from '../model/migration.ts';
 import type { PlanAsked } from '../model/plan.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
@@ -365,6 +366,7 @@ function agentView(
 ): Omit<AgentView, 'failures' | 'size' | 'stuck'> {
   const { placement } = agent;
   const host = agent.gaveWay === undefined ? placement?.host : undefined;
+  const runtime = nodeCodeOf(state.types.get(agent.type)?.source ?? '');
   return {
     id: agent.id,
     type: agent.type,
@@ -389,6 +391,7 @@ function agentView(
     loss: agent.loss,
     priority: priorityOf(agent),
     preempts: agent.preempts === true,
+    ...(runtime && { runtime }),
     ...(agent.remote && { remote: remoteView(state, agent) }),
   };
 }

@@ -7,6 +7,7 @@ import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';
 import { errors } from '../model/errors.ts';
 import { isEventCode, isReported } from '../model/event-codes.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { remoteNeeds } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
@@ -405,6 +406,8 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   const isCode = hasCode(command);
   const notRemote = (isCode ? command : known)?.remote && whyNotRemote(command);
   if (notRemote !== undefined) return refuse(notRemote);
+  if (command.partition === 'autonomous' && nodeCodeOf((isCode ? command : known)?.source ?? '') === 'flows')
+    return refuse('agents of flows cannot be autonomous: a branch would do the steps of their runs a second time');
   if (!isCode && known === undefined) return { ok: false, error: errors.typeUnknown({ type }) };
   const isFull = known === undefined && state.types.size >= limits.typesMax;
   const unused = isFull ? oldestUnused(state) : undefined;

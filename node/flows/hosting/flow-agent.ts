@@ -15,7 +15,7 @@ import { Views } from '../journal/views.ts';
 import type { Manifest } from '../model/manifest.ts';
 import type { ModelCall } from '../model/model-call.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
-import type { Command, CommandResult, Query } from '../model/requests.ts';
+import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
 import { Callees } from './callees.ts';
 import { keyPrefixOf, type Try } from './execution.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
@@ -86,6 +86,7 @@ export class FlowAgent implements NodeAgent {
 
   start(): void {
     this.#journal.endRestore();
+    this.#journal.asked.length = 0;
     for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#toldEnds.add(end);
     for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
     this.#review();
@@ -117,6 +118,11 @@ export class FlowAgent implements NodeAgent {
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
     this.#followers.ask(JSON.parse(question) as Query, answer);
+  }
+
+  /** For metrics, which may show what is not durable yet. */
+  counts(): Answers['counts'] & { type: string } {
+    return { ...(this.#views.answer({ kind: 'counts' }) as Answers['counts']), type: this.#journal.type };
   }
 
   stop(): void {
@@ -199,6 +205,15 @@ export class FlowAgent implements NodeAgent {
       }
       this.#executions.beginQueued();
     } while (changed.size > 0);
+    for (const code of this.#journal.asked.splice(0)) this.#tellApproval(code);
+  }
+
+  #tellApproval(code: string): void {
+    const { asked } = this.#ports;
+    const run = this.#journal.approvals.get(code)?.run;
+    if (asked === undefined || run === undefined) return;
+    const approval = approvalIdOf(run.agent, code);
+    this.#flushes.whenDurable(() => asked({ approval, flow: run.start.flow, run: run.id }));
   }
 
   #tellEnd(run: Run): void {

@@ -41,6 +41,8 @@ export interface FlowPorts {
   variablesVersion?(): string;
   /** Adds a line to the agent's output. */
   print(line: string): void;
+  /** A run has asked a person, durably. The call is left out if the agent leaves the node at that moment. */
+  asked?: ((approval: { approval: string; flow: string; run: string }) => void) | undefined;
   /** A run has ended, durably. The call is left out if the agent leaves the node at that moment. */
   ended?: ((run: RunDetail) => void) | undefined;
   /** Undefined while tracing is off. */

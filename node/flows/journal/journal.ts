@@ -34,6 +34,8 @@ export class Journal {
   readonly runs = new Map<string, Run>();
   /** By code; answered ones stay as long as their run. */
   readonly approvals = new Map<string, { run: Run; operation: Operation }>();
+  /** The codes of the approvals that were asked since the host last took them. */
+  readonly asked: string[] = [];
   readonly cursors = new Map<string, CursorRecord & { serial: number; bytes: number }>();
   /** The links that have notes and no message under way. */
   readonly sendable = new Set<Link>();
@@ -138,7 +140,10 @@ export class Journal {
     switch (record.t) {
       case 'opened': {
         const operation = run.operation(record.key);
-        if (record.approval !== undefined) this.approvals.set(record.approval.code, { run, operation });
+        if (record.approval !== undefined) {
+          this.approvals.set(record.approval.code, { run, operation });
+          this.asked.push(record.approval.code);
+        }
         this.#countCall(operation, 1);
         return this.#plan(run, operation);
       }

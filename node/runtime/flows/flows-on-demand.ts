@@ -1,3 +1,4 @@
+import type { Metric } from '../../core/interface/metric.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
 import type { NodeAgent } from '../../flows/model/node-agent.ts';
 import type { StartedInstance } from '../runner/ports.ts';
@@ -22,6 +23,10 @@ export class FlowsOnDemand {
   }
 
   readonly beginModelCall: BeginModelCall = (...request) => this.#flows?.beginModelCall(...request);
+
+  metrics(): Metric[] {
+    return this.#flows?.metrics() ?? [];
+  }
 
   /** To be called each second. */
   follow(): void {

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import type { Node } from '../../core/node.ts';
 import { fromBytes } from '../../core/primitives/text.ts';
@@ -15,6 +16,7 @@ import { ModuleFiles } from '../runner/module-files.ts';
 import type { StartedInstance } from '../runner/ports.ts';
 import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-processes.ts';
 import { ProcessExecutor } from './process-executor.ts';
+import { runMetrics } from './run-metrics.ts';
 
 export interface NodeFlowsInit extends ExecutorProcessesInit {
   host(): {
@@ -27,6 +29,8 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
   variablesVersion?(type: string): string;
   ended?: FlowPorts['ended'];
   tracer?: FlowPorts['tracer'];
+  /** Events that repeat reach the log counted, and ever more rarely. */
+  report(kind: 'approvalAsked', text: string, details: Record<string, unknown>): void;
 }
 
 /** The context of an agent's own flushes, each of which would otherwise begin a trace that says nothing about a run. */
@@ -90,6 +94,10 @@ export class NodeFlows {
     this.#processes.keepSpare(codes.some(({ runtime }) => runtime === 'node'));
   }
 
+  metrics(): Metric[] {
+    return runMetrics([...this.#agents.values()].map((agent) => agent.counts()));
+  }
+
   #types(): FlowType[] {
     return this.#directory.read(this.#init.host().node?.nodeCodeTypes('flows') ?? []);
   }
@@ -121,6 +129,12 @@ export class NodeFlows {
       print,
       ended,
       tracer,
+      asked: (about) =>
+        this.#init.report('approvalAsked', `the run ${about.run} of ${about.flow} waits for ${about.approval}`, {
+          agent,
+          type,
+          ...about,
+        }),
     };
   }
 }

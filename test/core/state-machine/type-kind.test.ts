@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { nodeCodeSource } from '../../../node/core/model/flows/node-code.ts';
 import { logVersionFor } from '../../../node/core/model/settings.ts';
+import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
+import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
 import { Log } from './rollout-log.ts';
 
 const flows = (version: number): string => nodeCodeSource('flows', { version });
@@ -25,4 +27,22 @@ test('a type keeps its kind in a deployment, a group and a rollout', () => {
     expect(result).toMatchObject({ ok: false, error: { message: expect.stringContaining('use another type for') } });
   }
   expect(upgrade('f', flows(2)).ok).toBe(true);
+});
+
+test('agents of flows are never autonomous, and move to no site', () => {
+  const log = new Log();
+  log.apply({ kind: 'logVersionRaise', version: logVersionFor.flows });
+  const group = {
+    kind: 'groupSet',
+    versioned: true,
+    group: 'f',
+    agentType: 'f',
+    replicas: 1,
+    source: flows(1),
+  } as const;
+  expect(log.apply({ ...group, ...spec, partition: 'autonomous' })).toMatchObject({
+    error: { message: expect.stringContaining('agents of flows cannot be autonomous') },
+  });
+  expect(log.apply({ ...group, ...spec }).ok).toBe(true);
+  expect(whyImmovable(log.state, { id: 'f-1', type: 'f' } as AgentRecord)).toContain('it keeps runs of flows');
 });

@@ -4,6 +4,8 @@ import { errors } from '../../../core/model/errors.ts';
 import { isTraceContext } from '../../../core/model/trace-context.ts';
 import type { RunFilter } from '../../../flows/model/requests.ts';
 import { type RunStatus, runStatuses } from '../../../flows/model/views.ts';
+import { withCalledRuns } from '../../../flows/service/called-runs.ts';
+import { RunChartAnswer, runChartJson } from '../../json/run-chart-json.ts';
 import {
   FlowsAnswer,
   flowsJson,
@@ -134,6 +136,20 @@ export const runRoutes: readonly Route[] = [
         valueText(api, request, run.result),
       ]);
       return withRaw(runDetailJson(run), 'input', `${input},"result":${result}`);
+    },
+  },
+  {
+    method: 'GET',
+    url: `${url}/:run/chart`,
+    summary: 'Returns the steps of a run and of those that it called, laid out on a time axis',
+    description: 'The chart has the latest 300 operations of the run, and the latest 50 each of up to 32 called runs.',
+    answer: RunChartAnswer,
+    errors: runErrors,
+    isForFlowScope: true,
+    params: RunParams,
+    async handle(api, request) {
+      const run = await api.flows.detail(await runIn(api, request));
+      return runChartJson(await withCalledRuns(api.flows, run), Date.now());
     },
   },
   {

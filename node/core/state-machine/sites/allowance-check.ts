@@ -1,5 +1,6 @@
 import type { Constraints } from '../../../../strategies/need.ts';
 import type { AgentSpec, CodeSpec } from '../../model/agent-spec.ts';
+import { nodeCodeOf } from '../../model/flows/node-code.ts';
 import { agentPriorityDefault } from '../../model/settings.ts';
 import { type Allowance, runtimeKind } from '../../model/sites/allowance.ts';
 import type { Home } from '../../model/sites/home.ts';
@@ -81,6 +82,7 @@ export function whyNotType({ home }: ClusterState, { allow }: Home, type: string
 export function whyNotCode(state: ClusterState, { allow }: Home, type: string, code: CodeSpec): string | undefined {
   const { home, types, agents, groups } = state;
   if (!allow.code) return notAllowed('code from home', '--code');
+  if (nodeCodeOf(code.source ?? '') !== undefined) return 'a site takes no flows from home; its owner can deploy them';
   const known = types.get(type);
   if (known === undefined || isSameCode(known, { source: code.source ?? '', ...runtimeOf(code) })) return undefined;
   return isOnlyOfHome({ home, agents, groups }, type) ? undefined : typeOfOwner(type);

@@ -1,5 +1,6 @@
 import { isInbox } from '../../hub/inbox-name.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
+import { nodeCodeOf } from '../../model/flows/node-code.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 export const ofGroup = (group: string): string =>
@@ -10,6 +11,8 @@ export function whyImmovable({ types }: ClusterState, agent: AgentRecord): strin
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
   if (isInbox(id)) return "it is a container's inbox";
   if (isOfBlobs(id)) return "it keeps this cluster's blobs";
+  if (nodeCodeOf(types.get(agent.type)?.source ?? '') === 'flows')
+    return 'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side';
   if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
   if (group !== undefined) return ofGroup(group.name);
   if (partition === 'autonomous')
