@@ -18,6 +18,7 @@ import { registerRestore } from './commands/backup/restore.ts';
 import { down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
+import { registerFlowCommands } from './commands/flows/flows.ts';
 import { registerProvider } from './commands/gateway/provider.ts';
 import { registerSecret } from './commands/gateway/secret.ts';
 import { registerUsage } from './commands/gateway/usage.ts';
@@ -111,6 +112,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
+  Flows: ['flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
   Models: ['secret', 'provider', 'usage'],
   'Keys and values': ['kv'],
   Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
@@ -163,6 +165,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerTop(program, session);
   registerVerify(program, session);
   registerAgentCommands(program, session);
+  registerFlowCommands(program, session);
   registerApply(program, session);
   registerGroupCommands(program, session);
   registerContainers(program, session);

@@ -236,6 +236,7 @@ export class Client {
     headers: () => Record<string, string>,
     use: (answer: IncomingMessage) => Promise<void>,
     signal: AbortSignal,
+    root: typeof base | typeof apiBase = base,
   ): Promise<void> {
     let lostMs = performance.now();
     while (!signal.aborted) {
@@ -243,7 +244,7 @@ export class Client {
       let failure: Error = new Error('the stream ended');
       try {
         await this.#whileAlive(admin, signal, async (alive) => {
-          const answer = await openRequest(`${admin}${base}${path}`, {
+          const answer = await openRequest(`${admin}${root}${path}`, {
             headers: { ...(await this.#headers()), ...headers() },
             signal: alive,
           });

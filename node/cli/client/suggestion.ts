@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import type { ApprovalsAnswer, FlowsAnswer, RunsAnswer } from '../../api/json/run-json.ts';
 import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { similarName } from '../output/similar-name.ts';
@@ -33,6 +34,11 @@ const findNames: Readonly<Record<string, (client: Client, details: Details) => P
   nodeUnknown: (client) => namesIn(client, 'nodes', 'name'),
   groupUnknown: (client) => namesIn(client, 'groups', 'group'),
   typeUnknown: typeNames,
+  flowUnknown: async (client) =>
+    (await client.api<FlowsAnswer>('GET', '/flows')).flows.flatMap(({ name, type }) => [name, type]),
+  runUnknown: async (client) => (await client.api<RunsAnswer>('GET', '/runs')).runs.map(({ id }) => id),
+  approvalUnknown: async (client) =>
+    (await client.api<ApprovalsAnswer>('GET', '/approvals?values=false')).approvals.map(({ id }) => id),
   strategyUnknown: async (_, { known }) => known as string[],
 };
 

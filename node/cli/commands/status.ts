@@ -143,6 +143,7 @@ export function migrationText(agent: string, migration: NonNullable<AgentJson['m
 /** Describes one agent, and says for every node why it was or was not chosen. */
 export function agentText(agent: FullAgent): string {
   const lines = [agentsTable([agent]), ...siteAgentLines(agent)];
+  if (agent.runtime === 'flows') lines.push('runtime flows: it keeps runs, which "conclave runs" lists');
   if (agent.migration !== null) {
     const { since_ms: sinceMs, reason } = agent.migration;
     lines.push(`${migrationText(agent.id, agent.migration)}; since ${new Date(sinceMs).toISOString()}, ${reason}`);

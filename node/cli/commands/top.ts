@@ -9,6 +9,7 @@ import { helpText, reportOf, rowsOf } from '../top/frame.ts';
 import { showLive } from '../top/live.ts';
 import { Monitor } from '../top/monitor.ts';
 import { paneNames, titlesOf } from '../top/panes.ts';
+import { flowRowsOf } from '../top/runs-frame.ts';
 import { firstView, needsAllAgents } from '../top/view.ts';
 
 interface TopOptions {
@@ -17,6 +18,7 @@ interface TopOptions {
   sort?: string;
   reverse?: boolean;
   filter?: string;
+  runs?: boolean;
 }
 
 const examples = `
@@ -45,12 +47,13 @@ function lostAtStart(error: unknown): never {
 export function registerTop(program: Command, session: Session): void {
   program
     .command('top')
-    .description('show nodes, agents, tasks a second, latency and events, live')
+    .description('show nodes, agents, tasks a second, latency, events and runs, live')
     .option('--once', 'print one reading and end; the default with --json and without a terminal')
     .option('--interval <seconds>', 'time between readings; longer for large clusters', whole(1, 3_600), 1)
     .option('--sort <column>', 'title of the column to sort by, such as cpu', column)
     .option('--reverse', 'reverse the order')
     .option('--filter <words>', 'only rows with all of these words')
+    .option('--runs', 'begin with the runs of flows')
     .addHelpText('after', examples)
     .action((options: TopOptions) =>
       session.withClient(async (client, { json }) => {
@@ -72,7 +75,10 @@ export function registerTop(program: Command, session: Session): void {
         await monitor.complete(intervalMs);
         const snapshot = monitor.snapshot();
         const width = (output.isTTY && output.columns) || Number.POSITIVE_INFINITY;
-        const text = json ? printableJson({ ...snapshot, ...rowsOf(snapshot, view) }) : reportOf(snapshot, view, width);
+        const flows = snapshot.flows && { ...snapshot.flows, ...flowRowsOf(snapshot, view.filter) };
+        const text = json
+          ? printableJson({ ...snapshot, ...rowsOf(snapshot, view), flows })
+          : reportOf(snapshot, view, width);
         output.write(`${text}\n`);
       }),
     );

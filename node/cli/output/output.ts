@@ -23,7 +23,7 @@ export const colors = createColors(process.stdout.isTTY === true && !process.env
 const widthOf = (text: string): number => stripVTControlCharacters(text).length;
 
 /** Columns of the terminal. A file or pipe has no limit, and neither has a terminal that says 0. */
-const terminalWidth = (): number => (process.stdout.isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY;
+export const terminalWidth = (): number => (process.stdout.isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY;
 
 /**
  * Formats a table with a head and without lines between the rows. On a terminal that is too narrow for the table, each

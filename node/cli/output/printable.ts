@@ -8,8 +8,14 @@ const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 export const printable = (text: string): string => text.replaceAll(controls, ' ');
 
 /** Encodes a value as JSON that is safe in a terminal: `JSON.stringify` leaves the controls above U+001F as they are. */
-export const printableJson = (value: unknown): string =>
-  JSON.stringify(value).replaceAll(controls, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+export const printableJson = (value: unknown, indent?: number): string =>
+  JSON.stringify(value, null, indent).replaceAll(controls, (one) =>
+    one === '\n' ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+
+/** Like `printable`, for a text of several lines. */
+export const printableText = (text: string): string =>
+  text.replaceAll(controls, (one) => (one === '\n' || one === '\t' ? one : ' '));
 
 /** Colours, which this program's own texts have; or another ASCII control character than a line break or a tab. */
 // oxlint-disable-next-line no-control-regex -- Control characters are what it finds.

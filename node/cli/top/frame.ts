@@ -1,6 +1,7 @@
 import { colors } from '../output/output.ts';
 import { clipped, columnsOf } from '../output/terminal-text.ts';
 import { type Pane, type PaneName, paneNames, panes } from './panes.ts';
+import { flowListLines, runsFooter, runsLines } from './runs-frame.ts';
 import { agentTotal, type Snapshot } from './snapshot.ts';
 import { summaryLines } from './summary.ts';
 import { selected, tableLines } from './table.ts';
@@ -23,6 +24,8 @@ export const helpText = `Keys
   s, ←, →, r       sort by another column; reverse the order
   /, esc           show only rows with all of these words; show all again
   ↑, ↓, page up, page down, home, end   scroll
+  f                show the runs of flows, with the steps of the chosen one
+  y, x             there: approve or reject; enter confirms
   q, ctrl-c        quit
 
 Figures
@@ -74,9 +77,10 @@ function rowsShown(rows: Rows, focus: PaneName, lines: number): Map<PaneName, nu
   return shown;
 }
 
-function footerOf({ mode, filter }: View): string {
+function footerOf({ mode, filter, runs }: View): string {
   if (mode === 'help') return 'any key goes back  q quit';
   if (mode === 'filter') return `filter: ${filter}█  enter keeps it  esc clears it`;
+  if (runs !== undefined) return runsFooter(runs);
   return filter === '' ? keysText : keysText.replace('/ filter', '/ filter  esc all');
 }
 
@@ -91,7 +95,8 @@ export function frameOf(snapshot: Snapshot, view: View, size: Size): { lines: st
   const rows = rowsOf(snapshot, view);
   const shown = rowsShown(rows, view.focus, size.rows - lines.length - 1);
   if (view.mode === 'help') lines.push('', ...helpText.split('\n').map((line) => clipped(line, width)));
-  for (const [name, count] of view.mode === 'help' ? [] : shown) {
+  else if (view.runs) lines.push(...runsLines(snapshot, view.runs, view.filter, width, size.rows - lines.length - 1));
+  for (const [name, count] of view.mode === 'help' || view.runs ? [] : shown) {
     const all = rows[name];
     const from = Math.min(view.panes[name].offset, all.length - count);
     const heading = headingOf(name, snapshot, view, { from, to: from + count, of: all.length });
@@ -112,5 +117,7 @@ export function reportOf(snapshot: Snapshot, view: View, width: number): string 
     const heading = headingOf(name, snapshot, view, { from: 0, to: shown.length, of: rows[name].length });
     return ['', clipped(heading, width), ...tableOf(name, shown, view, width)];
   });
-  return [...summaryLines(snapshot, width), ...tables].join('\n');
+  const room = { width, rowsMax: Number.POSITIVE_INFINITY, cursor: -1 };
+  const runs = snapshot.flows ? ['', ...flowListLines(snapshot, view.filter, room)] : [];
+  return [...summaryLines(snapshot, width), ...(view.runs ? [] : tables), ...runs].join('\n');
 }

@@ -4,6 +4,8 @@ import type { Client } from '../client/client.ts';
 import { readServerEvents } from '../local-cluster/http-request.ts';
 import { shortId } from '../output/cluster-table.ts';
 import { CallRefused } from '../output/command-error.ts';
+import { type Picked, RunsReader } from './runs-reader.ts';
+import { type Decision, keyOf } from './runs-view.ts';
 import { readScrape, type Scrape } from './scrape.ts';
 import { type AgentJson, type EventRow, isUp, type NodeJson, type Snapshot } from './snapshot.ts';
 import { Source } from './source.ts';
@@ -17,6 +19,8 @@ const eventsMax = 1_000;
 const itemsPerInterval = 250;
 /** The same for metrics, for which a node looks at all nodes and agents but sends none. */
 const scrapedPerInterval = 1_000;
+/** Runs are read this much more rarely while only their summary is shown. */
+const runsIntervals = 3;
 const answerWithinMs = 5_000;
 
 /** Reads nodes, agents, metrics and events of a cluster, each at its own pace, so that none waits for another. */
@@ -25,6 +29,9 @@ export class Monitor {
   readonly #signal: AbortSignal;
   readonly #source: Source;
   readonly #meter = new TrafficMeter();
+  readonly #runs: RunsReader;
+  /** The row under the cursor, while the screen of runs is shown. */
+  #picked: Picked | undefined;
   #nodes: NodeJson[] = [];
   #agents: AgentJson[] = [];
   #hasAllAgents = false;
@@ -41,6 +48,7 @@ export class Monitor {
     this.#client = client;
     this.#signal = signal;
     this.#source = new Source(client, signal);
+    this.#runs = new RunsReader(this.#source);
   }
 
   /** Whether all agents are read, which a search or another order needs. */
@@ -48,10 +56,29 @@ export class Monitor {
     this.#wantsAllAgents = wants;
   }
 
+  /** Reads the chart of another row at once, and that of the same row with the next reading. */
+  pick(picked: Picked | undefined, onChange: () => void): void {
+    const isNew = picked !== undefined && keyOf(picked) !== (this.#picked && keyOf(this.#picked));
+    this.#picked = picked;
+    if (isNew) this.#runs.readPicked(picked).then(onChange, () => {});
+  }
+
+  /** Answers an approval, and says what became of that. */
+  decide({ approval, approved }: Decision): Promise<string> {
+    const addresses = new Set([this.#seen.source.address, ...this.#client.addresses]);
+    return this.#client
+      .at([...addresses])
+      .api('POST', `/approvals/${encodeURIComponent(approval.id)}`, { approved })
+      .then(
+        () => `${approved ? 'Approved' : 'Rejected'}: ${approval.run}: ${approval.question}`,
+        (error: Error) => error.message,
+      );
+  }
+
   /** Reads everything but the events once. Throws when the source fails or refuses. */
   async start(): Promise<void> {
     await this.#readNodes();
-    await Promise.all([this.#readAgents(), this.#readMetrics()]);
+    await Promise.all([this.#readAgents(), this.#readMetrics(), this.#runs.readLists()]);
   }
 
   /** Reads the stored events, and the metrics again after `intervalMs`, because a rate needs two readings. */
@@ -92,6 +119,15 @@ export class Monitor {
       repeat(
         () => this.#readMetrics(),
         () => (this.#meter.measured.length === 0 ? 1 : size() / scrapedPerInterval),
+      ),
+      // Each reading asks every agent of flows.
+      repeat(
+        () => this.#runs.readLists(),
+        () => (this.#picked === undefined ? runsIntervals : 1),
+      ),
+      repeat(
+        async () => this.#picked && this.#runs.readPicked(this.#picked),
+        () => 1,
       ),
       this.#followEvents(intervalMs, onChange),
     ]);
@@ -201,6 +237,7 @@ export class Monitor {
       })),
       agents_complete: this.#hasAllAgents,
       events: [...this.#events.values()],
+      flows: this.#runs.snapshot,
     };
   }
 }

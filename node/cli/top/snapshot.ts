@@ -1,3 +1,5 @@
+import type { RunChartAnswer } from '../../api/json/run-chart-json.ts';
+import type { ApprovalAnswer, RunAnswer } from '../../api/json/run-json.ts';
 import type { FullAgent, nodeJson, reportJson } from '../../api/json/views.ts';
 import type { Traffic } from './traffic.ts';
 
@@ -8,6 +10,21 @@ export type AgentJson = Omit<FullAgent, 'decision'>;
 /** Whether the agent's host is up, and how many of its holders are. Without a leader, its `status` shows neither. */
 export type AgentRow = AgentJson & { host_up: boolean; holders_up: number };
 export type EventRow = ReturnType<typeof reportJson>;
+
+/** Number of approvals that are read, and of unfinished and of newest runs. */
+export const runsListedMax = 100;
+
+export interface RunsSnapshot {
+  /** Without those that other runs called: the unfinished ones, then the newest. */
+  runs: RunAnswer[];
+  /** From the oldest, without their details. */
+  approvals: ApprovalAnswer[];
+  more_approvals: boolean;
+  silent_agents: readonly string[];
+  /** Of the row that had the cursor at the last reading. */
+  chart?: RunChartAnswer;
+  approval?: ApprovalAnswer | undefined;
+}
 
 /** All that `top` knows of the cluster; `--json` prints it, with the rows filtered and sorted. */
 export interface Snapshot {
@@ -30,6 +47,8 @@ export interface Snapshot {
   agents_complete: boolean;
   /** In order of arrival. */
   events: EventRow[];
+  /** Only in a cluster that has flows. */
+  flows?: RunsSnapshot | undefined;
 }
 
 export const isUp = ({ status }: NodeJson): boolean => status === 'active' || status === 'draining';

@@ -1,7 +1,7 @@
 import { colors } from '../output/output.ts';
 import { clipped } from '../output/terminal-text.ts';
 import { clockText, durationText, rateText } from './panes.ts';
-import { agentTotal, isUp, type Snapshot } from './snapshot.ts';
+import { agentTotal, isUp, type RunsSnapshot, runsListedMax, type Snapshot } from './snapshot.ts';
 
 /** Formats counts by state, such as `4 active, 1 inactive`. */
 function countsText(counts: Record<string, number>): string {
@@ -27,9 +27,16 @@ function trafficText({ traffic, nodes }: Snapshot): string {
   return `${rateText(answered)}/s ok, ${rateText(failed)}/s failed${latency}${part}`;
 }
 
+function runsText({ runs, approvals, more_approvals: more, silent_agents: silent }: RunsSnapshot): string {
+  const unfinished = runs.filter(({ ended_at: ended }) => ended === null).length;
+  const count = `${unfinished}${unfinished >= runsListedMax ? '+' : ''} unfinished`;
+  const missing = silent.length === 0 ? '' : `; no answer from ${silent.join(', ')}`;
+  return `Runs (f):  ${count}, ${approvals.length}${more ? '+' : ''} waiting for a person${missing}`;
+}
+
 /** Formats the lines above the panes. */
 export function summaryLines(snapshot: Snapshot, width: number): string[] {
-  const { nodes, agent_counts: agents, tasks, traffic } = snapshot;
+  const { nodes, agent_counts: agents, tasks, traffic, flows } = snapshot;
   const states: Record<string, number> = {};
   for (const { status } of nodes) states[status] = (states[status] ?? 0) + 1;
   const age = snapshot.leader === null ? ' (as last decided)' : '';
@@ -40,5 +47,6 @@ export function summaryLines(snapshot: Snapshot, width: number): string[] {
     line(`Nodes: ${countsText(states)}   Agents: ${countsText(agents)}${age}`, isWell),
     line(`Tasks in:  ${trafficText(snapshot)}`, !traffic?.failed_per_s),
     line(`Tasks run: ${rateText(tasks.run_per_s)}/s, ${tasks.waiting} waiting`, true),
+    ...(flows ? [line(runsText(flows), flows.approvals.length + flows.silent_agents.length === 0)] : []),
   ];
 }

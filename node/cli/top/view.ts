@@ -1,6 +1,7 @@
 import type { Key } from 'node:readline';
 import { printable } from '../output/printable.ts';
 import { type PaneName, paneNames, panes, titlesOf } from './panes.ts';
+import type { RunsView } from './runs-view.ts';
 
 const filterLengthMax = 200;
 
@@ -19,6 +20,8 @@ export interface View {
   /** Words that every row must have. */
   filter: string;
   mode: 'browse' | 'filter' | 'help';
+  /** Set while the screen of runs takes the place of the panes. */
+  runs?: RunsView | undefined;
 }
 
 /** The number of rows that a pane has and that it shows. */
@@ -28,7 +31,7 @@ export interface Extent {
 }
 
 /** Returns the first view. `sort` applies to each pane that has such a column, and the first of them gets the focus. */
-export function firstView({ sort = '', filter = '', reverse = false }): View {
+export function firstView({ sort = '', filter = '', reverse = false, runs = false }): View {
   const sorted = paneNames.filter((pane) => titlesOf(pane).includes(sort));
   const viewOf = (pane: PaneName): PaneView => ({
     sort: sorted.includes(pane) ? sort : panes[pane].sort,
@@ -36,7 +39,7 @@ export function firstView({ sort = '', filter = '', reverse = false }): View {
     offset: 0,
   });
   const views = { nodes: viewOf('nodes'), agents: viewOf('agents'), events: viewOf('events') };
-  return { focus: sorted[0] ?? 'nodes', panes: views, filter, mode: 'browse' };
+  return { focus: sorted[0] ?? 'nodes', panes: views, filter, mode: 'browse', runs: runs ? {} : undefined };
 }
 
 /** Whether the view needs more than the first agents: to look through them, to search them or to sort them. */
@@ -76,10 +79,11 @@ export function afterKey(view: View, key: Key, { rows, shown }: Extent): View | 
     changed({ offset: Math.max(0, Math.min(offsetMax, Math.min(pane.offset, offsetMax) + by)) });
   const sorted = (step: number): View => changed({ sort: turned(titlesOf(focus), pane.sort, step), isReversed: false });
   const actions: [keys: string[], action: () => View][] = [
-    [['tab'], () => ({ ...view, focus: turned(paneNames, focus, key.shift ? -1 : 1) })],
-    [['n'], () => ({ ...view, focus: 'nodes' })],
-    [['a'], () => ({ ...view, focus: 'agents' })],
-    [['e'], () => ({ ...view, focus: 'events' })],
+    [['f'], () => ({ ...view, runs: view.runs ? undefined : {} })],
+    [['tab'], () => ({ ...view, runs: undefined, focus: turned(paneNames, focus, key.shift ? -1 : 1) })],
+    [['n'], () => ({ ...view, runs: undefined, focus: 'nodes' })],
+    [['a'], () => ({ ...view, runs: undefined, focus: 'agents' })],
+    [['e'], () => ({ ...view, runs: undefined, focus: 'events' })],
     [['s', 'right'], () => sorted(key.shift ? -1 : 1)],
     [['left'], () => sorted(-1)],
     [['r'], () => changed({ isReversed: !pane.isReversed })],

@@ -215,13 +215,13 @@ function tasksText(tasks: AgentTasksJson): string {
 }
 
 /** Reads the JSON of a task or a message. Throws `UsageError`. */
-export function parseTask(text: string): unknown {
+export function parseTask(text: string, what = 'task'): unknown {
   try {
     // The text of a file that Windows saved may begin with a byte-order mark.
     return parseExactly(text.replace(/^\ufeff/, ''));
   } catch (error) {
     throw new UsageError(
-      `The task is not JSON: ${(error as Error).message}. Nothing was sent. Quote it for the shell.`,
+      `The ${what} is not JSON: ${(error as Error).message}. Nothing was sent. Quote it for the shell.`,
     );
   }
 }

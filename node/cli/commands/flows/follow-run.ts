@@ -1,0 +1,99 @@
+import type { RunDetailAnswer, RunEventAnswer } from '../../../api/json/run-json.ts';
+import type { ErrorBody } from '../../../core/model/errors.ts';
+import type { Client } from '../../client/client.ts';
+import { runPath } from '../../client/run-path.ts';
+import type { Session } from '../../client/session.ts';
+import { readServerEvents } from '../../local-cluster/http-request.ts';
+import { CallRefused, CommandRefused } from '../../output/command-error.ts';
+import { onInterrupt } from '../../output/interrupt.ts';
+import { type Console, colors, exitCodes, print } from '../../output/output.ts';
+import { printable, printableJson, printableText } from '../../output/printable.ts';
+
+type OnEvent = (event: RunEventAnswer) => void;
+
+/** Passes on each event of a run once, from any node that answers. Returns false if `signal` ended it. */
+async function readEvents(client: Client, path: string, onEvent: OnEvent, signal: AbortSignal): Promise<boolean> {
+  const over = new AbortController();
+  let position = '0';
+  await client.stream(
+    `${path}/events`,
+    () => ({ 'last-event-id': position }),
+    (answer) =>
+      readServerEvents(answer, ({ id, event, data }) => {
+        if (event === 'over') over.abort();
+        else if (event === 'error') {
+          const { status, error } = JSON.parse(data) as { status: number; error: ErrorBody };
+          // The next connection has a new token, if the command line makes them.
+          if (status !== 401) throw new CallRefused(error, status);
+        } else if (id !== undefined) {
+          position = id;
+          onEvent(JSON.parse(data) as RunEventAnswer);
+        }
+      }),
+    AbortSignal.any([signal, over.signal]),
+    '/api/v1',
+  );
+  return over.signal.aborted;
+}
+
+/** Writes the text of streams to standard output, and all that is said about it to the error stream. */
+class StreamPrinter {
+  readonly #console: Console;
+  #stream: string | undefined;
+  #isLineOpen = false;
+
+  constructor(console: Console) {
+    this.#console = console;
+  }
+
+  readonly take: OnEvent = (event) => {
+    if (event.type === 'piece') this.#piece(event);
+    else if (event.type === 'restarted') this.note(`${event.name} begins again; its text so far is void.`);
+    else if (event.type === 'opened' && event.approval !== null) {
+      this.note(`${event.name} "conclave approve ${event.approval}" or "conclave reject" answers.`);
+    } else if (event.type === 'opened' && event.kind === 'event')
+      this.note(`The run waits for the event ${event.name}.`);
+  };
+
+  note(text: string): void {
+    this.endLine();
+    this.#console.err.write(`${colors.gray(printable(text))}\n`);
+  }
+
+  endLine(): void {
+    if (this.#isLineOpen) this.#console.out.write('\n');
+    this.#isLineOpen = false;
+  }
+
+  #piece({ stream, name, text }: Extract<RunEventAnswer, { type: 'piece' }>): void {
+    if (text === '') return;
+    if (stream !== (this.#stream ?? stream)) this.note(`${name}:`);
+    this.#stream = stream;
+    this.#console.out.write(printableText(text));
+    this.#isLineOpen = !text.endsWith('\n');
+  }
+}
+
+/** Prints the stream of a run from its beginning, then its result. `listsEvents`: with `--json`, one line for each. */
+export async function followRun(session: Session, client: Client, flow: string, id: string, listsEvents: boolean) {
+  const { console, globals } = session;
+  const path = runPath(flow, id);
+  const printer = new StreamPrinter(console);
+  const asJson: OnEvent = (event) => void (listsEvents && console.out.write(`${printableJson(event)}\n`));
+  const abort = new AbortController();
+  const stopListening = onInterrupt(() => abort.abort());
+  const isOver = await readEvents(client, path, globals.json ? asJson : printer.take, abort.signal).finally(() => {
+    stopListening();
+    printer.endLine();
+  });
+  if (!isOver) {
+    session.exitCode = exitCodes.interrupted;
+    return printer.note(`The run goes on: "conclave runs ${flow} ${id}" with --follow or --cancel.`);
+  }
+  const run = await client.api<RunDetailAnswer>('GET', path);
+  if (globals.json || run.status === 'succeeded') print(console, globals.json, run, () => printableJson(run.result, 2));
+  if (run.status === 'succeeded') return;
+  const why = run.error === null ? 'It was retried meanwhile.' : printable(`${run.error.name}: ${run.error.message}`);
+  const next = `"conclave runs ${flow} ${id}" shows its steps, and with --retry it goes on after those that are kept.`;
+  throw new CommandRefused(`The run ${id} has no result. ${why}\n${next}`, { isAnswered: true });
+}

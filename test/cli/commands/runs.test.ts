@@ -1,0 +1,94 @@
+import { expect, it, vi } from 'vitest';
+import { flow } from '../../../sdk/flow/flow.ts';
+import { hostFlows } from '../../api/flows/flow-node.ts';
+import { atNode, run, serve } from '../run.ts';
+
+const here = atNode();
+const hostile = '\u001b[31m\u009b2J\r\u202e';
+const until = <T>(check: () => T) => vi.waitFor(check, { timeout: 30_000, interval: 5 });
+
+function deploy() {
+  const cluster = hostFlows(here.node);
+  const helper = flow('helper', (run) =>
+    run.step('model', () => cluster.pause(1).then(() => cluster.model('question', () => 'answer'))),
+  );
+  const report = flow('report', async (run, input) => {
+    await run.call(helper, null);
+    await run.stream('draft', async function* () {
+      yield* ['one\n', `two${hostile}`];
+    });
+    const { approved, comment } = await run.approval(`Publish?${hostile}`, { text: hostile });
+    await run.stream('end', async function* () {
+      yield 'three';
+    });
+    return { approved, comment, input };
+  });
+  cluster.deploy('report', [report, helper]);
+  cluster.deploy('wait', [flow('wait', (run) => run.event('paid'))]);
+  const approval = () =>
+    until(async () => (await cluster.service.approvals(1)).items[0]?.id ?? Promise.reject(new Error('none')));
+  return { cluster, approval };
+}
+
+it('run prints the stream once and then the result, although its node dies', async () => {
+  const { approval } = deploy();
+  const second = await serve();
+  second.node.answers = here.node.answers;
+  second.node.readiness = { ready: false, reason: '' };
+  const running = run([here.url, second.url], 'run', 'report', '{"n":1}');
+  const id = await approval();
+  await until(() => expect(here.node.asked.at(-1)).toMatchObject({ question: expect.stringContaining('"after":8') }));
+  second.node.readiness = { ready: true, reason: '' };
+  await here.server.close();
+  expect((await run([second.url], 'approve', id, '--comment', 'fine')).code).toBe(0);
+  const { code, out, err } = await running;
+  await second.server.close();
+  const result = JSON.stringify({ approved: true, comment: 'fine', input: { n: 1 } }, null, 2);
+  expect([code, out]).toEqual([0, `one\ntwo [31m 2J  \nthree\n${result}\n`]);
+  expect(err).toContain(`conclave approve ${id}`);
+});
+
+it("a run is shown with its called runs, their cost and its question, and users' text controls no terminal", async () => {
+  const { approval } = deploy();
+  await here.conclave('run', 'report', JSON.stringify(hostile), '--id', 'r', '--detach');
+  const id = await approval();
+  const { out } = await here.conclave('runs', 'report', 'r');
+  expect(out).toMatch(/^report r: waiting at .*; 100 tokens, \$0\.0100$/m);
+  expect(out).toMatch(/^call helper .*━.*\n {2}model .*█.* 1 +100 +\$0\.0100\n/m);
+  expect(out).toMatch(/^approval Publish\?.*▷.*waits for a person$/m);
+  const lists = [await here.conclave('runs'), await here.conclave('approvals')].map((one) => one.out);
+  expect(lists).toEqual([expect.not.stringContaining('helper'), expect.stringContaining(id)]);
+  expect([out, ...lists].join('').replaceAll('\n', '')).not.toMatch(/[\p{Cc}\u202e]/u);
+});
+
+it('a cancelled run ends its follower with the code 1, and goes on after a retry', async () => {
+  deploy();
+  await here.conclave('run', 'wait', '--id', 'r', '--detach');
+  const cancelled = await here.conclave('runs', 'wait', 'r', '--cancel', '--follow');
+  expect(cancelled).toMatchObject({ code: 1, out: '', err: expect.stringContaining('cancelled by operator') });
+  await here.conclave('runs', 'wait', 'r', '--retry');
+  const { code, out } = await here.conclave('runs', 'wait', 'r', '--event', 'paid="a=b"', '--follow', '--json');
+  expect([code, JSON.parse(out.trimEnd().split('\n').at(-1) ?? '').result]).toEqual([0, 'a=b']);
+});
+
+it.each([
+  [['run', 'reprot'], 1, 'Did you mean report?'],
+  [['run', 'report', 'no json'], 2, 'The input is not JSON'],
+  [['runs', 'report', '--cancel'], 2, '--cancel is about one run'],
+])('conclave %j is refused with advice', async (argv, code, text) => {
+  deploy();
+  expect(await here.conclave(...argv)).toMatchObject({ code, err: expect.stringContaining(text) });
+});
+
+it('top lists what waits for a person, and state shows counts in place of a journal', async () => {
+  const { cluster, approval } = deploy();
+  await here.conclave('run', 'report', '--id', 'r', '--detach');
+  await approval();
+  expect((await here.conclave('top', '--runs')).out).toMatch(/WAITING FOR A PERSON 1\n.*\n +report +r .*Publish\?/);
+  const state = cluster.agents.get('report-1')?.bytes ?? new Uint8Array();
+  here.node.answers.state = ({ agent }) => ({ agent, epoch: 1, sequence: 9, state });
+  expect((await here.conclave('state', 'report-1')).json()).toMatchObject({
+    runs: { waiting: 1, succeeded: 1 },
+    open_approvals: 1,
+  });
+});
