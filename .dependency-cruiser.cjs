@@ -52,7 +52,7 @@ const orders = {
     'flows',
   ],
   timeline: ['model', 'chart'],
-  web: ['client', 'parts', 'time', 'agents', 'sites', 'what-if', 'cluster', 'api-document'],
+  web: ['client', 'parts', 'time', 'agents', 'runs', 'sites', 'what-if', 'cluster', 'api-document'],
   sim: [
     'engine',
     'realm',

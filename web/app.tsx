@@ -14,6 +14,7 @@ import { LogIn } from './log-in.tsx';
 import { ActionDialogs } from './parts/action.tsx';
 import { timeText } from './parts/format.ts';
 import { Status, Tabs } from './parts/marks.tsx';
+import { RunsView } from './runs/runs-view.tsx';
 import { SitesView } from './sites/sites-view.tsx';
 import { LiveTimeView } from './time/live-time-view.tsx';
 import { WhatIfView } from './what-if/what-if-view.tsx';
@@ -30,6 +31,7 @@ const views: readonly [View, ...View[]] = [
   { name: 'cluster', title: 'Cluster', Content: ClusterView },
   { name: 'time', title: 'Time', Content: LiveTimeView },
   { name: 'agents', title: 'Agents', Content: AgentsView },
+  { name: 'runs', title: 'Runs', Content: RunsView },
   { name: 'sites', title: 'Sites', Content: SitesView },
   { name: 'what-if', title: 'What if', Content: WhatIfView },
   { name: 'api', title: 'API', Content: ApiView, isOpen: true },

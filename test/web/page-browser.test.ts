@@ -4,7 +4,9 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { AgentView, NodeView } from '../../node/core/interface/operation.ts';
 import { errors } from '../../node/core/model/errors.ts';
+import { flow } from '../../sdk/flow/flow.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
+import { hostFlows } from '../api/flows/flow-node.ts';
 import { homeView, intentView, siteView } from '../api/sites/site-answers.ts';
 import { chromiumPath, launchChromium } from '../chromium.ts';
 import { type Served, serve } from '../cli/run.ts';
@@ -164,6 +166,36 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(asked('taskCancel')).toMatchObject([{ agent: 'counter', task: 'poison' }]);
     await link(page, 'Cluster').click();
     await page.getByText('1 thing needs attention').waitFor();
+  });
+
+  test('a run shows its called runs, cost and text, and goes on when a person approves with the keyboard', async () => {
+    const cluster = hostFlows(here.node);
+    const helper = flow('helper', (run) =>
+      run.step(hostile, () => cluster.pause(1).then(() => cluster.model('question', () => 'answer'))),
+    );
+    const report = flow('report', async (run) => {
+      await run.call(helper, null);
+      await run.stream('draft', async function* () {
+        yield* ['live ', hostile];
+      });
+      return `${(await run.approval(hostile, { text: hostile })).comment} is the comment`;
+    });
+    cluster.deploy('report', [report, helper]);
+    await cluster.service.start('report', JSON.stringify(hostile), { id: 'q-17', by: 'test' });
+    const page = await open(await tokenFor('operate'), { viewport: { width: 360, height: 740 } });
+    await link(page, 'Runs').click();
+    await page.getByRole('region', { name: 'Waiting for a person' }).getByRole('link').press('Enter');
+    await page.getByRole('row', { name: hostile }).filter({ hasText: '100' }).first().waitFor();
+    await page.getByText(`live ${hostile}`).waitFor();
+    expect(await page.locator('main :is(img, b)').count()).toBe(0);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    expect(await findings(page)).toEqual([]);
+    await button(page, 'Approve…').press('Enter');
+    await page.getByLabel('Comment').fill('this');
+    expect(asked('noteRun')).toEqual([]);
+    await page.keyboard.press('Enter');
+    await page.getByText('this is the comment').waitFor();
+    expect(asked('noteRun')).toMatchObject([{ note: { event: 'approvalGiven' } }]);
   });
 
   test('with 1,000 nodes and 10,000 agents, only the rows in view are drawn and only changes are asked for', async () => {

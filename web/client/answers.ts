@@ -9,6 +9,15 @@ import type {
   TasksAnswer,
 } from '../../node/api/json/answers.ts';
 import type { PlanAnswer, PlanBody } from '../../node/api/json/plan-json.ts';
+import type { ChartRow, RunChartAnswer } from '../../node/api/json/run-chart-json.ts';
+import type {
+  ApprovalsAnswer,
+  FlowAnswer,
+  RunAnswer,
+  RunDetailAnswer,
+  RunEventAnswer,
+  RunsAnswer,
+} from '../../node/api/json/run-json.ts';
 import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
 import type { HomeAnswer, SiteAnswer } from '../../node/api/routes/sites/site-json.ts';
 import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
@@ -16,12 +25,20 @@ import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
 export type Agent = Static<typeof AgentAnswer>;
 export type AgentState = Static<typeof StateAnswer>;
 export type AgentSummary = Static<typeof SummaryAnswer>;
+export type Approvals = ApprovalsAnswer;
 export type Change = PlanBody;
 export type ClusterEvent = Static<typeof EventAnswer>;
 export type ClusterNode = Static<typeof NodeAnswer>;
 export type Decision = Static<typeof DecisionAnswer>;
 export type Explanation = Static<typeof ExplanationAnswer>;
+export type Flow = FlowAnswer;
 export type Home = HomeAnswer;
 export type Plan = Static<typeof PlanAnswer>;
 export type RemoteSite = SiteAnswer;
+export type Run = RunAnswer;
+export type RunChart = RunChartAnswer;
+export type RunDetail = RunDetailAnswer;
+export type RunEvent = RunEventAnswer;
+export type Runs = RunsAnswer;
+export type { ChartRow };
 export type Tasks = Static<typeof TasksAnswer>;

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { createParser } from 'eventsource-parser';
+import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import type { ClusterEvent } from './answers.ts';
 import { request, send } from './request.ts';
 
@@ -53,25 +53,34 @@ export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal
   if (level === 'info') hasHistory.value = true;
 }
 
-interface Listener {
-  onOpen(): void;
-  onEvent(event: ClusterEvent): void;
+interface Listener<T> {
+  onOpen?(): void;
+  onEvent(event: T): void;
 }
 
-/** Follows the events after a log index until the connection ends. `EventSource` could not send the token. */
-export async function followEvents(since: number, stop: AbortSignal, { onOpen, onEvent }: Listener): Promise<void> {
+/** Follows the events after a log index until the connection ends. */
+export const followEvents = (since: number, stop: AbortSignal, listener: Listener<ClusterEvent>): Promise<void> =>
+  readStream(`/events?since=${since}`, stop, {
+    ...listener,
+    onEvent({ data }) {
+      const event = JSON.parse(data) as ClusterEvent;
+      if (isShown(event)) listener.onEvent(event);
+    },
+  });
+
+/** Reads server-sent events until the connection ends. `EventSource` could not send the token. */
+export async function readStream(
+  path: string,
+  stop: AbortSignal,
+  { onOpen, onEvent }: Listener<EventSourceMessage>,
+): Promise<void> {
   const silent = new AbortController();
   let timer = setTimeout(() => silent.abort(), silenceMsMax);
   try {
-    const { body } = await send(`/events?since=${since}`, { signal: AbortSignal.any([stop, silent.signal]) });
+    const { body } = await send(path, { signal: AbortSignal.any([stop, silent.signal]) });
     if (body === null) return;
-    onOpen();
-    const parser = createParser({
-      onEvent({ data }) {
-        const event = JSON.parse(data) as ClusterEvent;
-        if (isShown(event)) onEvent(event);
-      },
-    });
+    onOpen?.();
+    const parser = createParser({ onEvent });
     const reader = body.pipeThrough(new TextDecoderStream()).getReader();
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       clearTimeout(timer);

@@ -60,3 +60,9 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
 
 /** The path of an agent, or of a part of it such as `/state`. */
 export const agentPath = (agent: string, part = ''): string => `/agents/${encodeURIComponent(agent)}${part}`;
+
+/** A path below `/api/v1`. The browser resolves the dots. */
+export const apiPath = (path: string): string => `/..${path}`;
+
+export const runPath = (type: string, run: string): string =>
+  apiPath(`/flows/${encodeURIComponent(type)}/runs/${encodeURIComponent(run)}`);

@@ -1,0 +1,68 @@
+import { signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import type { Approvals } from '../client/answers.ts';
+import { apiPath, request } from '../client/request.ts';
+import { useAnswer } from '../client/use-answer.ts';
+import { Action } from '../parts/action.tsx';
+import { Answered } from '../parts/answered.tsx';
+import { plainText, timeText } from '../parts/format.ts';
+import { Value } from './run-parts.tsx';
+
+/** Counts the changes that this page has made to runs, so that their views ask again at once. */
+export const changes = signal(0);
+
+export async function post(path: string, body: object, outcome: string): Promise<string> {
+  await request(path, { method: 'POST', body });
+  changes.value += 1;
+  return outcome;
+}
+
+interface ApprovalProps {
+  id: string;
+  run: string;
+  question: string;
+  /** Names the run. */
+  children?: ComponentChildren;
+}
+
+/** A question with its details, which are read once because they may be large, and the two answers. */
+export function Approval({ id, run, question, children }: ApprovalProps) {
+  const answer = useAnswer<Approvals>(apiPath(`/approvals?run=${encodeURIComponent(run)}`), { exact: true });
+  const whole = answer.value?.approvals.find((one) => one.id === id);
+  const hasDetails = whole !== undefined && !['null', '{}'].includes(JSON.stringify(whole.details));
+  const action = (verb: string, approved: boolean) => (
+    <Action
+      verb={verb}
+      question={`${verb} this?`}
+      role="operate"
+      isFinal={!approved}
+      act={(fields) =>
+        post(
+          apiPath(`/approvals/${encodeURIComponent(id)}`),
+          { approved, comment: fields.get('comment') || undefined },
+          `The run ${run} has your answer.`,
+        )
+      }
+    >
+      <p class="note">{plainText(question)}</p>
+      <p>The run {run} goes on with your answer, which cannot be taken back. The audit trail records it.</p>
+      <label class="field">
+        <span>Comment for the run (optional)</span>
+        <input name="comment" maxLength={2_000} autocomplete="off" />
+      </label>
+    </Action>
+  );
+  return (
+    <li class="item stack tight">
+      <div class="row">
+        <p class="item-text">
+          <strong>{plainText(question)}</strong> {children}
+          {whole?.expires_at && <span class="muted"> Expires {timeText(Date.parse(whole.expires_at))}.</span>}
+        </p>
+        {action('Approve', true)}
+        {action('Reject', false)}
+      </div>
+      <Answered answer={answer}>{() => hasDetails && <Value value={whole.details} />}</Answered>
+    </li>
+  );
+}

@@ -1,0 +1,62 @@
+import { useEffect, useState } from 'preact/hooks';
+import type { RunEvent } from '../client/answers.ts';
+import { readStream } from '../client/events.ts';
+import { pause, Refresher } from '../client/refresher.ts';
+import { plainText } from '../parts/format.ts';
+import { LongText } from './run-parts.tsx';
+
+type Texts = Map<string, { name: string; text: string }>;
+
+const streamsShownMax = 20;
+const drawnEveryMs = 100;
+const reconnectMs = 1_000;
+
+function take(texts: Texts, event: RunEvent): void {
+  if (event.type !== 'piece' && event.type !== 'restarted') return;
+  const text = event.type === 'piece' ? (texts.get(event.stream)?.text ?? '') + event.text : '';
+  texts.set(event.stream, { name: event.name, text });
+}
+
+/** Follows a run until it is over, and resumes after the last event. The size of a run limits its texts. */
+async function follow(path: string, stop: AbortSignal, show: (texts: Texts) => void): Promise<void> {
+  const texts: Texts = new Map();
+  const drawing = new Refresher({ refresh: async () => show(new Map(texts)), pauseMs: () => drawnEveryMs }, stop);
+  const at = { position: '0', isOver: false };
+  for (; !stop.aborted && !at.isOver; await pause(reconnectMs)) {
+    if (document.hidden) continue;
+    const hidden = new AbortController();
+    const signal = AbortSignal.any([stop, hidden.signal]);
+    document.addEventListener('visibilitychange', () => hidden.abort(), { signal });
+    await readStream(`${path}/events?after=${at.position}`, signal, {
+      onEvent({ id, event, data }) {
+        at.isOver = event === 'over';
+        if (id === undefined) return;
+        at.position = id;
+        take(texts, JSON.parse(data) as RunEvent);
+        drawing.want();
+      },
+    }).catch(() => undefined);
+    hidden.abort();
+  }
+}
+
+/** The text of the streams of a run. A new try of a stream clears its text. */
+export function LiveText({ path, hasEnded }: { path: string; hasEnded: boolean }) {
+  const [texts, setTexts] = useState<Texts>(new Map());
+  // A retry opens the run again, so each change of `hasEnded` reads the stream anew.
+  useEffect(() => {
+    const stop = new AbortController();
+    void follow(path, stop.signal, setTexts);
+    return () => stop.abort();
+  }, [path, hasEnded]);
+  return (
+    <>
+      {[...texts].slice(-streamsShownMax).map(([stream, { name, text }]) => (
+        <div key={stream} class="stack tight">
+          <h3>Stream {plainText(name)}</h3>
+          <LongText text={text} isGrowing={!hasEnded} />
+        </div>
+      ))}
+    </>
+  );
+}
