@@ -177,6 +177,16 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toEqual(['a', 'b']);
   });
 
+  test('a retry opens a failed operation again although another branch went on before the failure arrived', async () => {
+    const run = await start('overtakes');
+    await cluster.suspended(run, 2);
+    cluster.nowMs += 61_000;
+    expect(await cluster.end(run)).toContain('did not come in time');
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(run)), ...run }));
+    await send(run, 'on');
+    expect(await cluster.end(run)).toEqual([1, 'on']);
+  });
+
   test.each([
     ['nested', 'asks for the step "inner" inside a step'],
     ['thread', 'Use run.all.'],

@@ -64,6 +64,8 @@ class Replay:
         """The steps that have reported their end and wait for their outcome."""
         self._outcomes: deque[Message] = deque()
         self._opened = 0
+        self._failed_at: dict[str, int] = {}
+        """By key: how many operations the function had asked for when it got the failure."""
         self._seen = 0
         self._is_busy = True
         self._busy_rounds = 0
@@ -132,6 +134,8 @@ class Replay:
         end: Message = {"error": failure_of(error)}
         if isinstance(error, OperationError) and error.key is not None:
             end["cause"] = error.key
+            if self._failed_at.get(error.key) == self._opened:
+                end["isUnhandled"] = True
         else:
             show_error(f"the run {self.begin['run']} raised", error)
         self._on_ended(end, f'raised "{end["error"]["message"]}"')
@@ -177,6 +181,8 @@ class Replay:
             return
         self._end_patience()
         self._reported.discard(key)
+        if "error" in self._outcomes[0]:
+            self._failed_at[key] = self._opened
         self._is_busy = True
         pending.settle(self._outcomes.popleft())
 

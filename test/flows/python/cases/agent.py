@@ -193,6 +193,11 @@ def mends(run):
 
 
 @flow
+def overtakes(run):
+    return run.all([lambda: run.sleep("1 min") or run.step("next", lambda: 1), lambda: run.event("on", timeout="1 min")])
+
+
+@flow
 def misuses(run, how):
     def in_thread():
         with ThreadPoolExecutor() as pool:
