@@ -8,7 +8,8 @@ const turnsMax = 20;
 /** A connection belongs to one step, because the next step may run on another node. */
 async function withServer<T>(work: (client: Client) => Promise<T>): Promise<T> {
   const { MCP_URL: url, MCP_TOKEN: token } = process.env;
-  if (url === undefined) throw Object.assign(new Error('The nodes give their agents no MCP_URL.'), { retry: false });
+  if (url === undefined)
+    throw Object.assign(new Error('Run "conclave secret put MCP_URL", and retry the run.'), { retry: false });
   const client = new Client({ name: 'mcp-tools', version: '1' }, { versionNegotiation: { mode: 'auto' } });
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   await client.connect(new StreamableHTTPClientTransport(new URL(url), { requestInit: { headers } }));

@@ -137,11 +137,14 @@ test('a message answers the open approval if the role may, and its repetition do
 });
 
 test('tasks are listed by context and state, in pages, and can be cancelled until they end', async () => {
-  const { url } = await started();
+  const { url, cluster } = await started();
   const client = await connect(`${url}/a2a/twice/`);
   const ids: string[] = [];
-  for (const [at, contextId] of ['x', 'x', 'y'].entries())
+  for (const [at, contextId] of ['x', 'x', 'y'].entries()) {
     ids.push((await send(client, `m${at}`, { text: 'go' }, { contextId })).id);
+    // The order of a list needs different times.
+    await cluster.pause(1);
+  }
   const [a = '', b, c] = ids;
   expect((await client.cancelTask(named(a))).status?.state).toBe(TaskState.TASK_STATE_CANCELED);
   const idsOf = async (filter: object) => (await list(client, filter)).tasks.map(({ id }) => id);
