@@ -51,6 +51,18 @@ test('counts, also after a crash', async () => {
 export const wrong = async () => (await testAgent(counter)).task({ add: 'two' });
 `;
 
+const client = `import { connect } from 'conclave/client';
+import { flow } from 'conclave/flow';
+
+const length = flow('length', (_run, text: string) => text.length);
+const conclave = await connect({ nodes: process.argv[2], token: process.argv[3] });
+console.log(await conclave.task('counter', {}), await conclave.deploy('counter'));
+
+export const typed = async (): Promise<number> => (await conclave.start(length, 'a')).result();
+// @ts-expect-error: the input is a text
+export const wrong = () => conclave.start<typeof length>('length', 1);
+`;
+
 const tsconfig = {
   compilerOptions: {
     target: 'es2024',
@@ -126,6 +138,7 @@ describe('the packed package, in a project elsewhere', () => {
     await writeFile(join(project, 'tsconfig.json'), JSON.stringify(tsconfig));
     await writeFile(join(project, 'counter', 'agent.ts'), agent);
     await writeFile(join(project, 'counter', 'agent.test.ts'), agentTest);
+    await writeFile(join(project, 'counter', 'client.ts'), client);
   }, slowMs);
 
   afterAll(() => rm(directory, { recursive: true, force: true }));
@@ -163,6 +176,21 @@ describe('the packed package, in a project elsewhere', () => {
     );
     expect(left.map(({ length }) => length)).toEqual(nodes.map((_, index) => (index === at ? 1 : systems.length)));
     expect(left[at]).toEqual([systems[at]]);
+  });
+
+  test('the package has a client for Node.js', { timeout: slowMs }, async () => {
+    const { server, url } = await serve();
+    const said = run(process.execPath, ['counter/client.ts', url, await makeToken()]).finally(() => server.close());
+    expect(await said).toMatch(/totalCount: 3.*type: 'counter'/s);
+  });
+
+  test('the client for browsers imports nothing', async () => {
+    const stdin = { contents: `export * from 'conclave/client';`, resolveDir: project };
+    const { metafile } = await build({ stdin, bundle: true, write: false, metafile: true, format: 'esm' });
+    expect(Object.keys(metafile.inputs).filter((name) => name !== '<stdin>')).toEqual([
+      expect.stringMatching(/client-browser\.mjs$/),
+    ]);
+    expect(Object.values(metafile.outputs)[0]?.exports).toEqual(['ConclaveError', 'RunFailed', 'connect']);
   });
 
   test('the package deploys an agent', { timeout: slowMs }, async () => {

@@ -8,15 +8,15 @@ const bareAddress = /^[^/]+:\d+(\/|$)/;
  * Reads the addresses of nodes, separated by commas, in the forms in which people copy them: also without `http://` and
  * with a slash at the end. Throws `UsageError`.
  */
-export function readAddresses(text: string): string[] {
+export function readAddresses(text: string, needsTls = isTrustGiven()): string[] {
   const given = text.split(',').map((part) => part.trim());
   const named = given.filter((part) => part !== '');
-  return (named.length === 0 ? [''] : named).map(readAddress);
+  return (named.length === 0 ? [''] : named).map((address) => readAddress(address, needsTls));
 }
 
-function readAddress(given: string): string {
-  const whole = bareAddress.test(given) ? `${isTrustGiven() ? 'https' : 'http'}://${given}` : given;
-  if (isTrustGiven() && /^http:/i.test(whole)) {
+function readAddress(given: string, needsTls: boolean): string {
+  const whole = bareAddress.test(given) ? `${needsTls ? 'https' : 'http'}://${given}` : given;
+  if (needsTls && /^http:/i.test(whole)) {
     throw new UsageError(
       `${given} has no certificate to check with --tls-fingerprint or --tls-ca. No request was sent. Use https://.`,
     );

@@ -1,10 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
-import { adminUrlsIn, readLayout } from '../../../docker/engines/layout.ts';
 import type { ErrorBody } from '../../core/model/errors.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
-import { openFleet } from '../local-cluster/fleet.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
 import {
@@ -19,6 +17,7 @@ import { signer } from '../local-cluster/token.ts';
 import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { readAddresses, readToken } from './access.ts';
+import { localAddresses } from './local-addresses.ts';
 
 export interface ClientOptions {
   /** The cluster's name. */
@@ -135,23 +134,17 @@ export class Client {
     const times = timeout === undefined ? {} : { giveUpAfterMs: timeout * 1_000 };
     const isHttps = (await trustHome(homeDirectory(name))) !== undefined;
     if (addresses !== undefined) return new Client(addresses, bearer, times, checkAddresses);
-    // A connection to each of several engines would slow every command, most of all while one of them is down.
-    const remembered = adminUrlsIn(await readLayout(homeDirectory(name)), isHttps);
-    if (remembered.length > 0) return new Client(remembered, bearer, times);
-    const { fleet } = await openFleet({ name });
-    const nodes = await fleet.list();
-    const running = nodes.filter(({ state }) => state === 'running');
-    const [first, ...others] = (running.length > 0 ? running : nodes).map((node) => node.admin);
-    if (first !== undefined) return new Client([first, ...others], bearer, times);
-    throw new ClusterUnreachable(
-      `There is no cluster "${name}" here. Nothing was changed. Start one with "conclave up 5", or name another with ` +
-        '"--name" or "--admin".',
-    );
+    return new Client(await localAddresses(name, isHttps), bearer, times);
   }
 
   /** The addresses that this client asks. */
   get addresses(): readonly string[] {
     return this.#admins;
+  }
+
+  /** A token that is valid now. */
+  token(): Promise<string> {
+    return this.#token();
   }
 
   /** Returns a client with the same token that asks other addresses. */

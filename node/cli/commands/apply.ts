@@ -5,11 +5,11 @@ import type { Session } from '../client/session.ts';
 import { confirmLoss } from '../output/confirm.ts';
 import { print } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
-import { type Module, readModule } from '../packaging/bundle.ts';
+import { codeBody, type Module, readModule } from '../packaging/bundle.ts';
 import { agentsText, type Change, changesTo, type GroupJson, type Present } from './changes.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
 import { pathToChange, untilThere } from './group-commands.ts';
-import { codeBody, type TypeJson, untilOver } from './upgrade.ts';
+import { type TypeJson, untilOver } from './upgrade.ts';
 
 interface ApplyOptions {
   file: string;

@@ -7,7 +7,7 @@ import type { Session } from '../client/session.ts';
 import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
-import { type Module, readModule, typeOf } from '../packaging/bundle.ts';
+import { codeBody, type Module, readModule, typeOf } from '../packaging/bundle.ts';
 import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
 import { deployFlows } from './flows/deploy-flows.ts';
 import { atOption, upgradeAt } from './sites/intents.ts';
@@ -85,13 +85,6 @@ export function registerUpgrade(program: Command, session: Session): void {
       }),
     );
 }
-
-/** Converts a module's code to the fields that the API expects. */
-export const codeBody = ({ source, interpreter, container }: Omit<Module, 'type'>) => ({
-  ...(source !== undefined && { source }),
-  ...(interpreter !== undefined && { runtime: 'process', interpreter }),
-  ...(container !== undefined && { runtime: 'container', container }),
-});
 
 const watchBody = ({ maxFailures, settleMs }: UpgradeOptions) => ({
   ...(maxFailures !== undefined && { max_failures: maxFailures }),

@@ -3,7 +3,7 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { certificateOf, connectionOptions, whyUntrusted } from './trust.ts';
+import { certificateOf, connectionOptions, type GivenTrust, whyUntrusted } from './trust.ts';
 
 /** Time limit for a connection. A running node on this machine or network accepts one in milliseconds. */
 const connectTimeoutMs = 1_000;
@@ -14,6 +14,8 @@ export interface HttpRequest {
   headers?: Record<string, string>;
   body?: string | Uint8Array;
   signal?: AbortSignal;
+  /** In place of the trust of the whole process. */
+  trust?: GivenTrust | undefined;
 }
 
 /** OpenSSL has several codes for a server that answers a handshake in plain text. */
@@ -26,12 +28,12 @@ function withOneCodeForNoTls(error: NodeJS.ErrnoException): Error {
  * Sends a request and resolves with the head of the answer. Rejects with the code `ETIMEDOUT` when there is no
  * connection within a second, and with `CertificateRefused`.
  */
-export function openRequest(url: string, { method = 'GET', headers = {}, body, signal }: HttpRequest = {}) {
+export function openRequest(url: string, { method = 'GET', headers = {}, body, signal, trust }: HttpRequest = {}) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     const secure = url.startsWith('https:');
     // The connection is not kept for other requests, so that it does not keep the command running.
     const options = { method, headers, agent: false, ...(signal && { signal }) } as const;
-    const request = secure ? requestHttps(url, { ...options, ...connectionOptions() }) : requestHttp(url, options);
+    const request = secure ? requestHttps(url, { ...options, ...connectionOptions(trust) }) : requestHttp(url, options);
     const timer = setTimeout(
       () =>
         request.destroy(Object.assign(new Error(`no connection within ${connectTimeoutMs} ms`), { code: 'ETIMEDOUT' })),
@@ -40,7 +42,7 @@ export function openRequest(url: string, { method = 'GET', headers = {}, body, s
     const connected = (): void => clearTimeout(timer);
     // Nothing is written before `end`, so the token goes only to a server whose certificate is accepted.
     const sendIfTrusted = (socket: TLSSocket): void => {
-      const refusal = whyUntrusted(socket, new URL(url).origin);
+      const refusal = whyUntrusted(socket, new URL(url).origin, trust);
       if (refusal === undefined) request.end(body);
       else request.destroy(refusal);
     };

@@ -1,5 +1,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
+import { fileText } from '../../core/primitives/file-text.ts';
 
 /** What the user gave to check the certificates of nodes. */
 export interface GivenTrust {
@@ -28,6 +30,34 @@ const keyHashOf = ({ publicKey }: X509Certificate): Buffer =>
 export const fingerprintOf = (certificate: X509Certificate): string =>
   `sha256//${keyHashOf(certificate).toString('base64')}`;
 
+/** Returns SHA-256 hashes in hex. Throws for any other text. */
+export function readFingerprints(text: string): string[] {
+  const parts = text.split(',').map((part) => part.trim());
+  return parts.map((part) => {
+    const [, base64] = /^sha256\/\/([A-Za-z0-9+/]{43})=?$/.exec(part) ?? [];
+    if (base64 !== undefined) return Buffer.from(base64, 'base64').toString('hex');
+    const hex = part.replaceAll(/[: ]/g, '').toLowerCase();
+    if (/^[0-9a-f]{64}$/.test(hex)) return hex;
+    throw new Error('Give sha256//… as "up" and the log of a node show it, or a SHA-256 hash in hex.');
+  });
+}
+
+/** Reads a file of certificates. Throws if it has none. */
+export function readAuthorities(file: string): string {
+  let text: string;
+  try {
+    text = fileText(readFileSync(file));
+  } catch (error) {
+    throw new Error(`The file cannot be read (${(error as Error).message}).`);
+  }
+  try {
+    void new X509Certificate(text);
+  } catch {
+    throw new Error('The file has no certificate in PEM.');
+  }
+  return text;
+}
+
 export function trustGiven(trust: GivenTrust): void {
   given = trust;
 }
@@ -39,9 +69,9 @@ export function trustOwn(certificate: X509Certificate): void {
 }
 
 /** Options for a connection, which `whyUntrusted` has to judge before anything is sent on it. */
-export const connectionOptions = (): ConnectionOptions => ({
+export const connectionOptions = (trust = given): ConnectionOptions => ({
   rejectUnauthorized: false,
-  ...(given.ca !== undefined && { ca: given.ca }),
+  ...(trust.ca !== undefined && { ca: trust.ca }),
 });
 
 const problems: Readonly<Record<string, string>> = {
@@ -57,22 +87,22 @@ export function certificateOf(socket: TLSSocket): X509Certificate | undefined {
 }
 
 /** Judges the certificate of a connection after its handshake. Undefined when it is accepted. */
-export function whyUntrusted(socket: TLSSocket, origin: string): CertificateRefused | undefined {
+export function whyUntrusted(socket: TLSSocket, origin: string, trust = given): CertificateRefused | undefined {
   const certificate = certificateOf(socket);
   if (certificate === undefined) return new CertificateRefused(`${origin} shows no certificate`);
   const fingerprint = fingerprintOf(certificate);
   const refusal = (problem: string): CertificateRefused =>
     new CertificateRefused(`the certificate of ${origin}, with the fingerprint ${fingerprint}, ${problem}`);
-  if (given.fingerprints.length > 0) {
+  if (trust.fingerprints.length > 0) {
     const hashes = [
       keyHashOf(certificate).toString('hex'),
       certificate.fingerprint256.replaceAll(':', '').toLowerCase(),
     ];
-    return hashes.some((hash) => given.fingerprints.includes(hash)) ? undefined : refusal('is not the expected one');
+    return hashes.some((hash) => trust.fingerprints.includes(hash)) ? undefined : refusal('is not the expected one');
   }
   if (socket.authorized) return undefined;
   const isExempt = ownKeys.has(fingerprint) || process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0';
-  if (isExempt && given.ca === undefined) return undefined;
+  if (isExempt && trust.ca === undefined) return undefined;
   const code = String(socket.authorizationError);
   return refusal(problems[code] ?? `is not signed by a trusted authority (${code})`);
 }

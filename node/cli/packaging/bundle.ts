@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { PluginBuild } from 'esbuild';
+import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
 import { fileText } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { flowFolderOf } from './flow-folder.ts';
@@ -35,9 +35,13 @@ const globalName = 'conclaveAgent';
 /**
  * Reads what `deploy` should deploy: the agent of a folder, bundled into one module, or a type that the cluster knows.
  * The simulator needs the format `iife`. Throws `UsageError` for a folder without an agent, or with code that cannot be
- * bundled.
+ * bundled. `rebuild`: of an incremental bundler.
  */
-export async function readModule(argument: string, format: Format = 'esm'): Promise<Module> {
+export async function readModule(
+  argument: string,
+  format: Format = 'esm',
+  rebuild?: () => Promise<BuildResult>,
+): Promise<Module> {
   const found = existsSync(argument) ? statSync(argument) : undefined;
   if (found?.isFile() && [...files, 'flow.ts'].includes(basename(argument))) {
     throw new UsageError(`"${argument}" is a file. Nothing was changed. Give its folder: "${dirname(argument)}".`);
@@ -51,7 +55,7 @@ export async function readModule(argument: string, format: Format = 'esm'): Prom
   if ((await flowFolderOf(argument)) !== undefined) {
     throw new UsageError(`${argument} has flows. Nothing was changed. Use "conclave deploy" or "conclave dev" for it.`);
   }
-  const file = files.map((name) => join(argument, name)).find((path) => existsSync(path));
+  const file = agentFileOf(argument);
   if (file === undefined) {
     throw new UsageError(`${argument} has no ${files.join(', ')}. Nothing was changed. Put the agent's code there.`);
   }
@@ -65,13 +69,24 @@ export async function readModule(argument: string, format: Format = 'esm'): Prom
     throw new UsageError(`${file} cannot run in the simulator: it takes JavaScript and TypeScript. Nothing was run.`);
   }
   if (isManifest) return { type, source: undefined, container: await readManifest(file) };
-  const source = isPython ? await packPython(argument) : await bundle(file);
+  const source = isPython ? await packPython(argument) : await bundle(file, rebuild);
   if (Buffer.byteLength(source) > sourceBytesMax) {
     throw new UsageError(`The code of ${type} is larger than ${sourceBytesMax} bytes. Nothing was changed.`);
   }
   if (isPython) return { type, source, interpreter: 'python3' };
   return { type, source: format === 'esm' ? withRequire(source) : await asScript(source, file) };
 }
+
+/** The file that defines the agent of a folder. */
+export const agentFileOf = (folder: string): string | undefined =>
+  files.map((name) => join(folder, name)).find((path) => existsSync(path));
+
+/** Converts a module's code to the fields that the API expects. */
+export const codeBody = ({ source, interpreter, container }: Omit<Module, 'type'>) => ({
+  ...(source !== undefined && { source }),
+  ...(interpreter !== undefined && { runtime: 'process', interpreter }),
+  ...(container !== undefined && { runtime: 'container', container }),
+});
 
 /** Returns the type that a folder or a type name stands for, without reading the code. */
 export const typeOf = (argument: string): string => basename(resolve(argument));
@@ -112,23 +127,26 @@ const agentHelper = {
   },
 };
 
+export const agentBuildOptions = (file: string) =>
+  ({
+    entryPoints: [file],
+    bundle: true,
+    write: false,
+    minify: true,
+    format: 'esm',
+    platform: 'node',
+    target,
+    logLevel: 'silent',
+    plugins: [agentHelper],
+  }) satisfies BuildOptions;
+
 /** Bundles a file and its imports into one ES module. Throws `UsageError` when that fails. */
-export async function bundle(file: string): Promise<string> {
+export async function bundle(file: string, rebuild?: () => Promise<BuildResult>): Promise<string> {
   // esbuild is loaded when needed: it is large, and the one dependency that the built command line does not contain.
   const { build } = await import('esbuild');
   try {
-    const { outputFiles } = await build({
-      entryPoints: [file],
-      bundle: true,
-      write: false,
-      minify: true,
-      format: 'esm',
-      platform: 'node',
-      target,
-      logLevel: 'silent',
-      plugins: [agentHelper],
-    });
-    return outputFiles[0]?.text ?? '';
+    const { outputFiles } = await (rebuild?.() ?? build(agentBuildOptions(file)));
+    return outputFiles?.[0]?.text ?? '';
   } catch (error) {
     throw new UsageError(`${file} cannot be bundled: ${(error as Error).message}. Nothing was changed.`);
   }

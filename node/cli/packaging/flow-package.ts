@@ -62,7 +62,7 @@ function wrongSchedule(flows: readonly FlowSpec[]): string | undefined {
 
 /** Uploads the code, and resolves when all agents of the type run it. */
 export async function deployPackage(
-  client: Client,
+  client: Pick<Client, 'api'>,
   { type, runtime, code, flows }: FlowPackage,
   { force, ...settings }: FlowSettings = {},
 ): Promise<FlowsDeployed> {

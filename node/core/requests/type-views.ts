@@ -1,3 +1,4 @@
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
 import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
@@ -14,7 +15,7 @@ export function typeView(state: ClusterState, type: TypeRecord, waitsFor: WaitsF
   const known = [versionOf(type), ...(type.others ?? []).map(({ version }) => version)].sort((a, b) => a - b);
   return {
     type: type.type,
-    runtime: runtimeName(type),
+    runtime: nodeCodeOf(type.source) ?? runtimeName(type),
     version: versionOf(type),
     previous: known.find((version) => version === type.previous),
     versions: known.map((version) => ({

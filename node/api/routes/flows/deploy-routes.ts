@@ -69,14 +69,8 @@ const ForceQuery = Type.Object({
   force: maybe(Type.Enum(['true', 'false'], { description: '`true`: deletes agents even with unfinished runs' })),
 });
 
+const typeIn = (request: FastifyRequest): string => (request.params as Static<typeof TypeOfFlows>).flow;
 const isForced = (request: FastifyRequest): boolean => (request.query as Static<typeof ForceQuery>).force === 'true';
-
-/** On other routes the parameter may name one flow of a type, so the scope of a token is checked again here. */
-function typeIn({ params, caller }: FastifyRequest): string {
-  const { flow: type } = params as Static<typeof TypeOfFlows>;
-  if (caller?.type === undefined || caller.type === type) return type;
-  throw errors.scopeForbids({ name: caller.name, scope: `the type "${caller.type}" and its agents` });
-}
 
 /** Throws `bodyMalformed` unless agents could run the flows. */
 async function checkManifest(api: Api, manifest: Manifest): Promise<void> {

@@ -1,0 +1,46 @@
+import type { RunInfo } from './wire.ts';
+
+/**
+ * The cluster refused a request, or could not be asked. `code` is one of the API, or one of the client: `unreachable`,
+ * `untrusted`, `notANode`, `notConnected`, `codeInvalid`.
+ */
+export class ConclaveError extends Error {
+  override readonly name = 'ConclaveError';
+  readonly code: string;
+  /** HTTP status; 0 without an answer. */
+  readonly status: number;
+  readonly details: Record<string, unknown>;
+
+  constructor(code: string, message: string, more: { status?: number; details?: object; cause?: unknown } = {}) {
+    super(message, 'cause' in more ? { cause: more.cause } : {});
+    this.code = code;
+    this.status = more.status ?? 0;
+    this.details = { ...more.details };
+  }
+}
+
+/** A run has failed or was cancelled. `run.error` has the name and the message of what its function threw. */
+export class RunFailed extends Error {
+  override readonly name = 'RunFailed';
+  readonly run: RunInfo;
+
+  constructor(run: RunInfo) {
+    const how = run.status === 'cancelled' ? 'was cancelled' : 'failed';
+    super(`The run "${run.id}" of ${run.flow} ${how}${run.error ? `: ${run.error.name}: ${run.error.message}` : '.'}`);
+    this.run = run;
+  }
+}
+
+/** Reads the error in an answer of a node. */
+export function refusalOf(status: number, text: string, node: string): ConclaveError {
+  try {
+    const { code, message, details } = JSON.parse(text).error;
+    if (typeof code === 'string' && typeof message === 'string') {
+      return new ConclaveError(code, message, { status, details });
+    }
+  } catch {
+    // The answer comes from a proxy, or from another program at that address.
+  }
+  const message = `${node} answered with status ${status}, but not as a Conclave node does. Check the address.`;
+  return new ConclaveError('notANode', message, { status });
+}

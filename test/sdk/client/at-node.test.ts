@@ -1,0 +1,74 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, expect, it, vi } from 'vitest';
+import { connect, RunFailed } from '../../../node/cli/library/connect.ts';
+import { flow } from '../../../sdk/flow/flow.ts';
+import { makeToken } from '../../api/fake-node.ts';
+import { DeployedFlows } from '../../api/flows/deployed-flows.ts';
+import { hostFlows } from '../../api/flows/flow-node.ts';
+import { atNode } from '../../cli/run.ts';
+
+const here = atNode();
+afterEach(() => void vi.unstubAllEnvs());
+
+async function connected() {
+  vi.stubEnv('CONCLAVE_HOME', here.directory);
+  vi.stubEnv('CONCLAVE_ADMIN', here.url.replace('http://', ''));
+  vi.stubEnv('CONCLAVE_TOKEN', await makeToken());
+  return connect();
+}
+
+it('a run is started, sent an event, approved, read and listed', async () => {
+  const report = flow('report', async (run, topic: string) => {
+    const word = await run.event<string>('word');
+    await run.stream('draft', async function* () {
+      yield* [topic, ' ', word];
+    });
+    return run.approval('Publish?');
+  });
+  hostFlows(here.node).deploy('report', [report]);
+  const conclave = await connected();
+  const run = await conclave.start(report, 'tides', { id: 'q-17' });
+  await run.send('word', 'rise');
+  for await (const event of run.events()) {
+    if (event.type !== 'opened' || event.approval === null) continue;
+    expect((await conclave.approvals({ flow: report, run: run.id })).approvals).toMatchObject([{ id: event.approval }]);
+    await conclave.approve(event.approval, { comment: 'fine' });
+  }
+  let text = '';
+  for await (const piece of run.text()) text += piece;
+  expect([text, await run.result()]).toEqual(['tides rise', { approved: true, by: 'operator', comment: 'fine' }]);
+  expect((await conclave.runs({ status: ['failed', 'succeeded'], before: null })).runs).toMatchObject([{ id: 'q-17' }]);
+});
+
+it('a cancelled run throws its failure, and goes on after a retry', async () => {
+  hostFlows(here.node).deploy('waits', [flow('waits', (run) => run.event('go'))]);
+  const run = await (await connected()).start('waits');
+  await run.cancel();
+  await expect(run.result()).rejects.toSatisfy(
+    (error) => error instanceof RunFailed && error.run.status === 'cancelled',
+  );
+  await run.retry();
+  await run.send('go', 3);
+  expect(await run.result()).toBe(3);
+});
+
+it('a folder is deployed, and code that cannot be bundled is an error of the client', async () => {
+  const cluster = new DeployedFlows(here.node);
+  const folder = join(here.directory, 'research');
+  await mkdir(folder);
+  await writeFile(join(folder, 'flow.ts'), `import { flow } from 'conclave/flow'; export default flow('a', () => 1);`);
+  const conclave = await connected();
+  expect(await conclave.deploy(folder, { count: 2 })).toMatchObject({ type: 'research', version: 1 });
+  await writeFile(join(folder, 'flow.ts'), 'let = ;');
+  await expect(conclave.deploy(folder)).rejects.toMatchObject({ code: 'codeInvalid' });
+  expect([cluster.version, cluster.group?.replicas]).toEqual([1, 2]);
+});
+
+it('without a cluster, connect says where it has looked', async () => {
+  vi.stubEnv('CONCLAVE_HOME', here.directory);
+  await expect(connect()).rejects.toMatchObject({
+    code: 'notConnected',
+    message: expect.stringContaining(here.directory),
+  });
+});

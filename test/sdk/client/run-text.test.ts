@@ -1,0 +1,55 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { type TextOptions, textOf } from '../../../sdk/client/run-text.ts';
+import type { RunEvent } from '../../../sdk/client/wire.ts';
+
+/** What `text()` gives for a stream with these tries, in a run that succeeds. */
+async function given(tries: string[][], options: TextOptions = {}, others: RunEvent[] = []): Promise<string> {
+  async function* events(): AsyncGenerator<RunEvent> {
+    for (const [at, pieces] of tries.entries()) {
+      if (at > 0) yield { type: 'restarted', stream: 's', name: 'report' };
+      for (const text of pieces) yield { type: 'piece', stream: 's', name: 'report', text };
+      yield* others;
+    }
+    yield { type: 'ended', at: '', status: 'succeeded', error: null };
+  }
+  let text = '';
+  for await (const part of textOf(events(), options)) text += part;
+  return text;
+}
+
+it.each([
+  [[['ab', 'c'], ['a'], ['a', 'bcd', 'e']], 'abcde'],
+  [
+    [
+      ['ab', 'c'],
+      ['a', 'bx', 'y'],
+    ],
+    'abc\n[restarted]\nabxy',
+  ],
+  [[['abc'], ['ab']], 'abc\n[restarted]\nab'],
+])('the tries %j give %j', async (tries, text) => {
+  expect(await given(tries)).toBe(text);
+});
+
+it('the text behind the last mark is that of the last try', async () => {
+  const tries = fc.array(fc.array(fc.stringMatching(/^[ab]{0,3}$/), { maxLength: 4 }), { minLength: 1, maxLength: 4 });
+  await fc.assert(
+    fc.asyncProperty(tries, async (all) => {
+      expect((await given(all, { onRestart: () => '|' })).split('|').at(-1)).toBe(all.at(-1)?.join(''));
+    }),
+  );
+});
+
+it('streams are compared apart, and can be chosen by name', async () => {
+  const other: RunEvent[] = [{ type: 'piece', stream: 't', name: 'notes', text: '.' }];
+  expect(await given([['a'], ['ab']], {}, other)).toBe('a.b.');
+  expect(await given([['a'], ['ab']], { name: 'report' }, other)).toBe('ab');
+});
+
+it('a handler learns the void text, and may end the iteration', async () => {
+  const onRestart = ({ discarded }: { discarded: string }) => {
+    throw new Error(`void: ${discarded}`);
+  };
+  await expect(given([['ab'], ['x']], { onRestart })).rejects.toThrow('void: ab');
+});

@@ -1,0 +1,35 @@
+// The compiler checks these: `npm run typecheck` fails when an expectation does.
+import { expectTypeOf, it } from 'vitest';
+import type * as Api from '../../../node/api/json/run-json.ts';
+import type { FlowsDeployed } from '../../../node/api/routes/flows/deploy-routes.ts';
+import type { Client } from '../../../sdk/client/client.ts';
+import type * as Wire from '../../../sdk/client/wire.ts';
+import { flow } from '../../../sdk/flow/flow.ts';
+
+it('the types of the client are those of the schemas in the OpenAPI document', () => {
+  expectTypeOf<Wire.FlowInfo>().branded.toEqualTypeOf<Api.FlowAnswer>();
+  expectTypeOf<Wire.RunDetail>().branded.toEqualTypeOf<Api.RunDetailAnswer>();
+  expectTypeOf<Wire.RunList>().branded.toEqualTypeOf<Api.RunsAnswer>();
+  expectTypeOf<Wire.ApprovalList>().branded.toEqualTypeOf<Api.ApprovalsAnswer>();
+  expectTypeOf<Wire.RunEvent>().branded.toEqualTypeOf<Api.RunEventAnswer>();
+  expectTypeOf<Wire.Deployed>().branded.toEqualTypeOf<FlowsDeployed>();
+});
+
+it('a flow, or its type, types the input and the result', () => {
+  const research = flow('research', async (_run, question: string) => ({ length: question.length }));
+  const daily = flow('daily', () => 1);
+  expectTypeOf(async (conclave: Client) => {
+    expectTypeOf(await (await conclave.start(research, 'tides')).result()).toEqualTypeOf<{ length: number }>();
+    const named = await conclave.start<typeof research>('research', 'tides', { id: 'a' });
+    expectTypeOf(await named.result()).toEqualTypeOf<{ length: number }>();
+    expectTypeOf(await conclave.run<typeof research>('research', 'a').result()).toEqualTypeOf<{ length: number }>();
+    expectTypeOf(await (await conclave.start(daily)).result()).toEqualTypeOf<number>();
+    expectTypeOf(await (await conclave.start('any', { at: 'all' })).result()).toBeUnknown();
+    // @ts-expect-error: the input is a text
+    await conclave.start(research, 7);
+    // @ts-expect-error: the input is a text
+    await conclave.start<typeof research>('research', 7);
+    // @ts-expect-error: the flow needs an input
+    await conclave.start(research);
+  }).toBeFunction();
+});
