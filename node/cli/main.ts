@@ -7,7 +7,8 @@ const isHungUp = ({ isTTY }: NodeJS.WriteStream, { code }: NodeJS.ErrnoException
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (isHungUp(process.stdout, error)) return;
   if (error.code !== 'EPIPE') throw error;
-  process.exit(0);
+  // A command that listens as well, as `dev` does, still has to clean up.
+  if (process.stdout.listenerCount('error') === 1) process.exit(0);
 });
 // `conclave up 5 2>&1 | head` closes it while nodes start. The command completes its work without messages.
 process.stderr.on('error', (error: NodeJS.ErrnoException) => {

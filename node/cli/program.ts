@@ -15,6 +15,7 @@ import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
 import { registerBackup } from './commands/backup/backup.ts';
 import { registerRestore } from './commands/backup/restore.ts';
+import { registerDev } from './commands/dev/dev.ts';
 import { down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
@@ -112,7 +113,7 @@ export const commandGroups: Record<string, readonly string[]> = {
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
-  Flows: ['flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
+  Flows: ['dev', 'flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
   Models: ['secret', 'provider', 'usage'],
   'Keys and values': ['kv'],
   Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
@@ -166,6 +167,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   registerVerify(program, session);
   registerAgentCommands(program, session);
   registerFlowCommands(program, session);
+  registerDev(program, session);
   registerApply(program, session);
   registerGroupCommands(program, session);
   registerContainers(program, session);

@@ -1,0 +1,75 @@
+import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { provideModels } from '../../../../node/cli/commands/dev/dev-models.ts';
+import { DevScreen } from '../../../../node/cli/commands/dev/dev-screen.ts';
+import { FolderWatch } from '../../../../node/cli/commands/dev/folder-watch.ts';
+import { scripted } from '../../../sdk/client/scripted.ts';
+import { Printed } from '../../run.ts';
+
+describe('the models of "dev"', () => {
+  /** The requests that change the cluster, from the start of "dev" to its end. */
+  async function changes(has: { providers?: object[]; secrets?: object[] }, cluster: object, variables = {}) {
+    const { nodes, sent } = scripted(() => Response.json({ providers: [], secrets: [], ...has }));
+    const out = new Printed();
+    await (
+      await provideModels({ nodes, isOwn: false, isOnLoopback: true, ...cluster }, new DevScreen(out), variables)
+    )?.();
+    expect(out.text).not.toContain('sk-1');
+    return sent.map(({ request }) => request.replace(/\d+$/, 'N')).filter((request) => !request.startsWith('GET'));
+  }
+
+  const mock = ['PUT /providers/conclave-dev-N', 'DELETE /providers/conclave-dev-N'];
+  const key = { OPENAI_API_KEY: 'sk-1' };
+
+  it('a cluster without any gets the mock for as long as "dev" runs', async () => {
+    expect(await changes({}, {})).toEqual(mock);
+  });
+
+  it('the provider of a "dev" that was killed is removed', async () => {
+    const providers = [{ name: 'conclave-dev-0', url: 'http://127.0.0.1:0/v1' }];
+    expect(await changes({ providers }, {})).toEqual([mock[1], ...mock]);
+  });
+
+  it.each([
+    ['has a provider', { providers: [{ name: 'local', url: 'http://127.0.0.1:0/v1' }] }, {}, {}],
+    ['has a key', { secrets: [{ name: 'OPENAI_API_KEY' }] }, {}, {}],
+    ['cannot reach the mock', {}, { isOnLoopback: false }, {}],
+    ['is not that of "dev", which has a key', {}, {}, key],
+  ])('a cluster that %s is not changed', async (_, has, cluster, variables) => {
+    expect(await changes(has, cluster, variables)).toEqual([]);
+  });
+
+  it('its own cluster gets the address of a key before the key', async () => {
+    const variables = { ...key, OPENAI_BASE_URL: 'http://127.0.0.1:0/v1' };
+    expect((await changes({}, { isOwn: true }, variables)).slice(0, 2)).toEqual([
+      'PUT /providers/openai',
+      'PUT /secrets/OPENAI_API_KEY',
+    ]);
+  });
+});
+
+it('saves by rename are noticed again and again, in the folder, below it and beside an import', async () => {
+  const root = await mkdtemp(join(tmpdir(), 'conclave-dev-'));
+  const watch = new FolderWatch(join(root, 'own'), (text) => expect.fail(text));
+  onTestFinished(() => rm(root, { recursive: true }));
+  onTestFinished(() => watch.close());
+  for (const directory of ['own/tools', 'shared']) await mkdir(join(root, directory), { recursive: true });
+  for (const file of ['own/agent.ts', 'own/agent.ts', 'own/tools/a.ts', 'shared/b.ts']) {
+    await writeFile(join(root, 'new'), '');
+    watch.renew([join(root, 'shared/b.ts')]);
+    await rename(join(root, 'new'), join(root, file));
+    await expect(watch.saved(AbortSignal.timeout(30_000))).resolves.toBeTypeOf('number');
+  }
+});
+
+it('streams that mix get lines of their own, and cannot control the terminal', () => {
+  const out = new Printed();
+  const screen = new DevScreen(out);
+  screen.piece('a', '1', 'one');
+  screen.piece('a', '1', '\u001b[2J\ntwo');
+  screen.piece('b', '2', 'three');
+  screen.of('a', 'ended');
+  expect(out.lines).toEqual(['a  │ one [2J', 'a  │ two', 'b  │ three', 'a  ended']);
+});
