@@ -42,6 +42,7 @@ export class SmallCluster {
   readonly printed: string[] = [];
   /** The executors that are open. */
   readonly executors = new Set<ExecutorEvents>();
+  variablesVersion = '';
   /** While set, no step becomes durable. */
   isDiskStalled = false;
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
@@ -264,6 +265,7 @@ export class SmallCluster {
       later: (afterMs, run) => this.later(afterMs, run),
       unique: () => `u${++this.#count}`,
       ask: ({ task, payload }, done) => this.#task(agent, task, payload, done),
+      variablesVersion: () => this.variablesVersion,
       types: () => new Directory().read(this.#types()),
       openExecutor: (code, events) =>
         this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob) ?? [], events),

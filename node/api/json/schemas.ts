@@ -1,3 +1,6 @@
+import { providerNamePattern } from '../../core/model/gateway/provider.ts';
+import { secretNamePattern } from '../../core/model/gateway/secret.ts';
+import { dayPattern } from '../../core/model/gateway/usage-ledger.ts';
 import { type Static, Type } from 'typebox';
 import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../core/interface/operation.ts';
@@ -27,6 +30,9 @@ export const patternWords: ReadonlyMap<string, string> = new Map([
   [idsPattern, '1 to 100 names of agents, separated by commas'],
   [accountNamePattern.source, '1 to 128 letters, digits and "._@+-", beginning with a letter or digit'],
   [messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"'],
+  [secretNamePattern.source, '1 to 128 letters, digits and "_", not beginning with a digit'],
+  [providerNamePattern.source, '1 to 63 small letters, digits and "._-", beginning with a letter or digit'],
+  [dayPattern.source, 'a day, as 2026-01-31'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ]);

@@ -25,7 +25,7 @@ test.each(versions)('a directory of log version %i opens whole, and goes on to t
     await testbed.up(1);
     await expectWhole(testbed, told);
     if (version === logVersion) return;
-    await testbed.ask('PUT', '/timeouts', { profile: 'wan' });
+    await testbed.ask('PUT', '/../providers/mock', { url: 'http://127.0.0.1:1/v1' });
     await testbed.fleet.kill('node-1');
     await testbed.up(1);
     const events = await testbed.call(testbed.nodes[0]?.admin ?? '', '/events?follow=false');

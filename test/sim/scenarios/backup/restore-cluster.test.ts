@@ -19,6 +19,8 @@ function result<T extends Operation['type']>(cluster: Cluster, operation: Operat
   return outcome.result;
 }
 
+const usage = { day: '2026-01-01', agentType: 't', agent: 'a', requests: 1, inputTokens: 2, outputTokens: 3, usd: 4 };
+
 /** A backup of a cluster with a counter, a group of two, and some of everything else. */
 function oldBackup(): Backup {
   const old = new Cluster('old', { nodes: 1 }, { agents: 1, clients: 1 }).begin();
@@ -32,6 +34,9 @@ function oldBackup(): Backup {
     { type: 'revokeToken', token: 'lost', revokedBy: 'me' },
     { type: 'orderRebalance', wish: 'suspend' },
     { type: 'setTimeouts', profile: 'wan' },
+    { type: 'setProvider', provider: { name: 'mock', url: 'http://127.0.0.1/v1', secret: 'KEY' } },
+    { type: 'putSecret', secret: { name: 'KEY', sealed: 'AAAA', key: { id: 'k1', copies: [['n1', 'AAAA']] } } },
+    { type: 'reportUsage', node: 'n1', id: 'b1', rows: [usage] },
     { type: 'siteInvite', invitation, validMs: 60_000 },
     { type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: 'any' } },
   ];
@@ -72,6 +77,10 @@ describe('the restore of a whole cluster', () => {
     expect(result(cluster, { type: 'tokens', consistency })).toMatchObject([{ revokedMs: expect.any(Number) }]);
     expect(result(cluster, { type: 'rebalance', consistency }).phase).toBe('suspended');
     expect(result(cluster, { type: 'timeouts', consistency }).profile).toBe('wan');
+    expect(result(cluster, { type: 'providers' })).toMatchObject([{ name: 'mock', secret: 'KEY' }]);
+    expect(result(cluster, { type: 'secrets' })).toMatchObject([{ name: 'KEY', isForProvider: true, isLost: true }]);
+    expect(result(cluster, { type: 'usage', from: usage.day })).toEqual([usage]);
+    expect(result(cluster, { type: 'status' }).logVersion).toBe(5);
     const kinds = result(cluster, { type: 'audit', filter: {}, limit: 100 }).entries.map(({ kind }) => kind);
     expect(kinds).toEqual(expect.arrayContaining(['tokenRevoked', 'restoreBegun', 'clusterRestored']));
     expect(result(cluster, { type: 'sites' })).toEqual([]);

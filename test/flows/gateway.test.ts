@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import type { ModelCall } from '../../node/flows/model/model-call.ts';
+import { flow } from '../../sdk/flow/flow.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+const never = (): Promise<never> => new Promise(() => {});
+
+test("a model's answer is wanted after a crash of the executor, but not after a timeout or a cancellation", async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', (run) => run.step('model', never, { timeout: 10_000 }))]);
+  const run = await cluster.start('work');
+  const begin = async (): Promise<ModelCall> => {
+    await cluster.pass(2_000);
+    return cluster.agents.get(run.agent)?.code.beginModelCall(undefined, 'question') as ModelCall;
+  };
+  const first = await begin();
+  for (const executor of [...cluster.executors]) executor.broken('it was killed');
+  const second = await begin();
+  expect([first.isWanted(), second.key]).toEqual([true, first.key]);
+  await cluster.pass(9_000);
+  const third = await begin();
+  expect([second.isWanted(), third.isWanted()]).toEqual([false, true]);
+  await cluster.settle(cluster.service.cancel(run, 'test'));
+  expect(third.isWanted()).toBe(false);
+});
+
+test('a run that begins after a secret has changed gets a new executor, and a step at work keeps its own', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', (run) => run.step('model', never))]);
+  const executorsAfter = async (id: string): Promise<number> => {
+    await cluster.start('work', null, id);
+    await cluster.pass(10_000);
+    return cluster.executors.size;
+  };
+  expect([await executorsAfter('r1'), await executorsAfter('r2')]).toEqual([1, 1]);
+  cluster.variablesVersion = 'changed';
+  expect(await executorsAfter('r3')).toBe(2);
+});

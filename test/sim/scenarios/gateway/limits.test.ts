@@ -1,0 +1,51 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { errors, refusal } from '../../../../node/core/model/errors.ts';
+import type { Share } from '../../../../node/core/model/gateway/loans.ts';
+import { Limiter } from '../../../../node/runtime/gateway/limiter.ts';
+import { busiestMinute } from '../../../core/model/gateway/busiest-minute.ts';
+import { Cluster } from '../../cluster.ts';
+
+const provider = { name: 'mock', url: 'http://127.0.0.1/v1', requestsPerMinute: 120, tokensPerMinute: 10_000 };
+const tokens = 100;
+
+test("a provider's limit holds for the whole cluster when the leader is killed, and every node gets a part", async () => {
+  const cluster = new Cluster('limits', { nodes: 3 }, { agents: 1, clients: 1 }).begin();
+  const { world, workload } = cluster;
+  workload.stop();
+  expect(cluster.ask('n2', { type: 'setProvider', provider }).ok).toBe(true);
+  const calls: (Share & { atMs: number; node: string })[] = [];
+  const limiterOf = (node: string): Limiter => {
+    const ask = (operation: Operation) =>
+      new Promise<Outcome>((resolve) => {
+        world.request(node, operation, ({ outcome }) => resolve(outcome ?? refusal(errors.leaderUnknown({}))));
+      });
+    return new Limiter({ provider: provider.name, node, ask, nowMs: () => world.clockMs(node) });
+  };
+  const limiters = new Map(world.nodes.map((node) => [node, limiterOf(node)]));
+  /** Each node wants more than the whole limit. */
+  const callFor = async (ms: number): Promise<void> => {
+    for (const untilMs = world.nowMs + ms; world.nowMs < untilMs; world.runFor(250)) {
+      for (const [node, limiter] of limiters) {
+        const called = () => calls.push({ atMs: world.nowMs, node, requests: 1, tokens });
+        limiter.take(provider, tokens, 2_000).then(called, () => undefined);
+      }
+      await nextTurn();
+    }
+  };
+  await callFor(20_000);
+  const { leader } = cluster;
+  world.crash(leader);
+  limiters.delete(leader);
+  await callFor(10_000);
+  world.restart(leader);
+  limiters.set(leader, limiterOf(leader));
+  const before = calls.length;
+  await callFor(70_000);
+  expect(cluster.leader).not.toBe(leader);
+  expect(busiestMinute(calls).tokens).toBe(provider.tokensPerMinute);
+  const byNode = world.nodes.map((node) => calls.slice(before).filter((call) => call.node === node).length);
+  expect(Math.min(...byNode)).toBeGreaterThan(20);
+  cluster.finish();
+});
