@@ -1,6 +1,3 @@
-import { providerNamePattern } from '../../core/model/gateway/provider.ts';
-import { secretNamePattern } from '../../core/model/gateway/secret.ts';
-import { dayPattern } from '../../core/model/gateway/usage-ledger.ts';
 import { type Static, Type } from 'typebox';
 import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../core/interface/operation.ts';
@@ -9,6 +6,9 @@ import { accountNamePattern } from '../../core/model/access/account.ts';
 import { publicKeyPattern } from '../../core/model/access/keys.ts';
 import { isolations, partitions } from '../../core/model/agent-spec.ts';
 import { eventLevels } from '../../core/model/event-codes.ts';
+import { providerNamePattern } from '../../core/model/gateway/provider.ts';
+import { secretNamePattern } from '../../core/model/gateway/secret.ts';
+import { dayPattern } from '../../core/model/gateway/usage-ledger.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../core/model/settings.ts';
 import { interpreterPattern } from '../../core/model/type-capability.ts';
 import { ConstraintsBody } from './constraints-json.ts';

@@ -30,7 +30,12 @@ test('calls for an agent that waits for its variables follow its start in their 
   runner.renew('a-1', 1, 2);
   runner.run('a-1', 2, 'second', new Uint8Array());
   await Promise.resolve();
-  expect(calls).toEqual([['start', 1, 'of a-1'], ['run', 1], ['renew', 1, 2], ['run', 2]]);
+  expect(calls).toEqual([
+    ['start', 1, 'of a-1'],
+    ['run', 1],
+    ['renew', 1, 2],
+    ['run', 2],
+  ]);
 });
 
 test('an agent that was stopped or released meanwhile does not start', async () => {
@@ -48,7 +53,10 @@ test('agents in a shared thread have the key of their type, and a container has 
   runner.start({ ...order, isolation: 'type' });
   runner.start({ ...order, epoch: 2, container: { image: 'a' } } as StartedInstance);
   await Promise.resolve();
-  expect(calls).toEqual([['start', 2, undefined], ['start', 1, 'of the type']]);
+  expect(calls).toEqual([
+    ['start', 2, undefined],
+    ['start', 1, 'of the type'],
+  ]);
 });
 
 test('an agent runs here until its last instance has stopped or failed', () => {
