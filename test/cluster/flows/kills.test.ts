@@ -50,7 +50,8 @@ function clientAt(victim: FleetNode): Promise<Client> {
 }
 
 async function deploy(folder: string, ...options: string[]): Promise<void> {
-  expect(await testbed.conclave('deploy', examples + folder, ...options)).toMatchObject({ code: 0 });
+  const { code, err } = await testbed.conclave('deploy', examples + folder, ...options);
+  expect(code, err).toBe(0);
 }
 
 async function put(path: string, body: object): Promise<void> {
