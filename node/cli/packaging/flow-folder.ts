@@ -37,7 +37,13 @@ async function importsFlows(entry: string): Promise<boolean> {
   const { build } = await import('esbuild');
   const probe = { bundle: true, write: false, metafile: true, packages: 'external', logLevel: 'silent' } as const;
   try {
-    const { metafile } = await build({ ...probe, entryPoints: [entry], format: 'esm', platform: 'node' });
+    const { metafile } = await build({
+      ...probe,
+      external: [flowModule],
+      entryPoints: [entry],
+      format: 'esm',
+      platform: 'node',
+    });
     return Object.values(metafile.outputs).some(({ imports }) => imports.some(({ path }) => path === flowModule));
   } catch {
     // The bundler reports the error later.
