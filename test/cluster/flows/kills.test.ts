@@ -42,6 +42,8 @@ let testbed: Testbed;
 let world: OutsideWorld;
 let undisturbed: Awaited<ReturnType<typeof runBoth>>;
 let runCount = 0;
+/** What the runs of a round say that they have used. */
+let countedTokens = 0;
 
 /** The client begins at the node that is going to die. */
 function clientAt(victim: FleetNode): Promise<Client> {
@@ -97,7 +99,8 @@ async function follow(client: Client, type: keyof typeof inputs, id: string, mom
   const ended = Promise.all([run.result(), readText(), readEvents()]).then(async ([result]) => {
     const { position, usage } = await run.get();
     expect(positions).toEqual(Array.from({ length: position }, (_, at) => at + 1));
-    return { result, text, tokens: usage.tokens };
+    countedTokens += usage.tokens;
+    return { result, text };
   });
   return { ended, isThere: () => seen.has(moment.seen) && (hold?.held ?? 0) >= (moment.held ?? 0) };
 }
@@ -126,6 +129,7 @@ const takePaid = (): string[] =>
 /** Runs both examples with their main runs on the victim, and kills it when both are at their moments. */
 async function runBoth(victim: FleetNode, at?: [research: Moment, desk: Moment]) {
   const client = await clientAt(victim);
+  countedTokens = 0;
   const killed = Promise.withResolvers<void>();
   const ids = [await idOn(victim, 'research'), await idOn(victim, 'trading-desk')] as const;
   const runs = await Promise.all([
@@ -137,6 +141,7 @@ async function runBoth(victim: FleetNode, at?: [research: Moment, desk: Moment])
     await kill(victim).then(killed.resolve);
   }
   const [research, desk] = await Promise.all(runs.map(({ ended }) => ended));
+  expect(countedTokens).toBe(world.provider.paid.reduce((sum, { tokens }) => sum + tokens, 0));
   // An outside system applies each key once.
   const effects = [
     ...new Map(world.effects.splice(0).map(({ key, request, body }) => [key, `${request} ${body}`])).values(),
