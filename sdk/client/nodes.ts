@@ -140,7 +140,7 @@ export class Nodes {
       node = this.#next(notBeforeMs);
       const nextMs = Math.max(notBeforeMs.get(node) ?? 0, performance.now());
       if (nextMs > endMs) throw refusal ?? this.unreachable(call, error);
-      await pause(nextMs - performance.now(), call.signal);
+      await pause(Math.max(0, nextMs - performance.now()), call.signal);
     }
   }
 
