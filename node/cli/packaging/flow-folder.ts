@@ -11,6 +11,8 @@ export interface FlowFolder {
   /** The file that exports the main flow. */
   entry: string;
   runtime: Code['runtime'];
+  /** The program that loads Python code here; `python3` when omitted. */
+  python?: string;
 }
 
 export const flowModule = 'conclave/flow';

@@ -60,13 +60,19 @@ function wrongSchedule(flows: readonly FlowSpec[]): string | undefined {
   return undefined;
 }
 
-/** Uploads the code, and resolves when all agents of the type run it. */
+/** Resolves with the reference of the code's blob. */
+export async function uploadCode(client: Pick<Client, 'api'>, code: string): Promise<string> {
+  return (await client.api<{ blob: string }>('POST', '/blobs', Buffer.from(code), deployWorkMs)).blob;
+}
+
+/** Uploads the code unless `uploaded` names its blob, and resolves when all agents of the type run it. */
 export async function deployPackage(
   client: Pick<Client, 'api'>,
   { type, runtime, code, flows }: FlowPackage,
   { force, ...settings }: FlowSettings = {},
+  uploaded?: string,
 ): Promise<FlowsDeployed> {
-  const { blob } = await client.api<{ blob: string }>('POST', '/blobs', Buffer.from(code), deployWorkMs);
+  const blob = uploaded ?? (await uploadCode(client, code));
   const body = { code: { blob, runtime }, flows, ...settings };
   return client.api('PUT', `/flows/${partOf(type)}${force ? '?force=true' : ''}`, body, deployWorkMs);
 }

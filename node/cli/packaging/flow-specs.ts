@@ -26,7 +26,8 @@ export async function readFlowSpecs(flows: FlowFolder, code: string, withinMs = 
     const file = join(directory, flows.runtime === 'node' ? 'flows.mjs' : 'flows.py');
     await writeFile(file, code);
     const executor = join(packageDirectory(), 'dist', 'executor.mjs');
-    const command = flows.runtime === 'node' ? ([process.execPath, executor] as const) : (['python3', file] as const);
+    const command =
+      flows.runtime === 'node' ? ([process.execPath, executor] as const) : ([flows.python ?? 'python3', file] as const);
     const answer = await load(command, directory, file, withinMs);
     if (typeof answer !== 'string') return answer;
     throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.`);

@@ -1,6 +1,7 @@
 import { offers } from '../../../strategies/capability.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { Rollout } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import { noWayBack } from '../model/version-change.ts';
@@ -341,19 +342,21 @@ export class RolloutController {
     return this.#decisions.state.stands(placement) && this.#migrations.mayBegin(agent.id);
   }
 
-  #watch({ type }: TypeRecord, rollout: Rollout, id: string): void {
+  #watch({ type, source }: TypeRecord, rollout: Rollout, id: string): void {
     const agent = this.#decisions.state.agents.get(id);
     const { nowMs } = this.#context;
     const placement = agent?.placement;
     if (agent === undefined || placement === undefined || !isWatched(agent, rollout)) return;
     const { epoch } = placement;
     if (agent.active?.epoch !== epoch) return;
-    const watch = this.#watches.get(id);
+    let watch = this.#watches.get(id);
     if (watch?.epoch !== epoch) {
-      this.#watches.set(id, { epoch, sinceMs: nowMs });
-      return;
+      watch = { epoch, sinceMs: nowMs };
+      this.#watches.set(id, watch);
     }
-    if (nowMs - watch.sinceMs < rollout.settleMs || !this.#decisions.state.stands(placement)) return;
+    // Even the shortest time would cost each agent of flows a pass of the control loops.
+    const settleMs = rollout.settleMs === 1 && nodeCodeOf(source) !== undefined ? 0 : rollout.settleMs;
+    if (nowMs - watch.sinceMs < settleMs || !this.#decisions.state.stands(placement)) return;
     if (this.waitsFor(agent) !== undefined) return;
     const why = this.#whyNoneDone(id, epoch);
     if (why !== undefined) return this.#turnBack(type, rollout, id, why);

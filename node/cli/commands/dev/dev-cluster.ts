@@ -74,8 +74,8 @@ async function prepare(name: string, port: number | undefined, needsPython: bool
   return openFleet({ name, kind: 'processes', portFirst, programs });
 }
 
-/** The interpreter itself, also of a virtual environment: a node does not start the shims of version managers. */
-async function pythonPath(): Promise<string> {
+/** The interpreter itself, also of a virtual environment. The shims of version managers are slow, and need a shell's variables. */
+export async function pythonPath(): Promise<string> {
   const asked = promisify(execFile)('python3', ['-c', 'import sys; print(sys.executable)'], { timeout: retriesMs });
   const { stdout } = await asked.catch(({ message }: Error) => {
     throw new UsageError(`python3 cannot be started here (${message}). Nothing was changed. Install Python 3.`);

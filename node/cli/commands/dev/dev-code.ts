@@ -12,9 +12,9 @@ import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { agentBuildOptions, agentFileOf, codeBody, type Module, readModule, typeOf } from '../../packaging/bundle.ts';
 import { flowBuildOptions } from '../../packaging/flow-bundle.ts';
 import { type FlowFolder, flowFolderOf } from '../../packaging/flow-folder.ts';
-import { deployPackage, flowCodeOf, packFlows } from '../../packaging/flow-package.ts';
+import { deployPackage, flowCodeOf, packFlows, uploadCode } from '../../packaging/flow-package.ts';
 import type { TypeJson } from '../upgrade.ts';
-import type { DevCluster } from './dev-cluster.ts';
+import { type DevCluster, pythonPath } from './dev-cluster.ts';
 
 type Api = Pick<Client, 'api'>['api'];
 
@@ -44,6 +44,7 @@ export class DevCode {
   static async open(folder: string): Promise<DevCode> {
     const flows = await flowFolderOf(folder);
     const entry = flows?.entry ?? agentFileOf(folder);
+    if (flows?.runtime === 'python3') flows.python = await pythonPath();
     if (entry !== undefined) return new DevCode(folder, entry, flows);
     const problem = existsSync(join(folder, '.')) ? `${folder} has no code` : `There is no folder "${folder}"`;
     throw new UsageError(`${problem}. Nothing was changed. Give a folder with an agent.ts, flow.ts or agent.py in it.`);
@@ -75,11 +76,12 @@ export class DevCode {
     );
     const text = typeof built === 'string' ? built : JSON.stringify(built);
     if (text === this.#running) return undefined;
-    const packed = flows && (await packFlows(flows, text));
+    // Loading the code takes about as long as uploading it.
+    const [packed, blob] = flows ? await Promise.all([packFlows(flows, text), uploadCode({ api }, text)]) : [];
     // A request that fails may have changed the cluster.
     this.#running = undefined;
     const deployed = packed
-      ? await deployPackage({ api }, packed, isOwn && (await isNew(api, this.type)) ? { replicas: 1 } : {})
+      ? await deployPackage({ api }, packed, isOwn && (await isNew(api, this.type)) ? { replicas: 1 } : {}, blob)
       : await replaceAgents(api, built as Module, signal);
     this.#running = text;
     return deployed;
