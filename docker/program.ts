@@ -27,6 +27,9 @@ export const noteOf = ({ version, hash, formats }: Program): string => JSON.stri
 /** Files that nodes do not need: the command line, the simulator that it starts, and modules for authors of agents. */
 const notForNodes: ReadonlySet<string> = new Set([
   'agent.mjs',
+  'client.mjs',
+  'client-browser.mjs',
+  'mock-provider.mjs',
   'testing.mjs',
   'cli.mjs',
   'sim.mjs',

@@ -168,7 +168,6 @@ function bundles() {
       outfile: 'dist/client.mjs',
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
-      minifyWhitespace: true,
     },
     {
       ...shared,

@@ -25,6 +25,14 @@ describe('a folder of flows', () => {
     [{ 'agent.js': `export { default } from './main.js';`, 'main.js': `${head}export default flow()` }, 'node'],
     [{ 'agent.ts': `${head}export default flow(` }, 'node'],
     [{ 'agent.ts': `import type { Run } from 'conclave/flow'; export default {}`, 'flow.ts': '' }, undefined],
+    [
+      {
+        'agent.ts': `${head}export default flow()`,
+        'own.ts': 'export const flow = () => 1',
+        'tsconfig.json': '{"compilerOptions":{"paths":{"conclave/flow":["./own.ts"]}}}',
+      },
+      'node',
+    ],
     [{ 'agent.py': 'from conclave import flow' }, 'python3'],
     [{ 'agent.py': 'from conclave_agent import Agent' }, undefined],
     [{ 'agent.py': 'import conclave', 'conclave.py': '' }, undefined],
