@@ -1,10 +1,10 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import type { Approvals } from '../client/answers.ts';
 import { apiPath, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
-import { Answered } from '../parts/answered.tsx';
 import { plainText, timeText } from '../parts/format.ts';
 import { Value } from './run-parts.tsx';
 
@@ -17,6 +17,8 @@ export async function post(path: string, body: object, outcome: string): Promise
   return outcome;
 }
 
+const askAgainMs = 2_000;
+
 interface ApprovalProps {
   id: string;
   run: string;
@@ -27,8 +29,15 @@ interface ApprovalProps {
 
 /** A question with its details, which are read once because they may be large, and the two answers. */
 export function Approval({ id, run, question, children }: ApprovalProps) {
-  const answer = useAnswer<Approvals>(apiPath(`/approvals?run=${encodeURIComponent(run)}`), { exact: true });
+  const [version, setVersion] = useState(0);
+  const answer = useAnswer<Approvals>(apiPath(`/approvals?run=${encodeURIComponent(run)}`), { exact: true, version });
   const whole = answer.value?.approvals.find((one) => one.id === id);
+  // The agent may not have answered in time, and a person should not decide without the details.
+  useEffect(() => {
+    const isMissing = whole === undefined && (answer.value ?? answer.error) !== undefined;
+    const timer = isMissing ? setTimeout(() => setVersion(version + 1), askAgainMs) : undefined;
+    return () => clearTimeout(timer);
+  }, [answer.value, answer.error]);
   const hasDetails = whole !== undefined && !['null', '{}'].includes(JSON.stringify(whole.details));
   const action = (verb: string, approved: boolean) => (
     <Action
@@ -62,7 +71,8 @@ export function Approval({ id, run, question, children }: ApprovalProps) {
         {action('Approve', true)}
         {action('Reject', false)}
       </div>
-      <Answered answer={answer}>{() => hasDetails && <Value value={whole.details} />}</Answered>
+      {whole === undefined && <p class="empty">Loading the details…</p>}
+      {hasDetails && <Value value={whole.details} />}
     </li>
   );
 }

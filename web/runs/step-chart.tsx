@@ -52,7 +52,7 @@ export function StepChart({ chart }: { chart: RunChart }) {
   if (rows.length === 0) return <p class="empty">The run has no steps{ended === null && ' yet'}.</p>;
   const shortened = chart.shortened.toSorted((a, b) => b.duration_ms - a.duration_ms).slice(0, shortenedMax);
   return (
-    <div class="stack tight steps">
+    <div class="stack tight run-steps">
       <table aria-label="Steps">
         <thead>
           <tr>

@@ -104,5 +104,5 @@ export function chartLines(chart: RunChartAnswer, width: number): string[] {
 export function runHeadline(chart: RunChartAnswer): string {
   const { flow, id, status, ended_at: ended, duration_ms: ms, usage, budget } = chart;
   const cost = [costText(usage), budget && `budget ${costText(budget)}`].filter(Boolean).join('; ');
-  return `${flow} ${id}: ${status} ${ended === null ? 'at' : 'after'} ${spanText(ms)}${cost && `; ${cost}`}`;
+  return `${flow} ${id}: ${status}${ended === null ? `, ${spanText(ms)} so far` : ` after ${spanText(ms)}`}${cost && `; ${cost}`}`;
 }

@@ -53,7 +53,7 @@ it("a run is shown with its called runs, their cost and its question, and users'
   await here.conclave('run', 'report', JSON.stringify(hostile), '--id', 'r', '--detach');
   const id = await approval();
   const { out } = await here.conclave('runs', 'report', 'r');
-  expect(out).toMatch(/^report r: waiting at .*; 100 tokens, \$0\.0100$/m);
+  expect(out).toMatch(/^report r: waiting, .* so far; 100 tokens, \$0\.0100$/m);
   expect(out).toMatch(/^call helper .*━.*\n {2}model .*█.* 1 +100 +\$0\.0100\n/m);
   expect(out).toMatch(/^approval Publish\?.*▷.*waits for a person$/m);
   const lists = [await here.conclave('runs'), await here.conclave('approvals')].map((one) => one.out);
