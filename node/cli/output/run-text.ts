@@ -1,7 +1,7 @@
 import type { ChartRow, RunChartAnswer } from '../../api/json/run-chart-json.ts';
 import type { RunAnswer } from '../../api/json/run-json.ts';
 import { colors } from './output.ts';
-import { printable } from './printable.ts';
+import { printable, printableJson } from './printable.ts';
 import { clipped, columnsOf } from './terminal-text.ts';
 
 export const statusTones = {
@@ -26,6 +26,12 @@ export const usdText = (usd: number): string =>
 /** Empty if nothing was used. A provider without prices costs tokens only. */
 export const costText = ({ tokens, usd }: { tokens: number | null; usd: number | null }): string =>
   [tokens && `${tokens} tokens`, usd && usdText(usd)].filter(Boolean).join(', ');
+
+/** The beginning of a user's JSON. It may have megabytes, whose width would take seconds to measure. */
+export function valueText(value: unknown, lengthMax: number): string {
+  const text = printableJson(value);
+  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax).toWellFormed()}… (--json prints all)`;
+}
 
 /** A time in UTC, as `conclave events` writes it. */
 export const momentText = (at: string): string => at.slice(0, 19).replace('T', ' ');

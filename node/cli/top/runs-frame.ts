@@ -1,7 +1,15 @@
 import type { ApprovalAnswer, RunAnswer } from '../../api/json/run-json.ts';
 import { colors } from '../output/output.ts';
-import { printableJson } from '../output/printable.ts';
-import { chartLines, runHeadline, runNote, runSpanMs, spanText, statusTones, usdText } from '../output/run-text.ts';
+import {
+  chartLines,
+  runHeadline,
+  runNote,
+  runSpanMs,
+  spanText,
+  statusTones,
+  usdText,
+  valueText,
+} from '../output/run-text.ts';
 import { clipped, wrapped } from '../output/terminal-text.ts';
 import type { Pane } from './panes.ts';
 import type { Picked } from './runs-reader.ts';
@@ -87,7 +95,7 @@ function pickedLines({ chart, approval }: RunsSnapshot, picked: Picked, width: n
   if (chart?.type !== type || chart.id !== id) return [];
   const head = [colors.cyan(clipped(`  ${runHeadline(chart)}`, width))];
   if (approval !== undefined && approval.id === picked.approval?.id) {
-    const details = printableJson(approval.details).replace(/^(null|\{\})$/, '');
+    const details = valueText(approval.details, 2 * width * detailsLinesMax).replace(/^(null|\{\})$/, '');
     const lines = wrapped(clipped(`${approval.question} ${details}`, width * detailsLinesMax), width);
     const kept = [...lines.slice(0, detailsLinesMax - 1), lines.slice(detailsLinesMax - 1).join(' ')].filter(Boolean);
     head.push(...kept.map((line) => colors.yellow(clipped(line, width))));

@@ -3,20 +3,18 @@ import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer } from '../../../api/js
 import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';
 import { colors, print } from '../../output/output.ts';
-import { printable, printableJson } from '../../output/printable.ts';
-import { momentText } from '../../output/run-text.ts';
-import { clipped } from '../../output/terminal-text.ts';
+import { printable } from '../../output/printable.ts';
+import { momentText, valueText } from '../../output/run-text.ts';
 import { warnOfSilent } from './runs.ts';
 
-const detailsColumnsMax = 2_000;
+const detailsLengthMax = 2_000;
 
 function approvalText({ id, flow, run, question, details, asked_at: asked, expires_at: expires }: ApprovalAnswer) {
-  const text = printableJson(details);
-  const shown = clipped(text, detailsColumnsMax);
+  const text = valueText(details, detailsLengthMax);
   return [
     `${colors.bold(id)}  ${printable(question)}`,
     `  run ${run} of ${flow}, asked ${momentText(asked)} UTC${expires ? `, expires ${momentText(expires)}` : ''}`,
-    ...(['null', '{}'].includes(text) ? [] : [`  ${shown}${shown === text ? '' : ' (--json prints all)'}`]),
+    ...(['null', '{}'].includes(text) ? [] : [`  ${text}`]),
   ].join('\n');
 }
 

@@ -8,7 +8,7 @@ import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';
 import { UsageError } from '../../output/command-error.ts';
 import { colors, print, tableOf, terminalWidth } from '../../output/output.ts';
-import { printable, printableJson } from '../../output/printable.ts';
+import { printable } from '../../output/printable.ts';
 import {
   chartLines,
   costText,
@@ -18,6 +18,7 @@ import {
   runSpanMs,
   spanText,
   statusTones,
+  valueText,
 } from '../../output/run-text.ts';
 import { clipped } from '../../output/terminal-text.ts';
 import { parseTask } from '../agents/task-commands.ts';
@@ -42,7 +43,7 @@ Examples:
   conclave runs research q-17 --retry --follow
   conclave runs research q-17 --event 'paid={"amount":5}'`;
 
-const valueColumnsMax = 300;
+const valueLengthMax = 300;
 
 function statuses(text: string): string {
   if (text.split(',').every((one) => runStatuses.includes(one as RunStatus))) return text;
@@ -87,19 +88,18 @@ async function listRuns(
 
 function runText(chart: RunChartAnswer, { input, result }: RunDetailAnswer): string {
   const { started_at: at, started_by: by, parent, agent, error, rows } = chart;
-  const valueText = (value: unknown): string => clipped(printableJson(value), valueColumnsMax);
   const questions = rows.filter(({ approval, state }) => approval !== null && state === 'waiting');
   return [
     colors.bold(runHeadline(chart)),
     `started ${momentText(at)} UTC by ${parent ? `the run ${parent.run}` : printable(by ?? '')}, kept by ${agent}`,
-    `input: ${valueText(input)}`,
+    `input: ${valueText(input, valueLengthMax)}`,
     ...(rows.length === 0 ? [] : ['', ...chartLines(chart, terminalWidth()), '']),
     ...(chart.complete ? [] : ['Some steps are left out: the oldest, or those of called runs.']),
     ...questions.map(
       ({ name, approval }) => `${printable(name)} "conclave approve ${approval}" or "conclave reject" answers.`,
     ),
     ...(error === null ? [] : [colors.red(printable(`${error.name}: ${error.message}`))]),
-    ...(chart.status === 'succeeded' ? [`result: ${valueText(result)}`] : []),
+    ...(chart.status === 'succeeded' ? [`result: ${valueText(result, valueLengthMax)}`] : []),
   ].join('\n');
 }
 
