@@ -124,7 +124,7 @@ describe('the audit of runs', () => {
   });
 
   it('each round of cancellation and retry has keys of its own, and a stale retry changes nothing', async () => {
-    deploy();
+    const cluster = deploy();
     await asking();
     const post = async (what: string, body = {}) =>
       (await served.send('POST', `/flows/ask/runs/r/${what}`, body)).json();
@@ -132,6 +132,8 @@ describe('the audit of runs', () => {
     await post('cancel');
     expect((await post('retry', { ended_at })).ended_at).toBeNull();
     await vi.waitFor(async () => expect((await get('/flows/ask/runs/r')).status).toBe('waiting'), { timeout: 10_000 });
+    // The second end has another time on the cluster's clock.
+    await cluster.pause(1);
     await post('cancel');
     expect((await post('retry', { ended_at })).status).toBe('cancelled');
     const distinct = new Map(notes().map(({ event, key }) => [event + key, event]));
