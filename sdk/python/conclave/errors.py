@@ -35,10 +35,7 @@ class ConclaveError(Exception):
 
 
 class ClusterUnreachable(ConclaveError):
-    """No node was found, or none has answered in time."""
-
-    def __init__(self, message: str) -> None:
-        super().__init__(message, "clusterUnreachable")
+    """No node was found (`notConnected`), is trusted (`untrusted`), or has answered in time (`unreachable`)."""
 
 
 class RunFailed(Exception):

@@ -90,7 +90,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
 
   test('a start goes to the nodes in turn under one id, and the result keeps its digits', async () => {
     const done = '{"status":"succeeded","result":12345678901234567890123}';
-    answers = [cut, refusal(503, 'agentNotReady'), json({ id: 'r', type: 'team' }, 201)];
+    answers = [cut, refusal(504, 'outcomeUnknown'), json({ id: 'r', type: 'team' }, 201)];
     answers.push(json({ status: 'waiting' }), json({ status: 'succeeded', result: null }), json(done));
     const said = await run(`print(conclave.connect().start("research", 10**30).result())`, await twoNodes());
     expect(said).toEqual(['12345678901234567890123']);
@@ -126,6 +126,14 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
       '0 after=2',
       '1 after=5',
     ]);
+  });
+
+  test('a task that has used its time is not sent again, and its error has its id', async () => {
+    answers = [refusal(504, 'deadlineExceeded')];
+    const program = `
+      try: conclave.connect().task("desk", 1)
+      except conclave.ConclaveError as error: print(error.code, error.details["id"])`;
+    expect(await run(program, await twoNodes())).toEqual([`deadlineExceeded ${JSON.parse(asked[0]?.body ?? '').id}`]);
   });
 
   test('errors say what has happened', async () => {

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Iterator, Sequence, cast, overload
 
 from ..durations import Duration, ms_of
+from ..errors import ConclaveError
 from ..flows import Flow, Input, Output
 from ..values import json_of
 from .home import Home, read_address, read_token
@@ -37,8 +38,7 @@ class Client:
     def start(self, flow: str, input: Any = None, *, id: str | None = None) -> RunHandle[Any]: ...
     def start(self, flow: Any, input: Any = None, *, id: str | None = None) -> RunHandle[Any]:
         """Starts a run, unless the flow has one with this id and input. Returns when the start is durable."""
-        body = json_of({"id": str(uuid.uuid4()) if id is None else id, "input": input}, "The input")
-        started = self._nodes.call("POST", path_of("flows", _name_of(flow), "runs"), body)
+        started = self._post_once(path_of("flows", _name_of(flow), "runs"), id, {"input": input})
         # The type finds the run even after a version that has no such flow.
         return RunHandle(self._nodes, started["type"], started["id"])
 
@@ -81,10 +81,8 @@ class Client:
 
     def task(self, agent: str, payload: Any, *, id: str | None = None, ttl: Duration = 30, **more: Any) -> Any:
         """Gives an ordinary agent a task, and returns its result. `more` takes `priority` and `key`."""
-        body = json_of({**more, "id": id or str(uuid.uuid4()), "payload": payload, "ttl_ms": ms_of(ttl)}, "The task")
-        return self._nodes.call("POST", path_of("cluster", "agents", agent, "tasks"), body, ms_of(ttl) / 1_000)[
-            "result"
-        ]
+        fields = {"payload": payload, "ttl_ms": ms_of(ttl), **more}
+        return self._post_once(path_of("cluster", "agents", agent, "tasks"), id, fields, ms_of(ttl) / 1_000)["result"]
 
     def deploy(self, folder: str | os.PathLike[str], **placement: Any) -> dict[str, Any]:
         """Deploys or upgrades a folder of Python flows as the type of its name. `placement`: such as `replicas=5`."""
@@ -97,17 +95,26 @@ class Client:
         body = json_of({**placement, "code": {"blob": blob, "runtime": "python3"}, "flows": flows}, "The deployment")
         return cast("dict[str, Any]", self._nodes.call("PUT", path_of("flows", path.name), body, _DEPLOY_WORK_S))
 
+    def _post_once(self, path: str, id: str | None, fields: dict[str, Any], work_s: float = 0) -> Any:
+        """An error has the id in its `details`, so that the caller can repeat the request without a second effect."""
+        id = str(uuid.uuid4()) if id is None else id
+        try:
+            return self._nodes.call("POST", path, json_of({"id": id, **fields}, "The request"), work_s)
+        except ConclaveError as error:
+            error.details.setdefault("id", id)
+            raise
+
     def _answer(self, approval: str, approved: bool, comment: str | None) -> dict[str, Any]:
         body = json_of({"approved": approved, **({} if comment is None else {"comment": comment})}, "The answer")
         return cast("dict[str, Any]", self._nodes.call("POST", path_of("approvals", approval), body))
 
 
 def connect(
-    admin: str | Sequence[str] | None = None,
+    nodes: str | Sequence[str] | None = None,
     token: str | None = None,
     *,
     name: str = "conclave",
-    timeout: Duration = 15,
+    timeout: Duration = 60,
     tls_fingerprint: str | None = None,
     tls_ca: str | None = None,
 ) -> Client:
@@ -119,9 +126,9 @@ def connect(
     home, variable = Home(name), os.environ.get
     fingerprints, ca = tls_fingerprint or variable("CONCLAVE_TLS_FINGERPRINT"), tls_ca or variable("CONCLAVE_TLS_CA")
     trust = Trust(fingerprints, ca or None, home.certificate)
-    if admin is None:
-        admin = variable("CONCLAVE_ADMIN") or home.addresses()
-    parts = [part.strip() for part in (admin.split(",") if isinstance(admin, str) else admin) if part.strip()]
+    if nodes is None:
+        nodes = variable("CONCLAVE_ADMIN") or home.addresses()
+    parts = [part.strip() for part in (nodes.split(",") if isinstance(nodes, str) else nodes) if part.strip()]
     addresses = [read_address(part, trust.is_given) for part in parts[:_ADDRESSES_MAX] or [""]]
     given = (variable("CONCLAVE_TOKEN") or None) if token is None else token
     bearer = None if given is None else read_token(given)

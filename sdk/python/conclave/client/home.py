@@ -74,8 +74,9 @@ class Home:
 
     def _unknown(self, what: str) -> ClusterUnreachable:
         return ClusterUnreachable(
-            f'{what}. No request was sent. Run this in the directory where "conclave up" was run, or give admin= and '
-            "token=, or CONCLAVE_ADMIN and CONCLAVE_TOKEN."
+            f'{what}. No request was sent. Run this in the directory where "conclave up" was run, or give nodes= and '
+            "token=, or CONCLAVE_ADMIN and CONCLAVE_TOKEN.",
+            "notConnected",
         )
 
     def _on_engines(self) -> list[str]:

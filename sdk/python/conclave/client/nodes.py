@@ -18,7 +18,7 @@ from ..values import from_json
 from .server_events import ServerEvent, read_events
 from .trust import Trust
 
-_RETRIED = (408, 429, 502, 503)
+_RETRIED = (408, 429, 502, 503, 504)
 _PAUSE_S = 0.15
 _WATCH_INTERVAL_S = 1.0
 _PROBE_TIMEOUT_S = 1.5
@@ -45,7 +45,7 @@ def _refusal_of(status: int, text: str, address: str) -> ConclaveError:
         error = from_json(text)["error"]
         return ConclaveError(error["message"], error["code"], status, error.get("details"))
     message = f"{address} answered with status {status}, but not as a Conclave node does."
-    return ConclaveError(f"{message} Check which program listens there.", status=status)
+    return ConclaveError(f"{message} Check which program listens there.", "notANode", status)
 
 
 def _is_final(failure: Exception) -> bool:
@@ -82,6 +82,9 @@ class Nodes:
                 except ValueError:
                     raise _refusal_of(answer.status, "", self.addresses[at]) from None
             except (OSError, HTTPException, ConclaveError) as failure:
+                # A task that has used its time does not get that time again.
+                if isinstance(failure, ConclaveError) and failure.status == 504 and path.startswith("/cluster/agents/"):
+                    raise
                 is_unsure |= method != "GET" and not isinstance(failure, (_NeverSent, ConclaveError))
                 self._pass_over(at, failure, deadline, is_unsure)
 
@@ -117,7 +120,8 @@ class Nodes:
                 "Give tls_fingerprint= or tls_ca=" if is_untrusted else "Check the addresses, and that the nodes run"
             )
             where = ", ".join(self.addresses)
-            raise ClusterUnreachable(f"No node answers at {where} ({failure}). {effect}. {advice}.") from failure
+            message = f"No node answers at {where} ({failure}). {effect}. {advice}."
+            raise ClusterUnreachable(message, "untrusted" if is_untrusted else "unreachable") from failure
         self._current = (at + 1) % len(self.addresses)
         asked_ms = failure.details.get("retry_after_ms") if isinstance(failure, ConclaveError) else None
         time.sleep(min(left_s, asked_ms / 1_000 if isinstance(asked_ms, (int, float)) else _PAUSE_S))

@@ -26,7 +26,7 @@ _PLACEHOLDERS = {"OPENAI_BASE_URL": _NOWHERE, "OPENAI_API_BASE": _NOWHERE, "OPEN
 
 
 def _invalid(problem: str) -> ConclaveError:
-    return ConclaveError(f"{problem}\nNothing was changed.", "usage")
+    return ConclaveError(f"{problem}\nNothing was changed.", "codeInvalid")
 
 
 def _text_of(file: Path) -> str:
