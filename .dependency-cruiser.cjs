@@ -243,10 +243,10 @@ module.exports = {
     },
     {
       name: 'examples-take-types-only',
-      comment: 'An example is code that a user copies: it runs by itself.',
+      comment: 'An example is code that a user copies: it runs by itself, or with `conclave/flow`.',
       severity: 'error',
       from: { path: '^examples/' },
-      to: { path: ours, pathNot: '^examples/', dependencyTypesNot: ['type-only'] },
+      to: { path: ours, pathNot: '^(examples/|sdk/flow/flow\\.ts$)', dependencyTypesNot: ['type-only'] },
     },
     {
       name: 'product-without-tests',
@@ -281,6 +281,7 @@ module.exports = {
   options: {
     // Types count as well. Needs the TypeScript 6 that `typescript` is an alias of.
     tsPreCompilationDeps: true,
+    tsConfig: { fileName: 'tsconfig.json' },
     doNotFollow: { path: '(^|/)node_modules/' },
     exclude: { path: '(^|/)dist/' },
     enhancedResolveOptions: {

@@ -178,7 +178,7 @@ function bundles() {
     },
     { ...shared, entryPoints: ['examples/mock-provider/provider.ts'], outfile: 'dist/mock-provider.mjs' },
     { ...shared, entryPoints: ['sdk/flow/flow.ts'], outfile: 'dist/flow.mjs' },
-    { ...shared, entryPoints: ['node/runtime/flows/executor-program.ts'], outfile: 'dist/executor.mjs' },
+    { ...shared, entryPoints: ['sdk/flow/executor-program.ts'], outfile: 'dist/executor.mjs' },
     {
       ...program,
       entryPoints: ['node/runtime/flows/node-flows.ts'],

@@ -13,6 +13,13 @@ export interface Runners {
   nodeCode?: Runner;
 }
 
+function runnerFor(runners: Runners, { interpreter, container, remote, source }: RunnableCode): Runner | undefined {
+  if (remote) return runners.remote;
+  if (container !== undefined) return runners.containers;
+  if (interpreter !== undefined) return runners.processes;
+  return nodeCodeOf(source) === undefined ? runners.workers : runners.nodeCode;
+}
+
 /**
  * Combines the runners into one: for remote agents, for agents with a container, for agents with an interpreter, and
  * for all others. `create` makes them with the events that they have to report to.
@@ -20,21 +27,14 @@ export interface Runners {
 export function createRunnerByKind(events: RunnerEvents, create: (events: RunnerEvents) => Runners): Runner {
   /** The runner of each instance that was started and has neither been stopped nor failed. */
   const runnerOf = new Map<string, Runner>();
-  const { workers, processes, containers, remote, nodeCode } = create({
+  const runners = create({
     ...events,
     failed(agent, epoch, ...rest) {
       runnerOf.delete(instanceKey(agent, epoch));
       events.failed(agent, epoch, ...rest);
     },
   });
-  const all = [workers, processes, containers, remote, nodeCode].filter((runner) => runner !== undefined);
-
-  const runnerFor = ({ interpreter, container, remote: isRemote, source }: RunnableCode) => {
-    if (isRemote) return remote;
-    if (container !== undefined) return containers;
-    if (interpreter !== undefined) return processes;
-    return nodeCodeOf(source) === undefined ? workers : nodeCode;
-  };
+  const all = (Object.values(runners) as (Runner | undefined)[]).filter((runner) => runner !== undefined);
 
   const stop = (agent: string, epoch: number): void => {
     const key = instanceKey(agent, epoch);
@@ -46,7 +46,7 @@ export function createRunnerByKind(events: RunnerEvents, create: (events: Runner
     start(instance) {
       const { agent, epoch } = instance;
       stop(agent, epoch);
-      const runner = runnerFor(instance);
+      const runner = runnerFor(runners, instance);
       if (runner === undefined) {
         const reason = 'it cannot be started: this node runs no containers';
         setImmediate(() => events.failed(agent, epoch, reason, false, true));
@@ -76,14 +76,14 @@ export function createRunnerByKind(events: RunnerEvents, create: (events: Runner
       runner.renew(agent, from, epoch);
     },
     prepare(what) {
-      runnerFor(what)?.prepare(what);
+      runnerFor(runners, what)?.prepare(what);
     },
     // The runners that prepared nothing ignore this.
     release(agent, migration) {
       for (const runner of all) runner.release(agent, migration);
     },
     keep(threads) {
-      workers.keep?.(threads);
+      runners.workers.keep?.(threads);
     },
     async stopAll() {
       await Promise.all(all.map((runner) => runner.stopAll()));

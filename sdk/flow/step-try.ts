@@ -48,12 +48,12 @@ export class StepTry {
 
   begin(): void {
     const { execution, key } = this.#step;
-    const done = (value: string): void => {
+    const succeed = (value: string): void => {
       if (!this.#end()) return;
       this.#there.send({ type: 'done', execution, key, value });
       this.#onEnd(false);
     };
-    this.#there.inStep(`${execution}/${key}`, () => this.#work()).then(done, (error) => this.#fail(error));
+    this.#there.inStep(`${execution}/${key}`, () => this.#work()).then(succeed, (error) => this.#fail(error));
   }
 
   abort(reason: Error): void {

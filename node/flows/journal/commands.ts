@@ -26,11 +26,8 @@ export function obey(journal: Journal, manifest: Manifest, command: Command): Ob
   return isNew instanceof ConclaveError ? isNew : { run, isNew };
 }
 
-function start(
-  journal: Journal,
-  { flows, code }: Manifest,
-  { kind: _, run: id, ...given }: CommandOf<'start'>,
-): Obeyed {
+function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'start'>): Obeyed {
+  const { kind: _, run: id, ...given } = command;
   const { flow, input } = given;
   const known = journal.runs.get(id);
   if (known !== undefined) {

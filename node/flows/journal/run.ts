@@ -126,7 +126,7 @@ function use(run: Run, operation: Operation, usage: Usage): void {
 
 const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void } = {
   started: () => {},
-  opened(run, { t: _, ...opening }) {
+  opened(run, opening) {
     const { atMs, key, kind, name, approval, isBegun } = opening;
     run.operations.set(key, {
       ...opening,
@@ -161,7 +161,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.operation(key).dueMs = undefined;
     run.isSuspended = false;
   },
-  closed(run, { t: _, key, signal, request, ...outcome }) {
+  closed(run, { key, signal, request, ...outcome }) {
     const operation = run.operation(key);
     const { kind, name } = operation;
     const { atMs, error } = outcome;
@@ -197,7 +197,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
   raised: (run) => void (run.allowance += 1),
   suspended: (run) => void (run.isSuspended = true),
   crashed: (run) => void (run.crashes += 1),
-  ended(run, { t: _, ...end }) {
+  ended(run, end) {
     run.end = end;
     run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
   },

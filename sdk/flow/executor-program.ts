@@ -2,10 +2,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { flushCompileCache } from 'node:module';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
-import { Executor } from '../../../sdk/flow/executor.ts';
-import { failureOf } from '../../../sdk/flow/failures.ts';
-import type { Flow } from '../../../sdk/flow/flow.ts';
-import type { FromExecutor, StepHeader, ToExecutor } from '../../flows/model/executor-protocol.ts';
+import type { FromExecutor, StepHeader, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import { Executor } from './executor.ts';
+import { failureOf } from './failures.ts';
+import type { Flow } from './flow.ts';
 
 const stepHeader: StepHeader = 'x-conclave-step';
 /** Node's timers take no longer time. */
