@@ -111,8 +111,8 @@ export class NodeFlows {
         return () => clearTimeout(timer);
       },
       unique: () => randomBytes(12).toString('hex'),
-      ask: (task, done) =>
-        void (host().ask(task, undefined, tracer && unsampled) as Promise<Outcome<'task'>>).then(done),
+      ask: (task, answer) =>
+        void (host().ask(task, undefined, tracer && unsampled) as Promise<Outcome<'task'>>).then(answer),
       types: () => this.#types(),
       variablesVersion: () => this.#init.variablesVersion?.(type) ?? '',
       openExecutor: ({ blob, runtime }, events) =>
