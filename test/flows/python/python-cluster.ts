@@ -57,7 +57,7 @@ export class PythonCluster extends SmallCluster {
         events,
         print,
       });
-    const standIns = specs.map(({ name, schedule: _, ...options }) => flow(name, () => {}, options as FlowOptions));
+    const standIns = specs.map(({ name, ...options }) => flow(name, () => {}, options as FlowOptions));
     this.deploy('python', standIns);
     return specs;
   }
