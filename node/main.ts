@@ -17,6 +17,7 @@ import { createServer } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
 import { placesOf } from './core/interface/discovery.ts';
+import type { Operation } from './core/interface/operation.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { nodeCodeOf } from './core/model/flows/node-code.ts';
 import type { Settings } from './core/model/settings.ts';
@@ -32,7 +33,10 @@ import type { BlobStore } from './flows/model/value.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
+import { performWithBlobs } from './runtime/blobs/blob-requests.ts';
+import { BlobRunner } from './runtime/blobs/blob-runner.ts';
 import { createBlobs } from './runtime/blobs/blobs.ts';
+import { CodeFiles } from './runtime/blobs/code-files.ts';
 import { createShard } from './runtime/blobs/live-shard.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
@@ -115,6 +119,7 @@ let server: Awaited<ReturnType<typeof createServer>>;
 let tracing: Tracing | undefined;
 let backups: BackupsOnDemand;
 let blobs: BlobStore;
+let codeFiles: CodeFiles;
 let flows: FlowsOnDemand;
 let gateway: GatewayOnDemand;
 let webhookSender: WebhookSender | undefined;
@@ -360,10 +365,13 @@ function createHost(
     store,
     keys,
     createRunner: (events, printed) => {
-      const hooks: RunnerHooks = { events, printed, node: () => host.node, ask: (operation) => host.ask(operation) };
-      runner = gateway.agents.around(hooks.events, (events) =>
-        createRunner(environment, parts, { ...hooks, events }, log, reportEvent),
-      );
+      const hooks = { printed, node: () => host.node, ask: (operation: Operation) => host.ask(operation) };
+      const create = (events: RunnerEvents) =>
+        gateway.agents.around(events, (events) =>
+          createRunner(environment, parts, { ...hooks, events }, log, reportEvent),
+        );
+      const isOfHome = (type: string): boolean => host.node?.isOfHome(type) === true;
+      runner = new BlobRunner({ events, create, blobs, files: codeFiles, isOfHome });
       return runner;
     },
     createNode: (at) => {
@@ -547,8 +555,15 @@ function watchLoad(host: LiveHost): void {
     void links.follow();
     flows.follow();
     gateway.follow();
+    prefetchCode(host.node);
     waitLog.look(performance.now(), host.node?.waitsFor());
   }, loadSampleMs);
+}
+
+/** In a small cluster, any node may be the next host of any agent. */
+function prefetchCode(node: Node | undefined): void {
+  const inUse = node?.largeCodeInUse() ?? [];
+  if (inUse.length > 0 && node?.readiness().ready && node.profiles().length <= 16) codeFiles.prefetch(inUse);
 }
 
 /** Calls back once the cluster has admitted this start of the node. */
@@ -578,7 +593,7 @@ function openServer(
     ask: (operation, ...more) =>
       operation.type === 'register'
         ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
-        : host.ask(operation, ...more),
+        : performWithBlobs(blobs, operation, () => host.ask(operation, ...more)),
     nodeName: name,
     backups: backups.service,
     sealSecret: gateway.sealSecret,
@@ -666,6 +681,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   links = createLinks(environment, () => host, log);
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
   gateway = createGateway(environment, parts, () => host, log);
+  codeFiles = new CodeFiles(join(environment.dataDirectory, 'blobs', 'code'), blobs);
   flows = createFlows(environment, parts, () => host, log, reportEvent);
   const host: LiveHost = createHost(environment, parts, reports, log, { exit, reportEvent });
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });

@@ -22,8 +22,8 @@ const missingOf = ({ capabilities }: Candidate, need: Need): string[] =>
 const isTolerated = (taint: string, tolerations: readonly string[] = []): boolean =>
   tolerations.some((each) => each === taint || taint.startsWith(`${each}=`));
 
-const intolerable = ({ taints = [] }: Candidate, { tolerations }: Need): string[] =>
-  taints.filter((taint) => !isTolerated(taint, tolerations));
+const intolerable = ({ taints = [] }: Candidate, { tolerations, toleratesAll }: Need): string[] =>
+  toleratesAll ? [] : taints.filter((taint) => !isTolerated(taint, tolerations));
 
 /** The first resource of which the node has too little; undefined when it has enough of all. */
 function scarce({ capacity, used }: Candidate, { resources }: Need): string | undefined {
@@ -82,7 +82,8 @@ export const filters: readonly Filter[] = [
     code: 'dedicated',
     fixed: true,
     concerns: always,
-    rejects: ({ dedicated = [] }, { agentType }) => dedicated.length > 0 && !dedicated.includes(agentType),
+    rejects: ({ dedicated = [] }, { agentType, toleratesAll }) =>
+      !toleratesAll && dedicated.length > 0 && !dedicated.includes(agentType),
     reason: ({ dedicated = [] }) => ({ code: 'dedicated', types: dedicated }),
   },
   {

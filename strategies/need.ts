@@ -11,7 +11,7 @@ export interface Affinity {
 }
 
 /** Requirements that the owner of an agent can set besides capabilities. */
-export type Constraints = Omit<Need, 'agentType' | 'capabilities'>;
+export type Constraints = Omit<Need, 'agentType' | 'capabilities' | 'toleratesAll'>;
 
 /** The requirements of agents on a node. Identical agents share them, so no field names a single agent. */
 export interface Need {
@@ -23,6 +23,8 @@ export interface Need {
   readonly ports?: readonly number[] | undefined;
   /** Tolerated taints: the whole taint, or the part before `=` for all its values. */
   readonly tolerations?: readonly string[] | undefined;
+  /** For the cluster's own agents: neither a taint nor a node's dedication to other types keeps them away. */
+  readonly toleratesAll?: boolean | undefined;
   readonly affinities?: readonly Affinity[] | undefined;
   /**
    * Spreads the agents of the type over sites: no site may have over `skewMax` more of them than another eligible site.

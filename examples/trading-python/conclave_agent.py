@@ -8,12 +8,16 @@ import sys
 import threading
 import traceback
 
+# A larger state or result travels in parts of this size, if the node offers that.
+PART_BYTES = 128 * 1024
+
 
 class Agent:
     """One agent. Overwrite `init` and `handle`; keep the state in `self.state`."""
 
     # "json": the state is what json.dumps takes. "base64": overwrite `checkpoint` and `restore`.
     state_form = "json"
+    _has_parts = False
 
     def __init__(self):
         self.state = None
@@ -24,7 +28,7 @@ class Agent:
         # Of the task that runs, if it is traced: the W3C headers "traceparent" and perhaps "tracestate". Empty otherwise.
         self.trace_headers = {}
         self._cancelled = None
-        # Once `cancelled` is true: why, such as that the time of the task is over.
+        # Once `cancelled` is true: why, such as the limit that the task has exceeded.
         self.cancel_reason = None
         self._write = lambda message: None
         self._send = []
@@ -103,32 +107,106 @@ def run(agent):
     os.dup2(2, 1)
     sys.stdout = sys.stderr
 
-    def write(message):
-        answers.write(json.dumps(message, allow_nan=False, separators=(",", ":")) + "\n")
+    def write(line):
+        answers.write(line + "\n")
         answers.flush()
 
-    agent._write = write
+    agent._write = lambda message: write(_dumps(message))
+    parts = _Parts(agent)
     requests = queue.Queue()
     threading.Thread(target=_read, args=(agent, requests), daemon=True).start()
-    for request in iter(requests.get, None):
-        answer = {"jsonrpc": "2.0", "id": request["id"]}
+    for request, received in iter(requests.get, None):
         try:
-            write({**answer, "result": _answer(agent, request["method"], request.get("params", {}))})
+            result = parts.answer(request["method"], request.get("params", {}), received)
+            write('{"jsonrpc":"2.0","id":%s,"result":%s}' % (_dumps(request["id"]), result))
         except Exception as error:
             traceback.print_exc()
-            write({**answer, "error": {"code": -32000, "message": str(error) or type(error).__name__}})
+            message = str(error) or type(error).__name__
+            agent._write({"jsonrpc": "2.0", "id": request["id"], "error": {"code": -32000, "message": message}})
 
 
 def _read(agent, requests):
     """Beside the agent, so that a task hears that it is cancelled while it runs. Only one request waits at a time."""
+    received = []
     for line in sys.stdin.buffer:
         request = json.loads(line)
         if "id" in request:
-            requests.put(request)
+            requests.put((request, received))
+            received = []
+        elif request.get("method") == "part":
+            received.append(base64.b64decode(request["params"]["bytes"]))
         elif request.get("method") == "cancel":
             agent.cancel_reason = request["params"].get("reason", "the task was cancelled")
             agent._cancelled = request["params"]["task"]
     requests.put(None)
+
+
+class _Parts:
+    """Carries large states and results in parts. Of a large state, only the bytes that have changed are sent."""
+
+    def __init__(self, agent):
+        self._agent = agent
+        # The last state as it is stored, if it went in parts.
+        self._stored = b""
+
+    def answer(self, method, params, received):
+        """Carries out a request, and sends the parts of its answer. Returns the rest of the answer as JSON."""
+        agent = self._agent
+        is_in_parts = method in ("restore", "migrate", "rollback") and "state" not in params
+        if received:
+            self._stored = b"".join(received)
+            received.clear()
+        if is_in_parts:
+            params = {**params, "state": self._stored if agent.state_form == "base64" else json.loads(self._stored)}
+        answer = _answer(agent, method, params)
+        if method == "describe" and params.get("parts"):
+            answer["parts"] = agent._has_parts = True
+        if method == "restore" and is_in_parts:
+            return "{}"
+        if method in ("describe", "ping", "restore") or not agent._has_parts:
+            return _dumps(answer)
+        # Everything is encoded first: after an exception the node asks for the state before.
+        state = answer.pop("state")
+        stored = state if agent.state_form == "base64" else _dumps(state).encode("ascii")
+        fields = {name: _dumps(value) for name, value in answer.items()}
+        if len(fields.get("result", "")) > PART_BYTES:
+            self._send("result", fields.pop("result").encode("ascii"))
+        fields.update(self._send_state(stored, self._stored if method in ("handle", "merge") else b""))
+        return "{%s}" % ",".join('"%s":%s' % field for field in fields.items())
+
+    def _send_state(self, stored, before):
+        if len(stored) <= PART_BYTES:
+            self._stored = b""
+            is_bytes = self._agent.state_form == "base64"
+            return {"state": _dumps(_base64(stored)) if is_bytes else stored.decode("ascii")}
+        shorter = min(len(before), len(stored))
+        head = _common(shorter, lambda at, end: before[at:end] == stored[at:end])
+        tail = _common(shorter - head, lambda at, end: before[-end : -at or None] == stored[-end : -at or None])
+        self._send("state", memoryview(stored)[head : len(stored) - tail])
+        self._stored = stored
+        return {"change": _dumps({"head": head, "tail": tail})}
+
+    def _send(self, of, data):
+        for at in range(0, len(data), PART_BYTES):
+            params = {"of": of, "bytes": _base64(data[at : at + PART_BYTES])}
+            self._agent._write({"jsonrpc": "2.0", "method": "part", "params": params})
+
+
+def _common(most, is_same):
+    """The number of bytes, up to `most`, in which two states agree. It compares blocks, since a loop over bytes is slow."""
+    at = 0
+    for step in (65536, 256, 1):
+        while at + step <= most and is_same(at, at + step):
+            at += step
+    return at
+
+
+def _dumps(value):
+    return json.dumps(value, allow_nan=False, separators=(",", ":"))
+
+
+def _base64(data):
+    return base64.b64encode(data).decode("ascii")
 
 
 def _answer(agent, method, params):
@@ -186,8 +264,11 @@ def _kept(agent):
 
 
 def _decoded(agent, kept):
-    return base64.b64decode(kept) if agent.state_form == "base64" else kept
+    return base64.b64decode(kept) if agent.state_form == "base64" and isinstance(kept, str) else kept
 
 
 def _encoded(agent, kept):
-    return base64.b64encode(kept).decode("ascii") if agent.state_form == "base64" else kept
+    if agent.state_form != "base64":
+        return kept
+    # A copy, unless it is `bytes`: the next task may change a bytearray.
+    return (kept if isinstance(kept, bytes) else bytes(memoryview(kept))) if agent._has_parts else _base64(kept)

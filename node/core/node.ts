@@ -40,6 +40,7 @@ import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
 import { Restores } from './requests/backup/restores.ts';
+import { largeCodeInUse } from './requests/flows/code-blobs.ts';
 import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
 import { Queries } from './requests/flows/queries.ts';
 import { Lender } from './requests/gateway/lender.ts';
@@ -350,6 +351,16 @@ export class Node {
   /** The state for this node's model gateway, as far as this node has applied the log. Only to be read. */
   stateForGateway(): ClusterState {
     return this.#decisions.state;
+  }
+
+  /** The blobs with the code of ordinary agents, as far as this node has applied the log. */
+  largeCodeInUse(): string[] {
+    return largeCodeInUse(this.#decisions.state);
+  }
+
+  /** Whether this cluster is a site, whose home has deployed the type. */
+  isOfHome(agentType: string): boolean {
+    return this.#decisions.state.home.types.has(agentType);
   }
 
   /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */

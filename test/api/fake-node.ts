@@ -458,6 +458,7 @@ const defaults: Required<Answers> = {
   },
   forkDelete: ({ agent, fork }) => ({ agent, fork }),
   inboxes: () => ({ inboxes: [], subscribers: [] }),
+  codeBlobs: () => [],
   nodeCodeTypes: () => [],
   query: () => new Uint8Array(),
   noteRun: ({ note }) => ({ key: note.key }),

@@ -2,6 +2,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { readModule } from '../../node/cli/packaging/bundle.ts';
+import { largeCodeOf } from '../../node/core/model/flows/blob-references.ts';
 import { agentView } from '../api/fake-node.ts';
 import { atNode } from './run.ts';
 
@@ -27,6 +29,19 @@ describe('the code of an agent', () => {
     await writeFile(file, asked?.type === 'deploy' ? (asked.source ?? '') : '');
     const module = (await import(pathToFileURL(file).href)) as { default: { init(): string } };
     expect(module.default.init()).toBe('/');
+  });
+
+  it('code above 256 KiB is uploaded as a blob, and the source refers to it', async () => {
+    const path = await folder('big', { 'agent.js': `export default { init: () => '${'x'.repeat(300_000)}' };` });
+    expect((await conclave('plan', 'deploy', path)).code).toBe(0);
+    expect(here.node.blobs.stored.size).toBe(0);
+    for (const command of ['deploy', 'upgrade']) {
+      here.node.blobs.stored.clear();
+      expect((await conclave(command, path)).code).toBe(0);
+      const asked = here.node.asked.findLast(({ type }) => type === command) as { source: string };
+      expect([...here.node.blobs.stored.keys()]).toEqual([`0:${largeCodeOf(asked.source)}`]);
+    }
+    await expect(readModule(path, 'iife')).rejects.toThrow(/262144 bytes that the simulator takes/);
   });
 
   it('the byte-order mark of Windows is removed, because Python refuses it', async () => {
@@ -172,11 +187,11 @@ describe('deploy', () => {
     const large = join(here.directory, 'large');
     for (const folder of [empty, broken, large]) await mkdir(folder);
     await writeFile(join(broken, 'agent.js'), 'export default {');
-    await writeFile(join(large, 'agent.mjs'), `export default '${'x'.repeat(256 * 1024)}';`);
+    await writeFile(join(large, 'agent.py'), `text = '${'x'.repeat(16 * 1024 * 1024)}'`);
     for (const [argument, reason] of [
       [empty, /has no agent\.json, agent\.ts/],
       [broken, /cannot be bundled/],
-      [large, /larger than 262144 bytes/],
+      [large, /larger than 16777216 bytes/],
       ['./nowhere/at-all', /There is no folder/],
       ['', /There is no folder ""/],
       [join(broken, 'agent.js'), /is a file\. Nothing was changed\. Give its folder: ".*broken"/],

@@ -30,6 +30,8 @@ export class Host implements MailHost {
   sequence: number;
   readonly asked: { operation: TaskOperation; done: (outcome: Outcome<'task'>) => void }[] = [];
   readonly given: [string, unknown][] = [];
+  /** The deadline of each task in `given`. */
+  readonly deadlinesMs: number[] = [];
   settled = 0;
   mayAcknowledge = true;
   /** The agent completes none of its tasks. */
@@ -46,7 +48,8 @@ export class Host implements MailHost {
     });
   }
 
-  submit({ task, payload }: QueuedTask): void {
+  submit({ task, payload, deadlineMs }: QueuedTask): void {
+    this.deadlinesMs.push(deadlineMs);
     this.given.push([task, parseExactly(text(payload))]);
   }
 

@@ -162,13 +162,13 @@ export function contract({ create, code, counter, cents, broken, slow, sharesPro
   test('a task with a later deadline may take longer if its agent allows it', async () => {
     begin({ taskTimeoutMs: 500, taskGraceMs: 100 });
     await start('a');
-    for (const task of ['slow', '~m:b:7-1-0-0']) {
+    for (const task of ['slow', '~m:b:7-1-0-0', '~m:b:7-1-0-0-r']) {
       runUntil(task, { add: 2, ms: 1_500 }, 60_000);
       expect(await stage.first('ran', (one) => one.task === task)).toMatchObject({ ok: true });
     }
-    runUntil('~m:b:7-1-0-0-r', { add: 1, ms: 20_000 }, 60_000);
+    runUntil('~t:b:7-1-0', { add: 1, ms: 20_000 }, 60_000);
     expect((await stage.failure('a')).reason).toBe(
-      'it did not answer task ~m:b:7-1-0-0-r within 500 ms, the time that a task has, nor, when it was asked to give up, within 100 ms',
+      'it did not answer task ~t:b:7-1-0 within 500 ms, the time that a task has, nor, when it was asked to give up, within 100 ms',
     );
   });
 

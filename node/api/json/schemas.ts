@@ -62,7 +62,8 @@ const code = {
   source: Type.Optional(
     Type.String({
       minLength: 1,
-      description: 'code of the type, one text of at most 256 KiB; without it, the code that the cluster or node has',
+      description:
+        'code of the type, one text of at most 256 KiB, or a reference to a blob (docs/agent-reference.md); without it, the code that the cluster or node has',
     }),
   ),
   runtime: Type.Optional(

@@ -6,6 +6,7 @@ import { confirmLoss } from '../output/confirm.ts';
 import { print } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
 import { codeBody, type Module, readModule } from '../packaging/bundle.ts';
+import { uploadLargeCode } from '../packaging/large-code.ts';
 import { agentsText, type Change, changesTo, type GroupJson, type Present } from './changes.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
 import { pathToChange, untilThere } from './group-commands.ts';
@@ -123,13 +124,18 @@ const codeOfNew = (type: string, { modules, present }: Work): object =>
 /** Performs a change and resolves once it is decided; returns the rollout, if the change starts one. */
 async function perform(client: Client, { kind, name }: Change, work: Work): Promise<TypeJson | undefined> {
   const { declared, modules, present } = work;
-  if (kind === 'upgrade')
-    return client.post<TypeJson>(pathOfType(name, 'upgrade'), codeBody(modules.get(name) ?? noCode));
+  if (kind === 'upgrade') {
+    const module = modules.get(name) ?? noCode;
+    await uploadLargeCode(client, module);
+    return client.post<TypeJson>(pathOfType(name, 'upgrade'), codeBody(module));
+  }
   const path = pathToChange(name, present.groups.find((each) => each.group === name)?.replicas ?? 0);
   if (kind === 'remove') await client.delete(path);
   else {
     const group = declared.groups.get(name);
-    await client.put(path, { ...group, ...codeOfNew(group?.type ?? '', work) });
+    const type = group?.type ?? '';
+    if (present.types.get(type)?.known === false) await uploadLargeCode(client, modules.get(type) ?? noCode);
+    await client.put(path, { ...group, ...codeOfNew(type, work) });
   }
   return undefined;
 }

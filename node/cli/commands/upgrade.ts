@@ -9,6 +9,7 @@ import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
 import { codeBody, type Module, readModule, typeOf } from '../packaging/bundle.ts';
 import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
+import { uploadLargeCode } from '../packaging/large-code.ts';
 import { deployFlows } from './flows/deploy-flows.ts';
 import { atOption, upgradeAt } from './sites/intents.ts';
 
@@ -114,6 +115,7 @@ async function begin(client: Client, argument: string, options: UpgradeOptions):
       `Name the folder with the new code of ${type}: conclave upgrade <folder>. Nothing was changed.`,
     );
   }
+  await uploadLargeCode(client, module);
   const code = codeBody(module);
   return client.post<TypeJson>(pathOf(type, '/upgrade'), {
     ...(rollback ? { previous: true } : code),

@@ -5,6 +5,7 @@ import type { FullAgent } from '../../api/json/views.ts';
 import { codeBody, readModule } from '../packaging/bundle.ts';
 import { flowFolderOf } from '../packaging/flow-folder.ts';
 import { deployPackage, type FlowSettings, packFlows } from '../packaging/flow-package.ts';
+import { uploadLargeCode } from '../packaging/large-code.ts';
 
 type Settings = Omit<FlowSettings, 'replicas'> & { count?: number };
 
@@ -21,6 +22,7 @@ export async function deployFolder(nodes: Nodes, folder: string, { count, ...set
   }
   // A path is never taken for the name of a type.
   const { type, ...code } = await readModule(resolve(folder));
+  await uploadLargeCode({ api }, code);
   const { strategy, force: _, ...placement } = settings;
   const body = { agent_type: type, deployment_strategy: strategy, count, ...placement, ...codeBody(code) };
   const { agents } = await api<{ agents: FullAgent[] }>('POST', '/cluster/agents/deploy', body);

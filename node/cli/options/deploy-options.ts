@@ -1,6 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Isolation, Partition } from '../../core/model/agent-spec.ts';
+import type { Client } from '../client/client.ts';
 import { type Module, readModule } from '../packaging/bundle.ts';
+import { uploadLargeCode } from '../packaging/large-code.ts';
 import { type ConstraintOptions, constraintsOf, withConstraintOptions } from './constraint-options.ts';
 import { whole } from './whole-number.ts';
 
@@ -76,13 +78,16 @@ export const withRemoteOptions = (command: Command): Command =>
         .implies({ remote: true }),
     );
 
-/** Converts the argument and the options to a deployment of the API. Throws `UsageError`. */
-export async function deploymentOf(argument: string, options: DeployOptions) {
-  const { type, source, interpreter, container }: Module = options.remote
-    ? { type: argument, source: undefined }
-    : await readModule(argument);
+/**
+ * Converts the argument and the options to a deployment of the API. With `client`, large code is uploaded. Throws
+ * `UsageError`.
+ */
+export async function deploymentOf(argument: string, options: DeployOptions, client?: Client) {
+  const module: Module = options.remote ? { type: argument, source: undefined } : await readModule(argument);
+  const { type, source, interpreter, container } = module;
   const { count, strategy, capability, holders, topic, as, isolation, partition } = options;
   const constraints = constraintsOf(options);
+  if (client !== undefined) await uploadLargeCode(client, module);
   return {
     agent_type: type,
     deployment_strategy: strategy,

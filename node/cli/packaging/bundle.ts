@@ -5,12 +5,11 @@ import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
 import { fileText } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { flowFolderOf } from './flow-folder.ts';
+import { type PackedCode, packedCode } from './large-code.ts';
 import { packPython, pythonFile } from './python-pack.ts';
 
-export interface Module {
+export interface Module extends PackedCode {
   type: string;
-  /** Source text of the module; undefined when the argument only names a type. */
-  source: string | undefined;
   /** Interpreter of a type whose agents run as processes. */
   interpreter?: string;
   /** Container settings from the manifest of a type whose agents run in containers. The cluster checks them. */
@@ -26,7 +25,7 @@ const manifestFile = 'agent.json';
 const files = [manifestFile, 'agent.ts', 'agent.js', 'agent.mjs', pythonFile];
 /** Names of agent types, groups and agents. */
 export const typePattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
-/** Largest source text that a node accepts. */
+/** Largest source text that the log takes. The simulator has no blobs for more. */
 const sourceBytesMax = 256 * 1024;
 const target = 'node22';
 /** Global in which the simulator looks for the exports: `agentGlobalName` of its `agent-module.ts`. */
@@ -70,11 +69,14 @@ export async function readModule(
   }
   if (isManifest) return { type, source: undefined, container: await readManifest(file) };
   const source = isPython ? await packPython(argument) : await bundle(file, rebuild);
+  if (isPython) return { type, ...packedCode(type, source), interpreter: 'python3' };
+  if (format === 'esm') return { type, ...packedCode(type, withRequire(source)) };
   if (Buffer.byteLength(source) > sourceBytesMax) {
-    throw new UsageError(`The code of ${type} is larger than ${sourceBytesMax} bytes. Nothing was changed.`);
+    throw new UsageError(
+      `The code of ${type} is larger than the ${sourceBytesMax} bytes that the simulator takes. Nothing was run. Simulate it without its large packages.`,
+    );
   }
-  if (isPython) return { type, source, interpreter: 'python3' };
-  return { type, source: format === 'esm' ? withRequire(source) : await asScript(source, file) };
+  return { type, source: await asScript(source, file) };
 }
 
 /** The file that defines the agent of a folder. */

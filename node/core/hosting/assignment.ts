@@ -5,7 +5,7 @@ import { instanceName, type StepName } from '../model/branch.ts';
 import type { Quorum } from '../model/quorum.ts';
 import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
-import { isThread } from '../model/type-capability.ts';
+import { isLocalCode } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode } from '../model/version-change.ts';
 import { all } from '../replication/replication.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
@@ -104,7 +104,7 @@ export function rulesOf(assignment: Assignment): HistoryRules {
   const isAutonomous = branch !== undefined || partition === 'autonomous';
   const common = {
     resultsAgeMsMax: isAutonomous ? Number.POSITIVE_INFINITY : limits.resultsAgeMsMax,
-    mayBeLarge: !isAutonomous && isThread(assignment),
+    mayBeLarge: !isAutonomous && isLocalCode(assignment),
   };
   if (branch === undefined) return { ...common, quorum: majorityOf, sendsMessages: true, sender: senderOf(assignment) };
   // No log says which keepers count, so every one of them must have each step. When the side of the partition splits

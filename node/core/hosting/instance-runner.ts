@@ -1,7 +1,7 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { EffectOf } from '../interface/effect.ts';
 import { limits } from '../model/settings.ts';
-import { isThread } from '../model/type-capability.ts';
+import { isLocalCode, isThread } from '../model/type-capability.ts';
 import type { VersionChange } from '../model/version-change.ts';
 import { joined } from '../primitives/bytes.ts';
 import { isTimerTask } from '../tasks/mail.ts';
@@ -92,7 +92,7 @@ export class InstanceRunner implements TaskRunner {
     const { remote, target } = this.#assignment;
     const runtime = { source, interpreter, container, isolation, version, change, ...(remote && { remote, target }) };
     const { stateChunkBytes } = this.#context.settings;
-    const state = startedFrom(from?.(), isThread(runtime) ? stateChunkBytes : Number.POSITIVE_INFINITY);
+    const state = startedFrom(from?.(), isLocalCode(runtime) ? stateChunkBytes : Number.POSITIVE_INFINITY);
     this.#context.out.push({
       type: 'startAgent',
       agent: this.#instance.name,

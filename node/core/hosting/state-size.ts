@@ -1,4 +1,5 @@
 import { type Context, reportLocally } from '../interface/context.ts';
+import { whyUnkept } from '../model/flows/blob-references.ts';
 import { isOfBlobs } from '../model/flows/blob-shards.ts';
 import type { StateSize } from '../model/holder-views.ts';
 import { limits } from '../model/settings.ts';
@@ -30,7 +31,7 @@ export function whatIsTooLarge(value: Uint8Array, stateBytes: number, inPieces =
   if (value.byteLength > limits.resultBytesMax) {
     return `its result is ${value.byteLength} bytes, at most ${limits.resultBytesMax} are kept`;
   }
-  return undefined;
+  return whyUnkept(value);
 }
 
 /**

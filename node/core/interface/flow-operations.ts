@@ -12,6 +12,8 @@ export interface NodeCodeType {
 }
 
 export type FlowOperation =
+  /** Lists the blobs that the kept versions of all types refer to. */
+  | { type: 'codeBlobs'; consistency?: Consistency }
   | { type: 'noteRun'; note: RunNote }
   | { type: 'nodeCodeTypes'; code: NodeCode; consistency?: Consistency }
   /**
@@ -22,6 +24,7 @@ export type FlowOperation =
 
 export interface FlowResults {
   noteRun: { key: string };
+  codeBlobs: string[];
   nodeCodeTypes: NodeCodeType[];
   query: Uint8Array;
 }

@@ -1,5 +1,6 @@
 import type { Affinity, Constraints, Need } from '../../../strategies/need.ts';
 import { isListOf, isObject, isWhole } from '../primitives/plain-json.ts';
+import { blobsType } from './flows/blob-shards.ts';
 import { limits } from './settings.ts';
 
 /** Names of labels and resources. */
@@ -86,6 +87,8 @@ function sharedNeed(need: Need): Need {
 
 /** Returns the requirements of an agent on its node. Agents with equal requirements share one object where possible. */
 export function needOf({ type, capabilities, constraints }: Needing): Need {
+  // No operator can give a shard tolerations, and it would hold up the drain of the last node that takes all types.
+  if (type === blobsType) return sharedNeed({ agentType: type, capabilities, toleratesAll: true });
   if (constraints === undefined) return sharedNeed({ agentType: type, capabilities });
   const known = needs.get(constraints);
   if (known?.agentType === type && isSame(known.capabilities, capabilities)) return known;

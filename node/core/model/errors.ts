@@ -542,7 +542,7 @@ const definitions = {
     'the store of blobs has no room',
     (d) =>
       `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
-      'not stored. Delete types or flows that are not needed; a blob is removed an hour or two after its last use.',
+      'not stored. Try again in an hour, when unused blobs are gone, or delete flows whose runs are not needed.',
   ),
   // Registrants.
   registrantUnknown: define<{ registrant: string }>(

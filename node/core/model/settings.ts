@@ -399,7 +399,7 @@ export const limits = {
   deployCountMax: 1_000,
   holdersMax: 5,
   stateBytesMax: 64 * 1024 * 1024,
-  /** State size of agents with the runtime `process` or `container`, which send the whole state on one line. */
+  /** State size of agents in containers, and of processes that send the whole state on one line. */
   lineStateBytesMax: 1024 * 1024,
   /** Size of a state, or of its changes, in one message; a larger one is sent in parts. */
   stateMessageBytesMax: 2 * 1024 * 1024,
@@ -432,6 +432,8 @@ export const limits = {
   /** Total size of the task results that are kept; the latest ones stay. */
   resultsBytesMax: 1024 * 1024,
   resultBytesMax: 64 * 1024,
+  /** A larger result, and code above `sourceBytesMax`, is a blob of at most this size. */
+  blobBytesMax: 16 * 1024 * 1024,
   /** Maximum age of task results, as far as their host knows; longer than any task may wait. */
   resultsAgeMsMax: 3_600_000,
   /** Time that a container has to start its agent. */

@@ -15,7 +15,7 @@ export interface TypeRuntime {
   remote?: true | undefined;
 }
 
-/** Whether an agent runs in a thread of the node, which receives and returns large states in chunks. */
+/** Whether an agent runs in a thread of the node. */
 export const isThread = ({ interpreter, container, remote }: TypeRuntime): boolean =>
   interpreter === undefined && container === undefined && remote === undefined;
 
@@ -82,3 +82,6 @@ export function runtimeName({
     ? (interpreter ?? nodeCodeOf(source) ?? 'worker threads')
     : `containers of ${container.image}`;
 }
+
+/** Whether the code runs in a thread or a process of the host. Only such agents may have a large state. */
+export const isLocalCode = (runtime: TypeRuntime): boolean => isThread(runtime) || runtime.interpreter !== undefined;

@@ -41,6 +41,7 @@ import { backupChecks } from './backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
 import { createShard } from './flows/blob-shards.ts';
+import { codeBlobs } from './flows/code-blobs.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
 import { checkQuery, type Queries } from './flows/queries.ts';
 import { checkRunNote, noteRun } from './flows/run-notes.ts';
@@ -548,6 +549,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     isUrgent: true,
     handle: ifThere((operation, { hub }, { request }, done) => hub.stepWaits.add(request, operation, done)),
   },
+  codeBlobs: query(check.checkConsistency, 'self', (_, at) => ({ ok: true, result: codeBlobs(at.decisions.state) })),
   nodeCodeTypes: {
     ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
       ok: true,

@@ -4,6 +4,7 @@ import type { Context } from '../interface/context.ts';
 import type { Outcome, TaskOperation } from '../interface/operation.ts';
 import { errorCodeOf } from '../interface/span.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
+import { blobOfResult, resultBlobField } from '../model/flows/blob-references.ts';
 import type { Delivery } from '../model/inspection.ts';
 import {
   type AgentMessage,
@@ -436,7 +437,11 @@ export class Mail {
     const { nowMs } = this.#context;
     const answer = this.#answers.get(id);
     if (answer !== undefined) {
-      if (this.#bringsReply(message)) this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace);
+      if (!this.#bringsReply(message)) return;
+      // The task that brings the answer continues the request, so it has the rest of the request's time. The
+      // least deadline gives it no time of its own, and is renewed while the task waits.
+      const ttlMs = Math.max(messageAskMs - 1, (tries.endMs ?? nowMs) - nowMs);
+      this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace, ttlMs);
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
@@ -513,14 +518,19 @@ export class Mail {
    * Queues a task for the agent itself. This is called again and again until the task is done, so the payload is only
    * encoded if the task is not queued yet.
    */
-  #give(task: string, content: () => unknown, trace: TraceContext | undefined): void {
+  #give(
+    task: string,
+    content: () => unknown,
+    trace: TraceContext | undefined,
+    ttlMs: number = limits.taskTtlMsMax,
+  ): void {
     const { self, nowMs } = this.#context;
     const body = {
       task,
       payload: new Uint8Array(0),
       origin: self,
       priority: taskPriorityDefault,
-      deadlineMs: nowMs + limits.taskTtlMsMax,
+      deadlineMs: nowMs + ttlMs,
       key: '',
       retry: '',
       progress: false,
@@ -574,6 +584,9 @@ function expired({ id, to, time }: AgentMessage): Outcome<'task'> {
 
 function replyOf(outcome: Outcome<'task'>): object {
   if (!outcome.ok) return { ok: false, error: { code: outcome.error.code, message: outcome.error.message } };
+  // The runner of the agent that asked reads the blob.
+  const blob = blobOfResult(outcome.result.value);
+  if (blob !== undefined) return { ok: true, [resultBlobField]: blob };
   try {
     const result = parseExactly(fromBytes(outcome.result.value));
     const why = whyNotJson(result, Object.prototype);

@@ -1,4 +1,4 @@
-import { readMessageId } from '../model/message-id.ts';
+import { isReplyTask, readMessageId } from '../model/message-id.ts';
 
 /**
  * The longest time for which a sender's host asks an agent to accept a message, ms; after it, the host asks again. So
@@ -24,7 +24,7 @@ export interface TaskTimes {
 
 /** Whether a task was given more time than the default. `leftMs`: time until its deadline. */
 export const hasOwnTime = (task: string, leftMs: number): boolean =>
-  leftMs > messageAskMs && (!task.startsWith('~') || readMessageId(task) !== undefined);
+  leftMs > messageAskMs && (!task.startsWith('~') || readMessageId(task) !== undefined || isReplyTask(task));
 
 /**
  * Time until a task's signal asks the code to give up, ms: until the deadline, and never less than the default. The

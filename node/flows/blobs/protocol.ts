@@ -1,11 +1,10 @@
 import { commandTaskId } from '../../core/hub/inbox-name.ts';
 import { shardsMax } from '../../core/model/flows/blob-shards.ts';
 import { limits } from '../../core/model/settings.ts';
-import { flowLimits } from '../model/limits.ts';
 import type { BlobRef } from '../model/value.ts';
 
 export const blobLimits = {
-  blobBytesMax: flowLimits.valueBytesMax,
+  blobBytesMax: limits.blobBytesMax,
   shardBytesMax: limits.stateBytesMax,
   blobsOfShardMax: 8_192,
   partsOfAnswerMax: 4,
@@ -35,10 +34,13 @@ export interface BlobPlace {
   hash: string;
 }
 
+export type WantedBlob = Pick<BlobPlace, 'hash'> & Partial<BlobPlace>;
+
 export const refOf = ({ shard, hash }: BlobPlace): BlobRef => `${shard}:${hash}`;
 
-/** The reverse of `refOf`; undefined for any other text. */
-export function placeOf(blob: BlobRef): BlobPlace | undefined {
+/** The reverse of `refOf`. A hash alone is a reference too, to whichever shard has it. Undefined for any other text. */
+export function placeOf(blob: BlobRef): WantedBlob | undefined {
+  if (/^[0-9a-f]{64}$/.test(blob)) return { hash: blob };
   const [, shard, hash] = /^(0|[1-9]\d?):([0-9a-f]{64})$/.exec(blob) ?? [];
   return hash !== undefined && Number(shard) < shardsMax ? { shard: Number(shard), hash } : undefined;
 }

@@ -3,7 +3,15 @@ import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows
 import { fromBytes } from '../../core/primitives/text.ts';
 import { type Ask, resultOf } from './ask.ts';
 import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';
-import { type BlobPlace, blobLimits, type Holding, type PutResult, putPrefix, type ShardQuery } from './protocol.ts';
+import {
+  type BlobPlace,
+  blobLimits,
+  type Holding,
+  type PutResult,
+  putPrefix,
+  type ShardQuery,
+  type WantedBlob,
+} from './protocol.ts';
 
 const ttlMs = 30_000;
 /** A writer does not wait long for a shard that is being recovered while others have room. */
@@ -49,11 +57,19 @@ export class ShardClient {
 
   /** Asks the shards, so that equal bytes get the same reference. A single shard tells that with the first part. */
   async #holdings(hash: string, size: number): Promise<Map<number, Holding | 'silent'>> {
-    const types = await resultOf(this.#ask, { type: 'nodeCodeTypes', code: 'blobs' });
-    const shards = (types.find(({ type }) => type === blobsType)?.agents ?? []).flatMap(({ id }) => shardOf(id) ?? []);
+    const shards = await this.#shards();
     const holdingOf = async (shard: number): Promise<Holding | 'silent'> =>
       shards.length === 1 ? 'room' : this.#hold({ shard, hash }, size, lookTtlMs).catch(() => 'silent' as const);
     return new Map(await Promise.all(shards.map(async (shard) => [shard, await holdingOf(shard)] as const)));
+  }
+
+  async #shards(consistency?: 'leader'): Promise<number[]> {
+    const types = await resultOf(this.#ask, {
+      type: 'nodeCodeTypes',
+      code: 'blobs',
+      ...(consistency && { consistency }),
+    });
+    return (types.find(({ type }) => type === blobsType)?.agents ?? []).flatMap(({ id }) => shardOf(id) ?? []);
   }
 
   /** False if the shard has no room. */
@@ -73,9 +89,26 @@ export class ShardClient {
     throw errors.outcomeUnknown({ what: 'upload of the blob' });
   }
 
-  /** Whether the blob is there. If so, it stays for another hour. */
-  async hold(place: BlobPlace): Promise<boolean> {
-    return (await this.#hold(place, 0, ttlMs)) === 'whole';
+  /** The shard that has the blob, and keeps it for another hour; undefined if none has it. */
+  async hold({ shard, hash }: WantedBlob): Promise<number | undefined> {
+    if (shard !== undefined) return this.#firstHolding([shard], hash);
+    // This node may not have heard of the newest shard yet.
+    return (
+      (await this.#firstHolding(await this.#shards(), hash)) ?? this.#firstHolding(await this.#shards('leader'), hash)
+    );
+  }
+
+  /** A silent shard delays only the search for a blob that no other shard has. */
+  #firstHolding(shards: readonly number[], hash: string): Promise<number | undefined> {
+    return new Promise((resolve, reject) => {
+      const asked = shards.map(async (shard) => {
+        if ((await this.#hold({ shard, hash }, 0, ttlMs)) === 'whole') resolve(shard);
+      });
+      void Promise.allSettled(asked).then((answers) => {
+        const failed = answers.find((answer) => answer.status === 'rejected');
+        return failed === undefined ? resolve(undefined) : reject(failed.reason);
+      });
+    });
   }
 
   async #hold({ shard, hash }: BlobPlace, size: number, withinMs: number): Promise<Holding> {
@@ -83,7 +116,9 @@ export class ShardClient {
   }
 
   /** Undefined if the shard does not have the blob. Bytes that it has lost meanwhile are zeros. */
-  async read({ shard, hash }: BlobPlace): Promise<Uint8Array | undefined> {
+  async read({ hash, shard: named }: WantedBlob): Promise<Uint8Array | undefined> {
+    const shard = named ?? (await this.hold({ hash }));
+    if (shard === undefined) return undefined;
     const { partsOfAnswerMax, blobBytesMax } = blobLimits;
     const page = (number: number) =>
       this.#query(shard, { kind: 'read', hash, index: number * partsOfAnswerMax }, ttlMs);

@@ -31,12 +31,12 @@ export interface TaskContext extends AgentContext {
   /** The W3C header `tracestate`, if the trace came with one. */
   readonly tracestate?: string;
   /**
-   * Aborted when the sender cancels the task, or when the time of the task is over; its `reason` says which. Pass the
-   * signal to `fetch`, or call `signal.throwIfAborted()` between the steps of a long task. After a cancellation the
-   * code may go on, and the task ends as usual. After the end of its time the code has 5 s left.
+   * Aborted when the sender cancels the task, or when the task exceeds its time, its processor time or its buffers; the
+   * `reason` says which. Pass the signal to `fetch`, or call `signal.throwIfAborted()` between the steps of a long task.
+   * After a cancellation the code may go on, and the task ends as usual. After the end of its time it has 5 s left.
    *
-   * A task has the time that its sender gave it, and 30 s at least. Tasks of timers, answers to messages and merges
-   * have 30 s.
+   * A task has the time that its sender gave it, and 30 s at least. The answer to a message has the rest of the
+   * message's time. Timers and merges have 30 s.
    */
   readonly signal: AbortSignal;
   /**

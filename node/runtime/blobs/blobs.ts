@@ -1,7 +1,7 @@
 import { randomBytes, subtle } from 'node:crypto';
 import { errors } from '../../core/model/errors.ts';
 import type { Ask } from '../../flows/blobs/ask.ts';
-import { type BlobPlace, blobLimits, placeOf, refOf } from '../../flows/blobs/protocol.ts';
+import { blobLimits, placeOf, refOf, type WantedBlob } from '../../flows/blobs/protocol.ts';
 import { ShardClient } from '../../flows/blobs/shard-client.ts';
 import type { BlobRef, BlobStore } from '../../flows/model/value.ts';
 import { BlobCache } from './blob-cache.ts';
@@ -29,12 +29,12 @@ export function createBlobs({ ask, directory, cacheBytesMax = 256 * 1024 * 1024 
   const reading = new Map<BlobRef, Promise<Uint8Array>>();
   let writingBytes = 0;
 
-  const read = async (place: BlobPlace): Promise<Uint8Array> => {
+  const read = async (blob: BlobRef, place: WantedBlob): Promise<Uint8Array> => {
     const cached = await cache.read(place.hash);
     if (cached !== undefined && (await hashOf(cached)) === place.hash) return cached;
     const bytes = await shards.read(place);
-    if (bytes === undefined) throw errors.blobUnknown({ blob: refOf(place) });
-    if ((await hashOf(bytes)) !== place.hash) throw errors.internal({ reason: `the blob ${refOf(place)} is damaged` });
+    if (bytes === undefined) throw errors.blobUnknown({ blob });
+    if ((await hashOf(bytes)) !== place.hash) throw errors.internal({ reason: `the blob ${blob} is damaged` });
     await cache.write(place.hash, bytes);
     return bytes;
   };
@@ -58,13 +58,13 @@ export function createBlobs({ ask, directory, cacheBytesMax = 256 * 1024 * 1024 
     get(blob) {
       const place = placeOf(blob);
       if (place === undefined) return Promise.reject(errors.blobUnknown({ blob }));
-      const bytes = reading.get(blob) ?? read(place).finally(() => reading.delete(blob));
+      const bytes = reading.get(blob) ?? read(blob, place).finally(() => reading.delete(blob));
       reading.set(blob, bytes);
       return bytes;
     },
     async hold(blob) {
       const place = placeOf(blob);
-      if (place === undefined || !(await shards.hold(place))) throw errors.blobUnknown({ blob });
+      if (place === undefined || (await shards.hold(place)) === undefined) throw errors.blobUnknown({ blob });
     },
   };
 }

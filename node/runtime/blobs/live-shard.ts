@@ -1,5 +1,6 @@
 import { shardOf } from '../../core/model/flows/blob-shards.ts';
 import type { Ask } from '../../flows/blobs/ask.ts';
+import { allReferences } from '../../flows/blobs/references.ts';
 import { Shard } from '../../flows/blobs/shard.ts';
 import type { NodeAgent } from '../../flows/model/node-agent.ts';
 import { unique } from './blobs.ts';
@@ -15,6 +16,6 @@ export function createShard(agent: string, ask: Ask): NodeAgent {
     },
     unique,
     ask,
-    references: () => Promise.reject(new Error('references are not known')),
+    references: () => allReferences(ask),
   });
 }

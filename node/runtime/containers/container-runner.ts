@@ -83,6 +83,7 @@ export function createContainerRunner(init: ContainerRunnerInit): Runner {
   return new LineRunner({
     limits,
     events: init.events,
+    offersParts: true,
     open: (order, events) => containers.open(order, events),
     close: () => containers.close(),
   });

@@ -1,4 +1,6 @@
 import { progressBytesMax, progressPerSMax } from '../../core/hosting/agent-code.ts';
+import { unkept } from '../../core/model/flows/blob-references.ts';
+import type { StateUpdate } from '../../core/model/state-change.ts';
 import { noWayBack, type Versions } from '../../core/model/version-change.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { reasonBytes } from '../../core/primitives/text.ts';
@@ -7,6 +9,7 @@ import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runne
 import { RateLimit } from '../runner/rate-limit.ts';
 import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
 import type { LineChannel, LineChannelEvents } from './line-channel.ts';
+import { LineState } from './line-state.ts';
 import {
   type Answer,
   cancelLine,
@@ -14,16 +17,16 @@ import {
   type Description,
   describeLine,
   handleLine,
+  initLine,
   mergeLine,
+  type Part,
   type Progress,
+  partLine,
   pingLine,
   readDescription,
   readMessage,
   readOutputs,
-  readResult,
-  readState,
-  type StateForm,
-  startLine,
+  restoreLine,
 } from './process-protocol.ts';
 
 type Asked = 'describe' | 'start' | 'describeNewer' | 'giveBack' | 'handle' | 'goBack' | 'ping';
@@ -31,11 +34,11 @@ type Asked = 'describe' | 'start' | 'describeNewer' | 'giveBack' | 'handle' | 'g
 export interface LineInstance<C extends LineChannel> extends RunnerInstance {
   readonly agentType: string;
   readonly channel: C | undefined;
+  readonly state: Pick<LineState, 'hasParts'>;
 }
 
 interface Instance<C extends LineChannel> extends LineInstance<C> {
   channel: C | undefined;
-  form: StateForm;
   /** The agent's code can merge branches. */
   merges: boolean;
   /** The agent's code adopts the epoch that comes with each task, so it survives a change of epoch. */
@@ -46,8 +49,9 @@ interface Instance<C extends LineChannel> extends LineInstance<C> {
   change: Versions | undefined;
   /** Prefix for the reason of a failed start. */
   prefix: string;
-  /** The last checkpoint; undefined before the first one. */
-  state: Uint8Array | undefined;
+  readonly state: LineState;
+  /** The core keeps the state with which the instance starts: it is the first one, or that of another version. */
+  readonly startsAnew: boolean;
   /** Id of the last request, and its kind while there is no response. */
   asked: number;
   pending: Asked | undefined;
@@ -65,6 +69,8 @@ interface Instance<C extends LineChannel> extends LineInstance<C> {
 export interface LineRunnerInit<C extends LineChannel> {
   limits: LineLimits;
   events: RunnerEvents;
+  /** Whether the channel carries large states and results in parts, if the program wants that. */
+  offersParts?: boolean;
   /** Starts the process or container of an agent. Throws if that is impossible. */
   open(order: StartedInstance, events: LineChannelEvents): C;
   /** Called periodically, before idle instances are pinged, for checks such as memory use. Never rejects. */
@@ -75,7 +81,10 @@ export interface LineRunnerInit<C extends LineChannel> {
   close?(): Promise<void>;
 }
 
+const noState = ({ state }: { state: LineState }): string => `the answer has no state as ${state.form}`;
 const takesNoEpoch = 'its epoch has changed, which its program is told only when it starts';
+/** A program has to decode its state before it has started. */
+const startMsPerMib = 1_000;
 const lookIntervalMs = 250;
 /** Excess progress values are dropped silently, but an agent that sends more than this is ended. */
 const floodMbPerSMax = 16;
@@ -110,18 +119,18 @@ export class LineRunner<C extends LineChannel> implements Runner {
 
   start(order: StartedInstance): void {
     if (this.#isStopped) return;
-    const { agent, agentType, epoch, state, identity, change } = order;
+    const { agent, agentType, epoch, state, more = [], identity, change } = order;
     const config = order.target?.config;
     this.stop(agent, epoch);
     const instance: Instance<C> = {
       ...newInstance(agent, epoch),
       agentType,
       identity: { ...(identity ?? { agent, epoch }), ...(config !== undefined && { config: parseExactly(config) }) },
-      state,
+      state: new LineState(state && [state, ...more], (bytes) => this.#init.events.chunk(agent, instance.epoch, bytes)),
+      startsAnew: state === undefined || change !== undefined,
       change,
       prefix: '',
       channel: undefined,
-      form: 'json' as const,
       merges: false,
       epochs: false,
       asked: 0,
@@ -142,7 +151,11 @@ export class LineRunner<C extends LineChannel> implements Runner {
     if (newer === undefined) this.#open(instance, order, 'describe');
     else {
       instance.order = order;
-      this.#open(instance, { ...order, interpreter: undefined, container: undefined, ...newer }, 'describeNewer');
+      this.#open(
+        instance,
+        { ...order, interpreter: undefined, container: undefined, file: undefined, ...newer },
+        'describeNewer',
+      );
     }
     this.#lookTimer ??= setInterval(() => void this.#look(), lookIntervalMs).unref();
   }
@@ -167,7 +180,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
       this.#instances.failSoon(instance, `it cannot be started: ${(error as Error).message}`);
       return;
     }
-    this.#ask(instance, asked, describeLine);
+    this.#ask(instance, asked, (id) => describeLine(id, this.#init.offersParts));
     const { channel } = instance;
     if (channel.turn === undefined) this.#expectStart(instance);
     else void channel.turn.then(() => instance.channel === channel && this.#expectStart(instance));
@@ -175,7 +188,8 @@ export class LineRunner<C extends LineChannel> implements Runner {
 
   #expectStart(instance: Instance<C>): void {
     if (!this.#instances.has(instance)) return;
-    this.#instances.expectWithin(instance, this.#init.limits.startTimeoutMs, 'it did not start');
+    const moreMs = Math.floor(instance.state.length / (1024 * 1024)) * startMsPerMib;
+    this.#instances.expectWithin(instance, this.#init.limits.startTimeoutMs + moreMs, 'it did not start');
   }
 
   run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
@@ -195,6 +209,13 @@ export class LineRunner<C extends LineChannel> implements Runner {
 
   #askToGiveUp(instance: Instance<C>, task: string, why?: string): void {
     if (instance.running === task && instance.pending === 'handle') instance.channel?.send(cancelLine(task, why));
+  }
+
+  /** Asks the running task to give up, because it has exceeded a limit. */
+  warn(instance: LineInstance<C>, why: string): void {
+    const own = instance as Instance<C>;
+    own.isLate = true;
+    this.#askToGiveUp(own, own.running ?? '', why);
   }
 
   /** Ends an instance with a reason. Does nothing if it has ended already. */
@@ -227,11 +248,25 @@ export class LineRunner<C extends LineChannel> implements Runner {
     await this.#init.close?.();
   }
 
-  #ask(instance: Instance<C>, what: Asked, line: (id: number) => string): void {
+  #ask(instance: Instance<C>, what: Asked, line: (id: number) => string, parts?: Iterator<Uint8Array>): void {
     const text = line(instance.asked + 1);
     instance.asked += 1;
     instance.pending = what;
-    instance.channel?.send(text);
+    instance.state.expectAnswer();
+    const { channel } = instance;
+    // One part in each turn, so that the node answers others meanwhile.
+    const sendNext = (): void => {
+      const part = parts?.next().value;
+      channel?.send(part === undefined ? text : partLine(part));
+      if (part !== undefined) setImmediate(() => this.#instances.has(instance) && sendNext());
+    };
+    sendNext();
+  }
+
+  /** Sends a request that needs the state: in its line, or in parts before it. */
+  #askWithState(instance: Instance<C>, what: Asked, line: (id: number, whole: Uint8Array | undefined) => string): void {
+    const { whole } = instance.state;
+    this.#ask(instance, what, (id) => line(id, whole), whole === undefined ? instance.state.parts() : undefined);
   }
 
   #runNext(instance: Instance<C>): void {
@@ -245,10 +280,10 @@ export class LineRunner<C extends LineChannel> implements Runner {
     }
     try {
       const { task, payload, merges, trace } = next;
-      const { form, identity } = instance;
+      const { state, identity } = instance;
       this.#ask(instance, 'handle', (id) =>
         merges === true
-          ? mergeLine(id, task, identity.epoch, form, payload)
+          ? mergeLine(id, task, identity.epoch, state.form, payload)
           : handleLine(id, task, identity.epoch, payload, trace),
       );
     } catch (error) {
@@ -258,16 +293,14 @@ export class LineRunner<C extends LineChannel> implements Runner {
       return;
     }
     if (next.isCancelled === true) instance.channel?.send(cancelLine(next.task));
-    this.#instances.expectTask(instance, next, this.#init.limits, (why) => {
-      instance.isLate = true;
-      this.#askToGiveUp(instance, next.task, why);
-    });
+    this.#instances.expectTask(instance, next, this.#init.limits, (why) => this.warn(instance, why));
   }
 
   /** Handles a line from an agent. The format is checked, because an agent must not crash the node. */
   #onLine(instance: Instance<C>, line: string): void {
     const message = readMessage(line);
     if (message?.kind === 'progress') return this.#onProgress(instance, message, line.length);
+    if (message?.kind === 'part') return this.#onPart(instance, message);
     const { pending } = instance;
     if (message === undefined || pending === undefined || message.id !== instance.asked) {
       this.#instances.fail(instance, `it sent an unexpected message: ${line.slice(0, 100)}`);
@@ -279,6 +312,13 @@ export class LineRunner<C extends LineChannel> implements Runner {
     } catch (error) {
       this.#instances.fail(instance, `its answer cannot be stored: ${(error as Error).message}`);
     }
+  }
+
+  #onPart(instance: Instance<C>, part: Part): void {
+    const { pending, state } = instance;
+    const isAwaited = pending === 'handle' || pending === 'start' || pending === 'giveBack';
+    if (isAwaited && state.take(part, pending !== 'giveBack')) return;
+    this.#instances.fail(instance, 'it sent a part that is unexpected or too large');
   }
 
   /**
@@ -300,7 +340,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     describe: (instance, answer) => {
       const described = this.#described(instance, answer);
       if (described === undefined) return;
-      Object.assign(instance, { form: described.form, merges: described.merge, epochs: described.epochs });
+      Object.assign(instance, { merges: described.merge, epochs: described.epochs });
       const { change } = instance;
       instance.change = described.migrate ? change : undefined;
       this.#restore(instance, 'start');
@@ -308,7 +348,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     describeNewer: (instance, answer) => {
       const described = this.#described(instance, answer);
       const { state, change, order } = instance;
-      if (described === undefined || state === undefined || change === undefined || order === undefined) return;
+      if (described === undefined || !state.exists || change === undefined || order === undefined) return;
       instance.change = undefined;
       instance.prefix = `${noWayBack}: `;
       if (!described.rollback && described.migrate) {
@@ -317,45 +357,41 @@ export class LineRunner<C extends LineChannel> implements Runner {
         return this.#instances.fail(instance, instance.prefix + why);
       }
       if (!described.rollback) return this.#open(instance, order, 'describe');
-      instance.form = described.form;
-      this.#change(instance, 'giveBack', state, change);
+      this.#change(instance, 'giveBack', change);
     },
     giveBack: (instance, answer) => {
-      const state = answer.ok ? readState(instance.form, answer.result) : undefined;
-      if (state === undefined || instance.order === undefined) {
-        const why = answer.ok ? `the answer has no state as ${instance.form}` : answer.message;
-        return this.#instances.fail(instance, instance.prefix + why);
+      if (!answer.ok || !instance.state.convertedBack(answer.result) || instance.order === undefined) {
+        return this.#instances.fail(instance, instance.prefix + (answer.ok ? noState(instance) : answer.message));
       }
-      instance.state = state;
       this.#open(instance, instance.order, 'describe');
     },
     start: (instance, answer) => {
+      const { exists } = instance.state;
       const verb = instance.change === undefined ? 'restored' : 'migrated';
-      const step = instance.state === undefined ? 'init failed' : `${instance.prefix}its state cannot be ${verb}`;
+      const step = exists ? `${instance.prefix}its state cannot be ${verb}` : 'init failed';
       if (!answer.ok) return this.#instances.fail(instance, `${step}: ${answer.message}`);
-      const state = readState(instance.form, answer.result);
-      if (state === undefined)
-        return this.#instances.fail(instance, `${step}: the answer has no state as ${instance.form}`);
+      const how = { isRestored: exists && instance.change === undefined, isNews: instance.startsAnew };
+      const state = instance.state.started(answer.result, how);
+      if (state === undefined) return this.#instances.fail(instance, `${step}: ${noState(instance)}`);
       clearTimeout(instance.timer);
-      instance.state = state;
       instance.change = undefined;
       instance.started = true;
       this.#init.events.started(instance.agent, instance.epoch, state);
       this.#runNext(instance);
     },
     handle: (instance, answer) => {
-      const state = answer.ok ? readState(instance.form, answer.result) : undefined;
-      if (answer.ok && state !== undefined) {
-        instance.state = state;
-        this.#finish(instance, true, readResult(answer.result), readOutputs(answer.result));
-        return;
+      const outcome = answer.ok ? instance.state.ran(answer.result) : undefined;
+      if (outcome !== undefined && 'tooLarge' in outcome) return this.#finish(instance, true, unkept(outcome.tooLarge));
+      if (outcome !== undefined && answer.ok) {
+        return this.#finish(instance, true, outcome.value, outcome.update, readOutputs(answer.result));
       }
       // The failed task may have changed a part of the state, so the last checkpoint is restored.
-      instance.refusal = answer.ok ? `the answer has no state as ${instance.form}` : answer.message;
+      instance.refusal = answer.ok ? noState(instance) : answer.message;
       this.#restore(instance, 'goBack');
     },
     goBack: (instance, answer) => {
       if (answer.ok) {
+        instance.state.restoredInParts();
         const late = instance.isLate ? { late: true } : {};
         return this.#finish(instance, false, reasonBytes(instance.refusal, late));
       }
@@ -371,39 +407,43 @@ export class LineRunner<C extends LineChannel> implements Runner {
     const described = answer.ok ? readDescription(answer.result) : undefined;
     if (described === undefined) {
       this.#instances.fail(instance, 'its answer to "describe" does not follow the protocol');
+    } else {
+      instance.state.form = described.form;
+      instance.state.hasParts = described.parts && this.#init.offersParts === true;
     }
     return described;
   }
 
-  #change(instance: Instance<C>, asked: 'giveBack' | 'start', state: Uint8Array, change: Versions): void {
-    const { agentType: type, identity, form } = instance;
+  #change(instance: Instance<C>, asked: 'giveBack' | 'start', change: Versions): void {
+    const { agentType: type, identity, state } = instance;
     const method = asked === 'giveBack' ? 'rollback' : 'migrate';
+    const context = { ...identity, type };
     try {
-      this.#ask(instance, asked, (id) => changeLine(id, method, { ...identity, type }, form, state, change));
+      this.#askWithState(instance, asked, (id, whole) => changeLine(id, method, context, state.form, whole, change));
     } catch (error) {
       this.#instances.fail(instance, `${instance.prefix}its state cannot be changed: ${(error as Error).message}`);
     }
   }
 
   #restore(instance: Instance<C>, what: 'start' | 'goBack'): void {
-    const { agentType: type, identity, form, state, change } = instance;
-    if (what === 'start' && state !== undefined && change !== undefined) {
-      return this.#change(instance, what, state, change);
-    }
+    const { agentType: type, identity, state, change } = instance;
+    const context = { ...identity, type };
+    if (!state.exists) return this.#ask(instance, what, (id) => initLine(id, context));
+    if (what === 'start' && change !== undefined) return this.#change(instance, what, change);
     try {
-      this.#ask(instance, what, (id) => startLine(id, { ...identity, type }, form, state));
+      this.#askWithState(instance, what, (id, whole) => restoreLine(id, context, state.form, whole));
     } catch (error) {
       this.#instances.fail(instance, `its state cannot be restored: ${(error as Error).message}`);
     }
   }
 
-  #finish(instance: Instance<C>, ok: boolean, value: Uint8Array, outputs?: Uint8Array): void {
-    const { agent, epoch, running, state } = instance;
-    if (!this.#instances.has(instance) || running === undefined || state === undefined) return;
+  #finish(instance: Instance<C>, ok: boolean, value: Uint8Array, update?: StateUpdate, outputs?: Uint8Array): void {
+    const { agent, epoch, running } = instance;
+    if (!this.#instances.has(instance) || running === undefined) return;
     clearTimeout(instance.timer);
     instance.running = undefined;
     instance.restMs = 0;
-    this.#init.events.ran(agent, epoch, running, ok, value, state, outputs);
+    this.#init.events.ran(agent, epoch, running, ok, value, update, outputs);
     this.#runNext(instance);
   }
 

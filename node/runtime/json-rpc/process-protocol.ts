@@ -1,7 +1,7 @@
 import { decodeMerge } from '../../core/hosting/merge-payload.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
-import { isObject } from '../../core/primitives/plain-json.ts';
+import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { asLinePart, jsonBytes } from './json-line.ts';
@@ -24,35 +24,48 @@ export interface Progress {
   value: Uint8Array | undefined;
 }
 
+/** A part of the state or the result of the next answer, as it is stored. */
+export interface Part {
+  kind: 'part';
+  of: 'state' | 'result';
+  bytes: Uint8Array;
+}
+
 const messageLengthMax = 2_000;
 
 const request = (id: number, method: string, params: string): string =>
   `{"jsonrpc":"2.0","id":${id},"method":"${method}","params":${params}}`;
 
-export const describeLine = (id: number): string => request(id, 'describe', `{"protocol":${protocolVersion}}`);
+export const describeLine = (id: number, offersParts = false): string =>
+  request(id, 'describe', `{"protocol":${protocolVersion}${offersParts ? ',"parts":true' : ''}}`);
 export const pingLine = (id: number): string => request(id, 'ping', '{}');
 
-/** Requests `restore`, or `init` if there is no state. Throws `SyntaxError` if the state does not have this form. */
-export function startLine(id: number, context: AgentContext, form: StateForm, state: Uint8Array | undefined): string {
-  const about = JSON.stringify(context);
-  if (state === undefined) return request(id, 'init', `{"context":${about}}`);
-  return request(id, 'restore', `{"context":${about},"state":${stateIn(form, state)}}`);
+export const initLine = (id: number, context: AgentContext): string =>
+  request(id, 'init', `{"context":${JSON.stringify(context)}}`);
+
+/** Without a state, the request means the last one in parts. Throws `SyntaxError` if the state does not have this form. */
+export function restoreLine(id: number, context: AgentContext, form: StateForm, state: Uint8Array | undefined): string {
+  return request(id, 'restore', `{"context":${JSON.stringify(context)}${stateField(form, state)}}`);
 }
+
+/** Sends a part of the state for the next request. */
+export const partLine = (bytes: Uint8Array): string =>
+  `{"jsonrpc":"2.0","method":"part","params":{"of":"state","bytes":${stateIn('base64', bytes)}}}`;
 
 /**
  * Requests the conversion of a state: `migrate` from an older version of the program, `rollback` to an older one.
- * Throws like `startLine`.
+ * Throws like `restoreLine`.
  */
 export function changeLine(
   id: number,
   method: 'migrate' | 'rollback',
   context: AgentContext,
   form: StateForm,
-  state: Uint8Array,
+  state: Uint8Array | undefined,
   { from, to }: Versions,
 ): string {
   const about = JSON.stringify(context);
-  return request(id, method, `{"context":${about},"state":${stateIn(form, state)},"from":${from},"to":${to}}`);
+  return request(id, method, `{"context":${about}${stateField(form, state)},"from":${from},"to":${to}}`);
 }
 
 /** Requests the execution of a task. Throws `SyntaxError` if the payload is not JSON. */
@@ -83,12 +96,15 @@ export const cancelLine = (task: string, reason?: string): string =>
 /** Whether a line of the node is a notification, to which the agent gives no answer. */
 export const isNotification = (line: string): boolean => line.startsWith('{"jsonrpc":"2.0","method"');
 
+const stateField = (form: StateForm, state: Uint8Array | undefined): string =>
+  state === undefined ? '' : `,"state":${stateIn(form, state)}`;
+
 function stateIn(form: StateForm, state: Uint8Array): string {
   return form === 'json' ? asLinePart(state) : `"${Buffer.from(state).toString('base64')}"`;
 }
 
 /** Parses a line from an agent. Returns undefined if it is neither a response nor a notification of this protocol. */
-export function readMessage(line: string): Answer | Progress | undefined {
+export function readMessage(line: string): Answer | Progress | Part | undefined {
   let parsed: unknown;
   try {
     parsed = parseExactly(line);
@@ -96,13 +112,26 @@ export function readMessage(line: string): Answer | Progress | undefined {
     return undefined;
   }
   if (!isObject(parsed) || parsed['jsonrpc'] !== '2.0') return undefined;
-  if ('method' in parsed) return readProgress(parsed);
+  if ('method' in parsed) return parsed['method'] === 'part' ? readPart(parsed) : readProgress(parsed);
   const { result, error } = parsed;
   const id = plainNumber(parsed['id']);
   if (typeof id !== 'number' || 'result' in parsed === 'error' in parsed) return undefined;
   if (!('error' in parsed)) return { kind: 'answer', id, ok: true, result };
   if (!isObject(error) || typeof error['message'] !== 'string') return undefined;
   return { kind: 'answer', id, ok: false, message: error['message'].slice(0, messageLengthMax) };
+}
+
+function readPart({ id, params }: Record<string, unknown>): Part | undefined {
+  if (id !== undefined || !isObject(params)) return undefined;
+  const { of } = params;
+  const bytes = fromBase64(params['bytes']);
+  return (of === 'state' || of === 'result') && bytes?.byteLength ? { kind: 'part', of, bytes } : undefined;
+}
+
+function fromBase64(text: unknown): Uint8Array | undefined {
+  if (typeof text !== 'string') return undefined;
+  const bytes = Buffer.from(text, 'base64');
+  return bytes.toString('base64') === text ? new Uint8Array(bytes) : undefined;
 }
 
 function readProgress(message: Record<string, unknown>): Progress | undefined {
@@ -128,25 +157,34 @@ export interface Description {
   rollback: boolean;
   /** The program adopts the epoch that comes with each task. */
   epochs: boolean;
+  /** The program takes a large state in parts, and sends large states and results so. */
+  parts: boolean;
 }
 
 /** Reads the response to `describe`. Returns undefined if this node does not support it. */
 export function readDescription(result: unknown): Description | undefined {
   if (!isObject(result) || result['protocol'] !== protocolVersion) return undefined;
-  const { state, merge, migrate, rollback, epochs } = result;
+  const { state, merge, migrate, rollback, epochs, parts } = result;
   if (state !== 'json' && state !== 'base64') return undefined;
   const takesOver = { migrate: migrate === true, rollback: rollback === true };
-  return { form: state, merge: merge === true, ...takesOver, epochs: epochs === true };
+  return { form: state, merge: merge === true, ...takesOver, epochs: epochs === true, parts: parts === true };
 }
 
 /** Reads the state in a response, as bytes to store. Returns undefined if it is missing or has another form. */
 export function readState(form: StateForm, result: unknown): Uint8Array | undefined {
   if (!isObject(result) || !('state' in result)) return undefined;
   const { state } = result;
-  if (form === 'json') return jsonBytes(state);
-  if (typeof state !== 'string') return undefined;
-  const bytes = Buffer.from(state, 'base64');
-  return bytes.toString('base64') === state ? new Uint8Array(bytes) : undefined;
+  return form === 'json' ? jsonBytes(state) : fromBase64(state);
+}
+
+/**
+ * Reads what a response has in place of a large state: how many bytes at each end of the last state in parts stay. The
+ * parts before the response lie between them.
+ */
+export function readChange(result: unknown): { head: number; tail: number } | undefined {
+  const { head, tail } = isObject(result) && isObject(result['change']) ? result['change'] : ({} as Fields);
+  const isLength = (value: unknown) => isWhole(value, 0, Number.MAX_SAFE_INTEGER);
+  return isLength(head) && isLength(tail) ? { head: Number(head), tail: Number(tail) } : undefined;
 }
 
 /** Reads the result in a response to `handle`; null if the agent gave none. */

@@ -3,6 +3,7 @@ import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { type LineInstance, LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
+import { cpuIsOver, memoryIsOver, Overrun } from '../runner/overrun.ts';
 import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
 import { ProcessTable, type Usage, usageBySession } from '../runner/process-table.ts';
 import { Scratch } from '../runner/scratch.ts';
@@ -11,6 +12,8 @@ import { AgentProcess } from './agent-process.ts';
 export interface ProcessLimits extends LineLimits {
   /** Resident memory of the process with its children, measured periodically. */
   memoryMbMax: number;
+  /** Further memory of a program that may have a large state: for its objects, and two encodings of them. */
+  partsMemoryMb: number;
   /** Processor time of one task or of a start, with that of children. */
   cpuMsMax: number;
   /** Time from SIGTERM to SIGKILL. */
@@ -25,6 +28,7 @@ export interface ProcessLimits extends LineLimits {
 export const defaultProcessLimits: ProcessLimits = {
   ...defaultLineLimits,
   memoryMbMax: 256,
+  partsMemoryMb: 768,
   cpuMsMax: 20_000,
   graceMs: 500,
   filesMax: 512,
@@ -62,6 +66,7 @@ export function createProcessRunner(init: ProcessRunnerInit): Runner {
   const runner: LineRunner<AgentProcess> = new LineRunner({
     limits,
     events: init.events,
+    offersParts: true,
     open: (order, events) => processes.open(order, events),
     begins: ({ channel }) => processes.forgetTime(channel),
     look: () => processes.judgeAll(runner),
@@ -81,7 +86,8 @@ class Processes {
   readonly #table: ProcessTable;
   readonly #scratch: Scratch;
   /** Processor time at the start of the running task; missing until the first measurement. */
-  readonly #cpuMsBefore = new WeakMap<AgentProcess, number>();
+  readonly #cpuUse = new WeakMap<AgentProcess, { beforeMs: number; overrun: Overrun }>();
+  readonly #memoryOverruns = new WeakMap<AgentProcess, Overrun>();
 
   constructor(init: ProcessRunnerInit, limits: ProcessLimits) {
     this.#init = init;
@@ -97,25 +103,26 @@ class Processes {
   }
 
   open(order: StartedInstance, { line, broken }: LineChannelEvents): AgentProcess {
-    const { agent, source, interpreter = '', variables } = order;
+    const { agent, source, file, interpreter = '', variables } = order;
     const { interpreters, log } = this.#init;
     const path = interpreters.get(interpreter);
     if (path === undefined) throw new Error(`this node has no interpreter "${interpreter}"`);
-    const { memoryMbMax, lineBytesMax, graceMs, lineLengthMax, linesPerSMax } = this.#limits;
+    const { memoryMbMax, partsMemoryMb, lineBytesMax, graceMs, lineLengthMax, linesPerSMax } = this.#limits;
     const opened = new AgentProcess({
       interpreter: path,
-      file: this.#files.fileOf(source),
+      file: file ?? this.#files.fileOf(source),
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
       table: this.#table,
-      dataMbMax: memoryMbMax + reservedMb,
+      dataMbMax: memoryMbMax + partsMemoryMb + reservedMb,
       lineBytesMax,
       graceMs,
       printed: { lineLengthMax, linesPerSMax, write: (text) => log?.(agent, text) },
       onLine: line,
       onBroken: broken,
     });
-    this.#cpuMsBefore.set(opened, 0);
+    this.#cpuUse.set(opened, { beforeMs: 0, overrun: new Overrun('cpu') });
+    this.#memoryOverruns.set(opened, new Overrun('memory'));
     return opened;
   }
 
@@ -124,7 +131,7 @@ class Processes {
   }
 
   forgetTime(channel: AgentProcess | undefined): void {
-    if (channel !== undefined) this.#cpuMsBefore.delete(channel);
+    if (channel !== undefined) this.#cpuUse.delete(channel);
   }
 
   async judgeAll(runner: LineRunner<AgentProcess>): Promise<void> {
@@ -132,24 +139,30 @@ class Processes {
     for (const instance of runner.all) {
       const { channel } = instance;
       const used = usage.get(channel?.pid ?? 0);
-      const problem = channel && used && this.#problemOf(instance, channel, used);
+      const warn = (why: string): void => runner.warn(instance, why);
+      const problem = channel && used && this.#problemOf(instance, channel, used, warn);
       if (problem !== undefined) runner.fail(instance, problem);
     }
   }
 
   #problemOf(
-    { started, running }: LineInstance<AgentProcess>,
+    { started, running, state }: LineInstance<AgentProcess>,
     channel: AgentProcess,
     { residentBytes, cpuMs }: Usage,
+    warn: (why: string) => void,
   ): string | undefined {
-    const { memoryMbMax, cpuMsMax } = this.#limits;
-    if (residentBytes > memoryMbMax * mb) {
-      return `it needs more than the ${memoryMbMax} MB of memory that an agent has`;
-    }
+    const { memoryMbMax, partsMemoryMb, cpuMsMax } = this.#limits;
+    const nowMs = performance.now();
+    const mbMax = memoryMbMax + (state.hasParts ? partsMemoryMb : 0);
+    const ofMemory = this.#memoryOverruns.get(channel)?.judge(residentBytes, mbMax * mb, running, nowMs);
+    if (ofMemory === 'end') return `it needs more than the ${mbMax} MB of memory that an agent has`;
+    if (ofMemory === 'ask') warn(memoryIsOver(mbMax, 'memory'));
     if (started && running === undefined) return undefined;
-    const before = this.#cpuMsBefore.get(channel) ?? cpuMs;
-    this.#cpuMsBefore.set(channel, before);
-    if (cpuMs - before <= cpuMsMax) return undefined;
+    const use = this.#cpuUse.get(channel) ?? { beforeMs: cpuMs, overrun: new Overrun('cpu') };
+    this.#cpuUse.set(channel, use);
+    const ofCpu = use.overrun.judge(cpuMs - use.beforeMs, cpuMsMax, running, nowMs);
+    if (ofCpu === 'ask') warn(cpuIsOver(cpuMsMax));
+    if (ofCpu !== 'end') return undefined;
     const during = running === undefined ? 'its start' : `task ${running}`;
     return `${during} took more than ${cpuMsMax} ms of processor time`;
   }

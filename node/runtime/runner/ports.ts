@@ -94,8 +94,13 @@ export interface RunOptions {
   trace?: TraceContext | undefined;
 }
 
+export interface CodeFile {
+  /** The path of code that is a blob, to which the source only refers. */
+  file?: string | undefined;
+}
+
 /** An instance to start, with its code. */
-export interface StartedInstance extends RunnableCode {
+export interface StartedInstance extends RunnableCode, CodeFile {
   agent: string;
   agentType: string;
   epoch: number;
@@ -103,8 +108,8 @@ export interface StartedInstance extends RunnableCode {
   /** Name and epoch that the agent's code is told; by default those of the instance. */
   identity?: { agent: string; epoch: number } | undefined;
   /** Set if another version of the code wrote the state. */
-  change?: VersionChange | undefined;
-  /** The rest of a large state, which follows `state`. Only for modules in threads. */
+  change?: (VersionChange & { newer?: CodeFile | undefined }) | undefined;
+  /** The rest of a large state, which follows `state`. Only for threads and processes. */
   more?: readonly Uint8Array[];
   /** Environment variables of this agent, beside those of all agents. Only for threads and processes. */
   variables?: Record<string, string> | undefined;

@@ -1,4 +1,5 @@
 import type { StateChange } from '../../core/model/state-change.ts';
+import type { Overrun } from '../runner/overrun.ts';
 import type { PrintedLines } from '../runner/printed-lines.ts';
 import type { RateLimit } from '../runner/rate-limit.ts';
 
@@ -33,6 +34,8 @@ export interface Work {
   isLate: boolean;
   /** Processor time of the thread when this work was first measured; 0 until then. */
   usedBeforeMs: number;
+  /** Set once the work has exceeded its processor time. */
+  overrun?: Overrun;
   timer: NodeJS.Timeout | undefined;
 }
 

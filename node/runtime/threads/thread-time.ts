@@ -1,4 +1,5 @@
 import type { Worker } from 'node:worker_threads';
+import { cpuIsOver, Overrun } from '../runner/overrun.ts';
 import type { ThreadBoard } from './thread-board.ts';
 import type { ThreadSlot } from './thread-slot.ts';
 
@@ -11,6 +12,8 @@ export interface ThreadTimeInit {
   isShared: boolean;
   /** Limit for one task, and for code that runs between tasks without a pause. */
   cpuMsMax: number;
+  /** Asks the running task of a slot to give up. */
+  warn?(slot: ThreadSlot, why: string): void;
 }
 
 /** Why a thread must end, and the agent that caused it, if known. */
@@ -87,6 +90,10 @@ export class ThreadTime {
       const spentMs = isShared ? Math.min(sinceMs, board.busyMs(slot.number)) : sinceMs;
       if (spentMs <= cpuMsMax) continue;
       const { task } = slot.work;
+      slot.work.overrun ??= new Overrun('cpu');
+      const verdict = slot.work.overrun.judge(spentMs, cpuMsMax, task, board.nowMs());
+      if (verdict === 'ask') this.#init.warn?.(slot, cpuIsOver(cpuMsMax));
+      if (verdict !== 'end') continue;
       const what = task === undefined ? 'its start' : `task ${task}`;
       return { culprit: slot, reason: `it took more than ${cpuMsMax} ms of processor time for ${what}` };
     }

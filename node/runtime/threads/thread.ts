@@ -3,6 +3,7 @@ import { progressBytesMax, progressPerSMax } from '../../core/hosting/agent-code
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { type TaskTimes, timeIsOver } from '../../core/tasks/task-time.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
+import { memoryIsOver, Overrun } from '../runner/overrun.ts';
 import { PrintedLines } from '../runner/printed-lines.ts';
 import { RateLimit } from '../runner/rate-limit.ts';
 import { timeOf, type WaitingTask } from '../runner/runner-instances.ts';
@@ -65,6 +66,7 @@ export class AgentThread {
   readonly #post: ThreadPost;
   readonly #programs = new ThreadPrograms();
   readonly #time: ThreadTime;
+  readonly #buffers = new Overrun('memory');
   #heldMb = 0;
   #isMeasuring = false;
   #hasEnded = false;
@@ -79,6 +81,7 @@ export class AgentThread {
       board: this.#board,
       isShared: this.#isShared,
       cpuMsMax: init.limits.taskCpuMsMax,
+      warn: (slot, why) => this.cancel(slot, slot.work?.task ?? '', why),
     });
     this.#listen(init.worker);
     this.#post.send({ type: 'open', board: this.#board.memory, shared: this.#isShared });
@@ -209,11 +212,13 @@ export class AgentThread {
     try {
       const { used_heap_size: heapBytes, external_memory: externalBytes } = await worker.getHeapStatistics();
       this.#heldMb = (heapBytes + externalBytes) / mb;
-      if (externalBytes > limits.externalMbMax * mb) {
-        this.#break(
-          this.#growing(),
-          `it needs more than the ${limits.externalMbMax} MB of buffers that ${this.#owner}`,
-        );
+      const { externalMbMax } = limits;
+      const growing = this.#growing();
+      const task = growing?.work?.task;
+      const verdict = this.#buffers.judge(externalBytes, externalMbMax * mb, task, performance.now());
+      if (verdict === 'ask' && growing) this.cancel(growing, task ?? '', memoryIsOver(externalMbMax, 'buffers'));
+      if (verdict === 'end') {
+        this.#break(growing, `it needs more than the ${externalMbMax} MB of buffers that ${this.#owner}`);
       } else {
         const overspent = await this.#time.judge(this.#residents());
         if (overspent !== undefined) this.#break(overspent.culprit, overspent.reason, true);

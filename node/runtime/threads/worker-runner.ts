@@ -1,4 +1,5 @@
 import { totalmem } from 'node:os';
+import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
 import { ModuleFiles } from '../runner/module-files.ts';
 import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
@@ -136,12 +137,12 @@ class WorkerRunner implements Runner {
 
   start(order: StartedInstance): void {
     if (this.#isStopped) return;
-    const { agent, agentType, epoch, source, isolation } = order;
+    const { agent, agentType, epoch, isolation } = order;
     this.stop(agent, epoch);
     const instance: Instance = { ...newInstance(agent, epoch), place: undefined };
     this.#instances.add(instance);
     try {
-      const moduleUrl = this.#modules.urlOf(source);
+      const moduleUrl = this.#urlOf(order);
       if (isolation === 'type' && !this.#separatedAgents.has(agent)) {
         this.#assign(instance, this.#sharedThread(`${agentType} ${moduleUrl}`), moduleUrl, order);
       } else this.#startAlone(instance, moduleUrl, order);
@@ -177,7 +178,7 @@ class WorkerRunner implements Runner {
     const slot = thread.take(agent, this.#eventsOf(instance));
     instance.place = { thread, slot };
     this.#init.assigned?.(agent, epoch, thread.id);
-    const newerUrl = change?.newer && this.#modules.urlOf(change.newer.source);
+    const newerUrl = change?.newer && this.#urlOf(change.newer);
     const versions = change && { from: change.from, to: change.to, newerUrl };
     const context = { agent: identity?.agent ?? agent, type, epoch: identity?.epoch ?? epoch };
     thread.start(slot, { moduleUrl, context, state, change: versions, variables: order.variables }, more);
@@ -199,7 +200,7 @@ class WorkerRunner implements Runner {
   }
 
   /** Agents that share a thread need no preparation. */
-  prepare({ agent, source, isolation, migration, variables }: Parameters<Runner['prepare']>[0]): void {
+  prepare({ agent, source, file, isolation, migration, variables }: Parameters<Runner['prepare']>[0]): void {
     if (this.#isStopped) return;
     const { prepared } = this.#init.events;
     if (isolation === 'type' && !this.#separatedAgents.has(agent)) {
@@ -207,7 +208,7 @@ class WorkerRunner implements Runner {
       return;
     }
     try {
-      this.#preparedThreads.prepare(agent, migration, source, this.#modules.urlOf(source), variables);
+      this.#preparedThreads.prepare(agent, migration, source, this.#urlOf({ source, file }), variables);
     } catch (error) {
       setImmediate(() => prepared(agent, migration, `it cannot be started: ${thrownText(error)}`));
     }
@@ -237,6 +238,10 @@ class WorkerRunner implements Runner {
     this.#preparedThreads.releaseAll();
     for (const thread of this.#runningThreads) thread.end();
     await this.#threads.endAll();
+  }
+
+  #urlOf({ source, file }: Pick<StartedInstance, 'source' | 'file'>): string {
+    return file === undefined ? this.#modules.urlOf(source) : pathToFileURL(file).href;
   }
 
   // ---- instances ----

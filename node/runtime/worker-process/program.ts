@@ -17,8 +17,8 @@ const unreadForWatching = 8 * mb;
  * node has failed.
  */
 const unreadBytesMax = 256 * mb;
-/** Largest answer to a task. No node accepts a larger one. */
-const answerMbMax = 8;
+/** Largest answer to a task: a result of 16 MB, and the rest. No node accepts a larger one. */
+const answerMbMax = 24;
 
 /** Characters of an error text. A module may throw anything. */
 const reasonLengthMax = 2_000;

@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { errors } from '../../../node/core/model/errors.ts';
+import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
+import { taskTimeMs } from '../../../node/core/tasks/task-time.ts';
 import { done, failed, Host, text } from '../mail-host.ts';
 
 describe('a message to another agent', () => {
@@ -254,6 +256,21 @@ describe('the deadline of a message', () => {
     expect(askedMs(host)).toEqual([500_000, 400_000]);
   });
 
+  test.each([
+    ['the longest time of a client', limits.taskTtlMsMax, 595_000, 495_000],
+    ['no time of its own', undefined, 30_000, 30_000],
+  ])('a message with %s gives its time to the receiver, and the rest to the reply', (_, ttlMs, askMs, replyMs) => {
+    const times = { taskTimeoutMs: 30_000, taskGraceMs: 5_000 };
+    const host = new Host();
+    host.step('t1', { send: [{ to: 'b', task: 1, reply: 1, ...(ttlMs && { ttlMs }) }] });
+    host.mail.pump(1);
+    expect(taskTimeMs({ task: '~m:a:7-1-0-0', leftMs: askedMs(host)[0] }, times)).toBe(askMs);
+    host.context.nowMs = 100_000;
+    host.answer(0, done(1));
+    const leftMs = (host.deadlinesMs[0] ?? 0) - host.context.nowMs;
+    expect(taskTimeMs({ task: '~m:a:7-1-0-0-r', leftMs }, times)).toBe(replyMs);
+  });
+
   test('a message may have a deadline of its own, after which the answer says so', () => {
     const host = new Host();
     const send = (ttlMs: number): unknown => host.step('t', { send: [{ to: 'b', task: 1, ttlMs, reply: ttlMs }] }, 9e5);
@@ -282,6 +299,21 @@ describe('the deadline of a message', () => {
     host.mail.pump(1);
     expect(askedMs(host)).toEqual([30_000]);
   });
+});
+
+test('a reply names the blob of a large result, and JSON that imitates a reference stays a result', () => {
+  const host = new Host();
+  const imitations = ['#blob 0:ab', { resultBlob: '0:ab' }];
+  host.isBusy = true;
+  host.step('t', { send: ['b', 'c', 'd'].map((to) => ({ to, task: 1, reply: to })) });
+  host.mail.pump(1);
+  host.answer(0, { ok: true, result: { agent: 'b', task: 't', value: resultIn('0:ab') } });
+  for (const [at, result] of imitations.entries()) host.answer(at + 1, done(result));
+  expect(host.given.map(([, payload]) => payload)).toEqual([
+    { reply: 'b', ok: true, resultBlob: '0:ab' },
+    { reply: 'c', ok: true, result: imitations[0] },
+    { reply: 'd', ok: true, result: imitations[1] },
+  ]);
 });
 
 test('a repeating timer works for an agent with a dot in its name', () => {

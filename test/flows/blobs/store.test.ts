@@ -68,6 +68,17 @@ describe('the store of blobs', () => {
     expect(await blobs.put(randomBytes(100))).toMatch(/^0:/);
   });
 
+  it('finds a blob by its hash alone while another shard is silent', async () => {
+    stage.room = { shardBytesMax: 1_500, blobsOfShardMax: 1 };
+    const bytes = randomBytes(10);
+    await blobs.put(randomBytes(10));
+    const hash = (await blobs.put(bytes)).slice(-64);
+    await expect(blobs.hold('0'.repeat(64))).rejects.toMatchObject({ code: 'blobUnknown' });
+    stage.intercept = (operation) =>
+      'agent' in operation && operation.agent === first ? new Promise(() => {}) : undefined;
+    expect(await isStored(hash, bytes)).toBe(true);
+  });
+
   it('writes to another shard while one is silent', async () => {
     stage.restart(first);
     stage.restart('conclave.blobs:1');

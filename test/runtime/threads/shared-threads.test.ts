@@ -228,6 +228,26 @@ describe('an agent that is stopped in a shared thread', () => {
   });
 });
 
+describe('a task that exceeds a limit', () => {
+  test.each([
+    [
+      { taskCpuMsMax: 200 },
+      'for (;;) { spin(5); await delay(0); context.signal.throwIfAborted(); }',
+      /task exceeded its limit of 200 ms of processor time/,
+    ],
+    [
+      { externalMbMax: 100 },
+      'globalThis.held = new Uint8Array(105 * 2 ** 20); for (;;) { await delay(5); context.signal.throwIfAborted(); }',
+      /agent exceeded its limit of 100 MB of buffers/,
+    ],
+  ])('its signal names the limit %j before the thread is ended', async (limits, code, reason) => {
+    create(limits);
+    await begin('a', 1, scripted, 'agent');
+    tell('a', 't', code);
+    expect((await stage.first('ran')).value).toEqual({ reason: expect.stringMatching(reason), late: true });
+  });
+});
+
 describe('a task with too much processor time', () => {
   const inTurns = 'for (;;) { spin(5); await delay(0); }';
   test.each(['agent', 'type'] as const)(

@@ -140,9 +140,9 @@ describe('the process that worker agents share', () => {
     const source = 'throw new Error("x".repeat(100_000))';
     stage.runner.prepare({ agent: 'long', agentType: 'long', source, migration: 7 });
     expect((await stage.first('prepared')).reason).toMatch(/cannot be loaded: Error: xxx/);
-    tell('bad', 'return "x".repeat(9e6)');
+    tell('bad', 'return "x".repeat(26e6)');
     const { reason, innocent } = await stage.failure('bad');
-    expect([reason, innocent]).toEqual(['it answered task told with more than 8 MB', false]);
+    expect([reason, innocent]).toEqual(['it answered task told with more than 24 MB', false]);
     await begin('bad', 2);
     expect(await stage.run('good', 't', '')).toMatchObject({ ok: true, value: 1 });
     expect(told).toEqual([]);

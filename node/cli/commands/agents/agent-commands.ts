@@ -81,7 +81,7 @@ function registerDeploy(program: Command, session: Session): void {
         const flows = options.remote ? undefined : await flowFolderOf(argument);
         if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
-        const body = await deploymentOf(argument, options);
+        const body = await deploymentOf(argument, options, client);
         const answer = await client.post<{ agents: FullAgent[] }>('/agents/deploy', body);
         const agents = await withFailures(client, answer.agents);
         print(session.console, json, { ...answer, agents }, () => agentsTable(agents));

@@ -13,6 +13,7 @@ import { agentBuildOptions, agentFileOf, codeBody, type Module, readModule, type
 import { flowBuildOptions } from '../../packaging/flow-bundle.ts';
 import { type FlowFolder, flowFolderOf } from '../../packaging/flow-folder.ts';
 import { deployPackage, flowCodeOf, packFlows, uploadCode } from '../../packaging/flow-package.ts';
+import { uploadLargeCode } from '../../packaging/large-code.ts';
 import type { TypeJson } from '../upgrade.ts';
 import { type DevCluster, pythonPath } from './dev-cluster.ts';
 
@@ -118,6 +119,7 @@ const isNew = async (api: Api, type: string) => (await typeAt(api, type).catch(u
 
 /** Upgrades the agents of a type of ordinary code with their states, or deploys the first one. */
 async function replaceAgents(api: Api, { type, ...code }: Module, signal: AbortSignal): Promise<Deployed> {
+  await uploadLargeCode({ api }, code);
   const all = await api<{ agents: FullAgent[] }>('GET', '/cluster/agents?consistency=leader');
   const agents = all.agents.filter((agent) => agent.type === type).map(({ id }) => id);
   if (agents.length === 0) {

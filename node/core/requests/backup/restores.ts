@@ -7,7 +7,7 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { RestoredRecord } from '../../model/backup/restore.ts';
 import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/restore.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
-import { nodeCodeOf } from '../../model/flows/node-code.ts';
+import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
@@ -107,7 +107,7 @@ export class Restores {
 function featureOf(records: readonly RestoredRecord[]): LogFeature {
   const isOfFlows = (record: RestoredRecord): boolean =>
     record.kind === 'code'
-      ? nodeCodeOf(record.code.source ?? '') !== undefined
+      ? needsBlobs(record.code.source ?? '')
       : ['provider', 'secret', 'usage'].includes(record.kind);
   return records.some(isOfFlows) ? 'flows' : 'restore';
 }

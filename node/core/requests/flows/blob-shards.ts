@@ -4,6 +4,7 @@ import type { Decisions } from '../../log/decisions.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
+import { limits } from '../../model/settings.ts';
 import type { Operator } from '../operator.ts';
 
 /**
@@ -32,6 +33,8 @@ export function createShard(
       strategy: 'least_loaded',
       capabilities: [],
       holders: 3,
+      // Other agents need their code from it, so it is placed first and never preempted.
+      priority: limits.agentPriorityMax,
       versioned: true,
       replacesType: true,
     });

@@ -3,6 +3,7 @@ import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import { errors, refusal } from '../../model/errors.ts';
+import { needsBlobs } from '../../model/flows/blob-references.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import type { Order } from '../../model/sites/intent.ts';
 import { type Site, type SiteKey, type SiteView, stateOfSite } from '../../model/sites/site.ts';
@@ -108,6 +109,11 @@ export function orderAtSite(
   const { state } = decisions;
   if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
   const order = withCode(state, asked);
+  if ('source' in order && needsBlobs(order.source ?? '')) {
+    const reason =
+      'flows, and code above 256 KiB, are kept as blobs, which a site cannot read; deploy them at the site itself';
+    return done(refusal(errors.commandInvalid({ reason })));
+  }
   decisions.propose(
     { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by },
     (result) => {

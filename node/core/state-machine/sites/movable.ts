@@ -1,4 +1,5 @@
 import { isInbox } from '../../hub/inbox-name.ts';
+import { needsBlobs } from '../../model/flows/blob-references.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../model/flows/node-code.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
@@ -15,6 +16,9 @@ export function whyImmovable({ types }: ClusterState, agent: AgentRecord): strin
     return 'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side';
   if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
   if (group !== undefined) return ofGroup(group.name);
+  const code = types.get(agent.type);
+  if ([code, ...(code?.others ?? [])].some((version) => needsBlobs(version?.source ?? '')))
+    return 'its code is kept as a blob, which another cluster cannot read';
   if (partition === 'autonomous')
     return 'it is autonomous: nodes that are cut off may run a branch of it, which no seal reaches';
   if (topics.length > 0) return 'it subscribes to topics, which do not reach another cluster; remove them first';

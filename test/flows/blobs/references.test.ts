@@ -1,0 +1,63 @@
+import { describe, expect, it } from 'vitest';
+import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import { needOf } from '../../../node/core/model/constraints.ts';
+import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { sourceIn } from '../../../node/core/model/flows/blob-references.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
+import { codeBlobs } from '../../../node/core/requests/flows/code-blobs.ts';
+import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
+import { allReferences } from '../../../node/flows/blobs/references.ts';
+import { sourceOf } from '../../../node/flows/model/manifest.ts';
+import type { Candidate } from '../../../strategies/candidate.ts';
+import { filters } from '../../../strategies/feasibility.ts';
+
+const [a, b, c] = ['a'.repeat(64), `1:${'b'.repeat(64)}`, 'c'.repeat(64)] as const;
+const types = new Map([
+  ['large', { source: 'export default {}', others: [{ source: sourceIn(a) }] }],
+  ['flows', { source: sourceOf({ code: { blob: b, runtime: 'node' }, flows: [] }) }],
+  ['small', { source: `export default {"blob":"${c}"}` }],
+]);
+const state = { types } as unknown as ClusterState;
+
+describe('references to blobs', () => {
+  it('include the code of flows and of earlier versions, and no text in ordinary code', () => {
+    expect(codeBlobs(state)).toEqual([a, b]);
+  });
+
+  const cluster =
+    (silent?: string) =>
+    async (operation: Operation): Promise<Outcome> => {
+      if (operation.type === 'codeBlobs') return { ok: true, result: ['code'] };
+      if (operation.type !== 'query') return { ok: true, result: [{ agents: [{ id: 'x' }, { id: 'y' }] }] } as Outcome;
+      const { agent, question } = operation;
+      if (agent === silent) return refusal(errors.agentNotReady({ agent }));
+      const isLast = JSON.parse(question).after === `${agent}1`;
+      return { ok: true, result: toBytes(JSON.stringify({ blobs: [agent + (isLast ? 2 : 1)], isLast })) };
+    };
+
+  it('include all pages of all journals', async () => {
+    expect(await allReferences(cluster())).toEqual(['code', 'x1', 'x2', 'y1', 'y2']);
+  });
+
+  it('are not known while a flow agent is silent', async () => {
+    await expect(allReferences(cluster('y'))).rejects.toMatchObject({ code: 'agentNotReady' });
+  });
+});
+
+describe('the place of blobs', () => {
+  it('neither a shard nor an agent with code in a blob moves to a site', () => {
+    const why = (id: string, type: string) => whyImmovable(state, { id, type, active: {} } as AgentRecord);
+    expect(why('conclave.blobs:0', 'conclave.blobs')).toMatch(/keeps this cluster's blobs/);
+    expect(why('one', 'large')).toMatch(/kept as a blob/);
+    expect(why('one', 'small')).toBeUndefined();
+  });
+
+  it('a shard can leave a draining node for one that is tainted and dedicated', () => {
+    const node = { taints: ['gpu'], dedicated: ['model'], capabilities: [], agents: 0, agentsMax: 9 };
+    const rejecting = (type: string) =>
+      filters.filter((filter) => filter.rejects(node as unknown as Candidate, needOf({ type, capabilities: [] })));
+    expect(rejecting('conclave.blobs')).toEqual([]);
+    expect(rejecting('other').map(({ code }) => code)).toEqual(['dedicated', 'tainted']);
+  });
+});
