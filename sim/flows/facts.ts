@@ -22,7 +22,7 @@ export type Fact =
   | { type: 'tried'; at: Place; step: string; key: string }
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }
-  /** `request` is the same in each try of a step, until an operator has retried its failure. */
+  /** `request` is the same in each try of a step, until one has failed for good. */
   | { type: 'paid'; at: Place; step: string; request: string; tokens: number }
   /** The journal has confirmed to the gateway that the answer is kept. */
   | { type: 'answerKept'; at: Place; step: string; request: string; tokens: number; answer: string }

@@ -143,6 +143,9 @@ export class Flows {
     if (counted !== undefined) this.counts[counted] += 1;
     if ('at' in fact) this.#readClock(fact.at.node);
     for (const checker of this.#checkers) (checker[fact.type] as ((fact: Fact) => void) | undefined)?.(fact);
+    if (fact.type !== 'produced') return;
+    const { root } = this.#scripts.of(fact.step);
+    for (const user of this.#users) if (user.script.id === root) user.onProduced(fact.step);
   }
 
   #readClock(node: NodeId): void {

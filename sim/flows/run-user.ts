@@ -20,6 +20,7 @@ export interface UserParts {
 
 const waitMs = 2_000;
 const rereadChance = 0.15;
+const aimedCancelsMax = 2;
 
 /** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded. */
 export class RunUser {
@@ -30,6 +31,7 @@ export class RunUser {
   readonly #agent: string;
   readonly #done: () => void;
   #position = 0;
+  #aimedCancels = 0;
   #isRetried = false;
   #isOver = false;
 
@@ -50,11 +52,21 @@ export class RunUser {
       this.#read(0, (isOver) => this.#follow(isOver));
       if (holdsEvents) return;
       this.sendEvents();
-      if (!random.chance(settings.cancelChance)) return;
-      world.timeline.after(random.between(0, 1_000), () => {
-        if (!this.#isOver) requests.command(this.#agent, { kind: 'cancel', run, by: 'user' });
-      });
+      if (random.chance(settings.cancelChance)) world.timeline.after(random.between(0, 1_000), () => this.#cancel());
     });
+  }
+
+  /** A step of the run, or of one that it called, has a result or a piece, which a cancellation may now overtake. */
+  onProduced(step: string): void {
+    const { random, settings } = this.#parts;
+    const isCalled = !actionsIn(this.script.actions).some(({ id }) => id === step);
+    if (!isCalled || this.#aimedCancels >= aimedCancelsMax || !random.chance(settings.cancelChance / 2)) return;
+    this.#aimedCancels += 1;
+    this.#cancel();
+  }
+
+  #cancel(): void {
+    if (!this.#isOver) this.#parts.requests.command(this.#agent, { kind: 'cancel', run: this.script.id, by: 'user' });
   }
 
   sendEvents(): void {

@@ -32,6 +32,8 @@ export class Services {
   readonly mended = new Set<string>();
   readonly #init: ServicesInit;
   readonly #flakyTries = new Map<string, number>();
+  /** By step. A retry may follow each, and it discards the answers that led to the failure. */
+  readonly #finalFailures = new Map<string, number>();
   #marks = 0;
 
   constructor(init: ServicesInit) {
@@ -57,8 +59,11 @@ export class Services {
   #failureOf(step: string): Reply | undefined {
     const { random, scripts } = this.#init;
     const { action } = scripts.of(step);
-    const final = { name: brokenName, message: step, retry: false };
-    if (action.kind === 'step' && action.fails !== undefined && !this.mended.has(step)) return { error: final };
+    if (action.kind === 'step' && action.fails !== undefined && !this.mended.has(step)) {
+      this.#finalFailures.set(step, (this.#finalFailures.get(step) ?? 0) + 1);
+      const error = { name: brokenName, message: step, retry: false };
+      return { error };
+    }
     const tries = this.#flakyTries.get(step) ?? 0;
     if (tries >= flakyTriesMax || !random.chance(flakyChance)) return undefined;
     this.#flakyTries.set(step, tries + 1);
@@ -73,7 +78,7 @@ export class Services {
   ): void {
     const { random, scripts, busyChance, note } = this.#init;
     const { requests, tokens } = scripts.of(step).action as StepAction;
-    const request = `request ${index} of ${step}${this.mended.has(step) ? ' after its retry' : ''}`;
+    const request = `request ${index} of ${step} after ${this.#finalFailures.get(step) ?? 0} failures`;
     const call = caller.beginModelCall(header, requests[index] ?? '');
     const answerLater = (reply: Reply): void => caller.later(1, () => done(reply));
     if (typeof call !== 'object') return answerLater(over);

@@ -52,18 +52,14 @@ export const flows: readonly Mutant[] = [
   {
     name: 'answer-of-a-call-comes-twice',
     area,
-    what: 'A retry that finds the called run finished gets its answer again, and the caller takes it as a new one.',
-    file: `${journal}/links.ts`,
+    what: 'A retry gives the function the answers of its finished calls once more, beside those that the replay has.',
+    file: `${journal}/lifecycle.ts`,
     edits: [
       {
-        from: '  const news = notes.slice(heard - first);\n',
-        to: `  const news = notes.slice(heard - first);
-  if (run.end?.value !== undefined && news.some(({ kind }) => kind === 'retry'))
-    tellParent(journal, run, { kind: 'end', round: run.round, value: run.end.value });\n`,
-      },
-      {
-        from: 'closeOperation(journal, run, call, { value: end.value });',
-        to: "journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: link, value: end.value });",
+        from: '  for (const { key, kind, name, child } of run.open()) {',
+        to: `  for (const { key, child, closed } of run.operations.values())
+    if (child && closed?.value) journal.write(run, { t: 'closed', atMs: journal.nowMs(), key, value: closed.value });
+  for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
   },
