@@ -7,10 +7,11 @@
  * The first release has a larger fixture in ../first-release.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import { type Told, views } from './told.ts';
 
 const release = resolve(process.argv[2] ?? '');
@@ -42,6 +43,22 @@ async function ask(method: string, path: string, body?: unknown): Promise<unknow
 const namedToken = (tokenName: string): string =>
   String(conclave(['token', '--role', 'read', '--token-name', tokenName, '--expires', '3650d'])['token']);
 
+const waitingFlow = `
+import { flow } from 'conclave/flow';
+const { OPENAI_BASE_URL: url, OPENAI_API_KEY: key, GREETING: greeting } = process.env;
+const body = JSON.stringify({ model: 'gpt-5', messages: [{ role: 'user', content: 'hello' }] });
+const ask = () => fetch(url + '/chat/completions', { method: 'POST', headers: { authorization: 'Bearer ' + key }, body });
+export default flow('patient', async (run) => {
+  const said = await run.step('model', async () => (await (await ask()).json()).choices[0].message.content);
+  return [said, await run.event('go'), greeting];
+});`;
+
+async function waitFor(path: string, text: string): Promise<void> {
+  for (let looks = 0; looks < 600; looks++, await delay(100))
+    if (JSON.stringify(await ask('GET', path)).includes(text)) return;
+  throw new Error(`${path} does not have ${text}`);
+}
+
 /** What each log version brought. */
 const features: Record<number, () => Promise<void> | void> = {
   async 2() {
@@ -71,6 +88,20 @@ const features: Record<number, () => Promise<void> | void> = {
     conclave(['timeouts', 'wan']);
     conclave(['site', 'invite', 'eu-1']);
   },
+  async 5() {
+    const mock = await startMockProvider();
+    await ask('PUT', '/../providers/mock', { url: mock.url, secret: 'MOCK_KEY', requests_per_minute: 100 });
+    await ask('PUT', '/../secrets/MOCK_KEY', { value: 'a key for this fixture' });
+    await ask('PUT', '/../secrets/GREETING', { value: 'good morning', type: 'patient' });
+    const folder = join(home, 'patient');
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'flow.js'), waitingFlow);
+    conclave(['deploy', folder]);
+    await ask('POST', '/../flows/patient/runs', { id: 'first' });
+    await waitFor('/../runs', '"status":"waiting"');
+    await waitFor('/../usage', '"requests":1');
+    await mock.close();
+  },
 };
 
 try {
@@ -87,6 +118,7 @@ try {
   process.kill(Number(pid), 'SIGTERM');
   while (spawnSync('kill', ['-0', pid]).status === 0) await delay(50);
 }
-const excluded = ['node.log', 'LOCK', 'LOG', 'LOG.old', 'types/*'].map((pattern) => `--exclude=${pattern}`);
+const leftOut = ['node.log', 'LOCK', 'LOG', 'LOG.old', 'types/*', 'data/flows', 'data/blobs', `${name}/programs`];
+const excluded = leftOut.map((pattern) => `--exclude=${pattern}`);
 execFileSync('tar', ['-C', home, '-czf', join(import.meta.dirname, `log-${version}.tar.gz`), ...excluded, name]);
 rmSync(home, { recursive: true });

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { logVersion } from '../../../node/core/model/settings.ts';
+import { logVersion, logVersionFor } from '../../../node/core/model/settings.ts';
 import { unpackStored } from '../harness/stored-cluster.ts';
 import { Testbed } from '../harness/testbed.ts';
 import { type Told, views } from './told.ts';
@@ -19,11 +19,20 @@ async function expectWhole(testbed: Testbed, told: Told): Promise<void> {
   expect(now).toMatchObject(told);
 }
 
+/** The run has its step without the provider, which is gone, and reads a secret with the node's stored identity. */
+async function expectRunGoesOn(testbed: Testbed): Promise<void> {
+  const path = '/../flows/patient/runs/first';
+  await testbed.ask('POST', `${path}/events/go`, { id: 'once', value: 7 });
+  const { body } = await testbed.call(testbed.nodes[0]?.admin ?? '', `${path}?wait_ms=25000`, undefined, 30_000);
+  expect(body).toMatchObject({ status: 'succeeded', result: ['Answer to: hello', 7, 'good morning'] });
+}
+
 test.each(versions)('a directory of log version %i opens whole, and goes on to the newest version', async (version) => {
   const story = async (testbed: Testbed): Promise<void> => {
     const told = JSON.parse(await readFile(join(testbed.home.directory, 'told.json'), 'utf8')) as Told;
     await testbed.up(1);
     await expectWhole(testbed, told);
+    if (version >= logVersionFor.flows) await expectRunGoesOn(testbed);
     if (version === logVersion) return;
     await testbed.ask('PUT', '/../providers/mock', { url: 'http://127.0.0.1:1/v1' });
     await testbed.fleet.kill('node-1');

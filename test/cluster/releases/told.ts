@@ -29,4 +29,7 @@ export const views: readonly View[] = [
   { path: '/audit?kind=invitationCreated', since: 3, pick: listed('entries', 'index', 'text', 'requester') },
   { path: '/timeouts', since: 4, pick: (answer) => (answer as { profile: unknown }).profile },
   { path: '/sites', since: 4, pick: listed('sites', 'site') },
+  { path: '/../secrets', since: 5, pick: whole },
+  { path: '/../providers', since: 5, pick: whole },
+  { path: '/../usage', since: 5, pick: whole },
 ];
