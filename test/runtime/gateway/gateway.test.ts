@@ -109,7 +109,7 @@ describe('the answers of a step', () => {
   test('end only when they are durable, while the text of a stream comes at once', async () => {
     const { inStep, step } = await openStage();
     step.writes = [];
-    const whole = vi.fn();
+    const whole = vi.fn<() => void>();
     const asked = ask(inStep).then(whole);
     const chat = follow(inStep.chat.completions.create(streamed));
     const events = follow(inStep.responses.create({ model: 'gpt-5', input: 'hello', stream: true }));
@@ -171,7 +171,7 @@ describe('the answers of a step', () => {
     const { inStep, mock, step } = await openStage();
     mock.failNext({ breakAfterPieces: 0 }, { breakAfterPieces: 2 });
     await expect(ask(inStep)).rejects.toMatchObject({ status: 502, code: 'provider_unreachable' });
-    await expect(follow(inStep.chat.completions.create(streamed)).done).rejects.toThrow();
+    await expect(follow(inStep.chat.completions.create(streamed)).done).rejects.toThrow('terminated');
     expect([step.answers.size, step.abandoned]).toEqual([0, 2]);
   });
 
