@@ -359,17 +359,14 @@ function createHost(
   const { transport, store, keys, records, rejoin } = parts;
   const { name, announce, site, machine, adminUrl: admin, agentsMax, join: addresses, expect } = environment;
   const { offer, siteLinks } = environment;
-  const capabilities = capabilitiesOf(environment);
   const host: LiveHost = new LiveHost({
     transport,
     store,
     keys,
     createRunner: (events, printed) => {
       const hooks = { printed, node: () => host.node, ask: (operation: Operation) => host.ask(operation) };
-      const create = (events: RunnerEvents) =>
-        gateway.agents.around(events, (events) =>
-          createRunner(environment, parts, { ...hooks, events }, log, reportEvent),
-        );
+      const byKind = (events: RunnerEvents) => createRunner(environment, parts, { ...hooks, events }, log, reportEvent);
+      const create = (events: RunnerEvents) => gateway.agents.around(events, byKind);
       const isOfHome = (type: string): boolean => host.node?.isOfHome(type) === true;
       runner = new BlobRunner({ events, create, blobs, files: codeFiles, isOfHome });
       return runner;
@@ -385,7 +382,7 @@ function createHost(
           addresses: reachable.slice(0, 8),
           site,
           machine,
-          capabilities,
+          capabilities: capabilitiesOf(environment),
           admin,
           agentsMax,
           offer,

@@ -254,32 +254,33 @@ export class Node {
       ask: this.#ask,
       builtinTypes: init.builtinTypes,
     });
-    const parts = {
-      context,
-      decisions,
-      peers,
-      hosting,
-      views,
-      operator,
-      autonomy,
-      hub: this.#hub,
-      sites: this.#sites,
-      queries: this.#queries,
-    };
     this.#backups = this.#createBackups();
-    const forBackups = { backups: this.#backups, restores: this.#restores };
-    this.#requests = new Requests({
-      ...parts,
-      ...forBackups,
-      lender: this.#lender,
-      keys: this.#keys,
-      events: this.#taskEvents,
-    });
+    this.#requests = this.#createRequests();
 
     this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);
+  }
+
+  #createRequests(): Requests {
+    return new Requests({
+      context: this.#context,
+      decisions: this.#decisions,
+      peers: this.#peers,
+      hosting: this.#hosting,
+      views: this.#views,
+      operator: this.#operator,
+      autonomy: this.#autonomy,
+      hub: this.#hub,
+      sites: this.#sites,
+      queries: this.#queries,
+      backups: this.#backups,
+      restores: this.#restores,
+      lender: this.#lender,
+      keys: this.#keys,
+      events: this.#taskEvents,
+    });
   }
 
   #createBackups(): Backups {

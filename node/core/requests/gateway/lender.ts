@@ -28,7 +28,8 @@ export class Lender {
     for (const [key, { untilMs }] of this.#claims) if (nowMs >= untilMs) this.#claims.delete(key);
   }
 
-  lend({ type: _, ...asked }: OperationOf<'borrow'>, by: Serial, done: Done<'borrow'>): void {
+  lend(operation: OperationOf<'borrow'>, by: Serial, done: Done<'borrow'>): void {
+    const { type: _, ...asked } = operation;
     const { book, providers } = this.#decisions.state.gateway;
     const provider = providers.find(({ name }) => name === asked.provider);
     if (provider === undefined) return done({ ok: true, result: { waitMs: waitMsMin } });
