@@ -322,7 +322,7 @@ export class TestedAgent<State, Task, Result> {
     const parsed: unknown = JSON.parse(fromBytes(value));
     if (!ok) throw new TaskRefused((parsed as { reason: string }).reason, { cause: this.#running.thrown });
     const led = outputs === undefined ? noOutputs : readOutputs(outputs);
-    const problem = typeof led === 'string' ? led : whatIsTooLarge(value, state.byteLength);
+    const problem = typeof led === 'string' ? led : whatIsTooLarge(value, state.byteLength, true, limits.blobBytesMax);
     if (problem !== undefined || typeof led === 'string') {
       await this.#restart();
       throw new TaskRefused(problem);

@@ -19,18 +19,24 @@ const smallShare = 0.6;
 export const stateBytesMaxOf = (inPieces: boolean): number =>
   inPieces ? limits.stateBytesMax : limits.lineStateBytesMax;
 
+export const resultTooLarge = (bytes: number, bytesMax: number): string =>
+  `its result is ${bytes} bytes, at most ${bytesMax} are kept`;
+
 /**
  * Why the outcome of a task cannot be stored; undefined when it can. `inPieces`: the agent's runner sends large states
  * in chunks.
  */
-export function whatIsTooLarge(value: Uint8Array, stateBytes: number, inPieces = true): string | undefined {
+export function whatIsTooLarge(
+  value: Uint8Array,
+  stateBytes: number,
+  inPieces = true,
+  resultBytesMax: number = limits.resultBytesMax,
+): string | undefined {
   const stateBytesMax = stateBytesMaxOf(inPieces);
   if (stateBytes > stateBytesMax) {
     return `its state would be ${stateBytes} bytes, at most ${stateBytesMax} are kept`;
   }
-  if (value.byteLength > limits.resultBytesMax) {
-    return `its result is ${value.byteLength} bytes, at most ${limits.resultBytesMax} are kept`;
-  }
+  if (value.byteLength > resultBytesMax) return resultTooLarge(value.byteLength, resultBytesMax);
   return whyUnkept(value);
 }
 

@@ -1,3 +1,4 @@
+import { resultTooLarge } from '../../core/hosting/state-size.ts';
 import { ConclaveError } from '../../core/model/errors.ts';
 import { isMarked, resultBlobField, resultIn, unkept, whyUnkept } from '../../core/model/flows/blob-references.ts';
 import { answeredLateBy, isReplyTask } from '../../core/model/message-id.ts';
@@ -16,7 +17,7 @@ export const needsBlob = (result: Uint8Array): boolean =>
 
 /** The value that the core gets for a large result. Rejects if another try of the task may succeed. */
 export async function storeResult(result: Uint8Array, blobs: Blobs): Promise<Uint8Array> {
-  const tooLarge = (bytesMax: number) => `its result is ${result.byteLength} bytes, at most ${bytesMax} are kept`;
+  const tooLarge = (bytesMax: number) => resultTooLarge(result.byteLength, bytesMax);
   if (result.byteLength > limits.blobBytesMax) return unkept(tooLarge(limits.blobBytesMax));
   try {
     return resultIn(await blobs.put(result));

@@ -1,4 +1,4 @@
-import { whatIsTooLarge } from '../../core/hosting/state-size.ts';
+import { resultTooLarge, whatIsTooLarge } from '../../core/hosting/state-size.ts';
 import { limits } from '../../core/model/settings.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
@@ -133,7 +133,7 @@ export class LineState {
     const change = whole === undefined && this.hasParts ? readChange(answer) : undefined;
     if (whole === undefined && change === undefined) return undefined;
     if (bytes.result > limits.blobBytesMax) {
-      return { tooLarge: `its result is ${bytes.result} bytes, at most ${limits.blobBytesMax} are kept` };
+      return { tooLarge: resultTooLarge(bytes.result, limits.blobBytesMax) };
     }
     const value = bytes.result > 0 ? joined(kept.result) : readResult(answer);
     if (whole !== undefined) {

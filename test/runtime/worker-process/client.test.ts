@@ -136,6 +136,7 @@ describe('the process that worker agents share', () => {
   });
 
   test('oversized messages and answers count as failures of their agents', async () => {
+    create({ heapMbMax: 128 });
     await Promise.all([begin('good'), begin('bad')]);
     const source = 'throw new Error("x".repeat(100_000))';
     stage.runner.prepare({ agent: 'long', agentType: 'long', source, migration: 7 });
