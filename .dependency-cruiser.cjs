@@ -281,7 +281,7 @@ module.exports = {
   options: {
     // Types count as well. Needs the TypeScript 6 that `typescript` is an alias of.
     tsPreCompilationDeps: true,
-    tsConfig: { fileName: 'tsconfig.json' },
+    tsConfig: { fileName: `${__dirname}/tsconfig.json` },
     doNotFollow: { path: '(^|/)node_modules/' },
     exclude: { path: '(^|/)dist/' },
     enhancedResolveOptions: {
