@@ -86,7 +86,7 @@ describe('large code', () => {
   });
 
   it('is not deployed when the blob is gone', async () => {
-    const perform = vi.fn(async () => ({ ok: true }) as Outcome);
+    const perform = vi.fn<() => Promise<Outcome>>(async () => ({ ok: true }) as Outcome);
     const upgrade = (blob: string): Operation => ({ type: 'upgrade', agentType: 't', source: sourceIn(blob) });
     expect(await performWithBlobs(blobs, upgrade(missing), perform)).toMatchObject({ error: { code: 'blobUnknown' } });
     expect(perform).not.toHaveBeenCalled();

@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect } from 'vitest';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
@@ -40,7 +39,7 @@ export class ShardStage {
     const { result, change } = (this.shards.get(agent) ?? this.restart(agent)).run(task, payload);
     if (change !== undefined) {
       const state = this.states.get(agent) ?? noBytes;
-      expect(change.previousLength).toBe(state.byteLength);
+      if (change.previousLength !== state.byteLength) throw new RangeError('a change of another state');
       const [before, after] = [state.subarray(0, change.offset), state.subarray(change.offset + change.removed)];
       this.states.set(agent, joined([before, change.inserted, after]));
     }
