@@ -166,8 +166,7 @@ function bundles() {
       ...program,
       entryPoints: ['node/cli/library/connect.ts'],
       outfile: 'dist/client.mjs',
-      external: ['esbuild'],
-      plugins: [lessDockerode, lightHttp],
+      plugins: [lightHttp],
     },
     {
       ...shared,

@@ -7,8 +7,8 @@ import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
 import { signer } from '../local-cluster/token.ts';
 import { readAuthorities, readFingerprints } from '../local-cluster/trust.ts';
-import { UsageError } from '../output/command-error.ts';
 import { checkedFetch } from './checked-fetch.ts';
+import { loadCommandLine } from './command-line.ts';
 
 export * from '../../../sdk/client/exports.ts';
 
@@ -28,9 +28,9 @@ async function find(options: ConnectOptions): Promise<Given> {
   const isHttps = (await trustHome(home)) !== undefined;
   const addresses =
     nodes === undefined
-      ? await (await import('../client/local-addresses.ts')).localAddresses(name, isHttps, { withStopped: true })
+      ? await (await loadCommandLine()).localAddresses(name, isHttps, { withStopped: true })
       : readAddresses(String(nodes), isTrustGiven);
-  const fetch = options.fetch ?? (isTrustGiven || isHttps ? checkedFetch(trust) : undefined);
+  const fetch = options.fetch ?? checkedFetch(trust);
   return { ...options, nodes: addresses, token: bearer, fetch };
 }
 
@@ -41,9 +41,10 @@ export const connect: typeof declared = async (options = {}) => {
     }),
   );
   const deploy: NodeClient['deploy'] = async (folder, settings = {}) => {
-    const { deployFolder } = await import('./deploy-folder.ts');
+    const { deployFolder } = await loadCommandLine();
     return deployFolder(nodes, folder, settings).catch((cause: Error) => {
-      throw cause instanceof UsageError ? new ConclaveError('codeInvalid', cause.message, { cause }) : cause;
+      // The class is that of the other bundle.
+      throw cause.name === 'UsageError' ? new ConclaveError('codeInvalid', cause.message, { cause }) : cause;
     });
   };
   return Object.assign(new Client(nodes), { deploy });

@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
-import { type IncomingMessage, request as requestHttp } from 'node:http';
+import { type Agent, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
@@ -16,6 +16,8 @@ export interface HttpRequest {
   signal?: AbortSignal;
   /** In place of the trust of the whole process. */
   trust?: GivenTrust | undefined;
+  /** Keeps connections without TLS for further requests. */
+  agent?: Agent;
 }
 
 /** OpenSSL has several codes for a server that answers a handshake in plain text. */
@@ -28,11 +30,14 @@ function withOneCodeForNoTls(error: NodeJS.ErrnoException): Error {
  * Sends a request and resolves with the head of the answer. Rejects with the code `ETIMEDOUT` when there is no
  * connection within a second, and with `CertificateRefused`.
  */
-export function openRequest(url: string, { method = 'GET', headers = {}, body, signal, trust }: HttpRequest = {}) {
+export function openRequest(
+  url: string,
+  { method = 'GET', headers = {}, body, signal, trust, agent }: HttpRequest = {},
+) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     const secure = url.startsWith('https:');
-    // The connection is not kept for other requests, so that it does not keep the command running.
-    const options = { method, headers, agent: false, ...(signal && { signal }) } as const;
+    // Without an agent the connection is not kept, so that it does not keep the command running.
+    const options = { method, headers, agent: (!secure && agent) || false, ...(signal && { signal }) } as const;
     const request = secure ? requestHttps(url, { ...options, ...connectionOptions(trust) }) : requestHttp(url, options);
     const timer = setTimeout(
       () =>
@@ -47,7 +52,8 @@ export function openRequest(url: string, { method = 'GET', headers = {}, body, s
       else request.destroy(refusal);
     };
     request.once('socket', (socket) => {
-      socket.once(secure ? 'secureConnect' : 'connect', connected);
+      if (request.reusedSocket) connected();
+      else socket.once(secure ? 'secureConnect' : 'connect', connected);
       if (secure) socket.once('secureConnect', () => sendIfTrusted(socket as TLSSocket));
     });
     request.once('response', resolve);

@@ -22,7 +22,8 @@ export class DeployedFlows {
       const agents = (this.group?.agents ?? []).map((id) => ({ id, created: 1, host: 'n1' }));
       return this.source && nodeCodeOf(this.source) ? [{ type: 'research', source: this.source, agents }] : [];
     };
-    answers.setGroup = ({ type: _, source, ifReplicas: __, ...spec }) => {
+    answers.setGroup = (operation) => {
+      const { type: _, source, ifReplicas: __, ...spec } = operation;
       if (source !== undefined) this.#take(source);
       const agents = Array.from({ length: spec.replicas }, (_, at) => `${spec.group}-${at + 1}`);
       this.group = { ...spec, agents, active: agents.length, outdated: 0, reason: undefined, isLeaving: false };

@@ -12,12 +12,13 @@ import { DevScreen } from './dev-screen.ts';
 import { FolderWatch } from './folder-watch.ts';
 
 const help = `
-Uses the local cluster if one runs. Otherwise it starts one node, and removes it at the end. Without OPENAI_API_KEY, and
-without a provider or a key in the cluster, a mock answers the calls of models. Ctrl-C ends it.
+Uses the local cluster if one runs. Otherwise it starts one node, and removes
+it at the end. Without OPENAI_API_KEY, and without a provider or a key in the
+cluster, a mock answers the calls of models. Ctrl-C ends it.
 
 Examples:
   conclave dev research
-  conclave run research '"tidal power"'   # in another terminal, in the same directory`;
+  conclave run research '"tidal power"'   # in another terminal`;
 
 /** Registers `conclave dev`. */
 export function registerDev(program: Command, session: Session): void {
