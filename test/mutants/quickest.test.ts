@@ -8,7 +8,7 @@ import { runSwarm, swarmOf } from './swarm.ts';
 const defectsMax = 10;
 const seedsMax = 60;
 
-// A seed with sites takes several times as long as any other. Those with flows have tests of their own.
+// A seed with sites takes several times as long as any other. With flows it takes twice as long.
 const quickest = mutants
   .filter((mutant) => swarmOf(mutant) !== 'sites' && swarmOf(mutant) !== 'flows')
   .flatMap((mutant) => (mutant.foundAfter === undefined ? [] : [{ ...mutant, foundAfter: mutant.foundAfter }]))

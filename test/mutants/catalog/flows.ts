@@ -13,6 +13,7 @@ export const flows: readonly Mutant[] = [
     edits: [
       { from: 'known === undefined && !isBudgeted', to: '(known === undefined || known.isClosed) && !isBudgeted' },
     ],
+    foundAfter: 1,
   },
   {
     name: 'outcome-before-it-is-durable',
@@ -25,6 +26,7 @@ export const flows: readonly Mutant[] = [
         to: 'this.#parts.flushes.request();\n    this.executor.send(order);',
       },
     ],
+    foundAfter: 1,
   },
   {
     name: 'new-try-forgets-model-answers',
@@ -32,6 +34,7 @@ export const flows: readonly Mutant[] = [
     what: 'Each try of a step begins without the answers that earlier tries have paid for.',
     file: `${journal}/run.ts`,
     edits: [{ from: 'step.tries += 1;', to: 'step.tries += 1;\n    step.answers = undefined;' }],
+    foundAfter: 1,
   },
   {
     name: 'retry-starts-a-called-run-anew',
@@ -48,6 +51,7 @@ export const flows: readonly Mutant[] = [
       journal.write(run, { t: 'round', round: note.round });`,
       },
     ],
+    foundAfter: 4,
   },
   {
     name: 'answer-of-a-call-comes-twice',
@@ -62,6 +66,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
+    foundAfter: 4,
   },
   {
     name: 'old-failure-counts-after-a-retry',
@@ -69,6 +74,7 @@ export const flows: readonly Mutant[] = [
     what: 'A called run was cancelled with its caller, and the note about that fails the caller after its retry.',
     file: `${journal}/links.ts`,
     edits: [{ from: ' && end.round >= call.round', to: '' }],
+    foundAfter: 6,
   },
   {
     name: 'second-approval-is-confirmed',
@@ -76,6 +82,7 @@ export const flows: readonly Mutant[] = [
     what: 'A person who answers an approval that has its answer is told that the answer counts.',
     file: `${journal}/commands.ts`,
     edits: [{ from: 'if (operation.closed !== undefined) {', to: 'if (operation.closed?.error !== undefined) {' }],
+    foundAfter: 1,
   },
   {
     name: 'restore-leaves-out-pieces',
@@ -88,6 +95,7 @@ export const flows: readonly Mutant[] = [
         to: "else if (record.t !== 'piece') this.#apply(run, record, bytes);",
       },
     ],
+    foundAfter: 1,
   },
   {
     name: 'new-try-of-a-stream-is-not-announced',
@@ -95,6 +103,7 @@ export const flows: readonly Mutant[] = [
     what: 'The readers of a caller are not told that a stream of the called run begins again.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'const isRestart = step.hasPieces === true;', to: 'const isRestart = false;' }],
+    foundAfter: 1,
   },
   {
     name: 'late-pieces-are-dropped',
@@ -102,6 +111,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
+    foundAfter: 4,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -109,6 +119,7 @@ export const flows: readonly Mutant[] = [
     what: 'A budget is compared with what was spent so far, so steps that begin together all pass it.',
     file: `${journal}/budget.ts`,
     edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
+    foundAfter: 7,
   },
   {
     name: 'calls-escape-the-budget',
@@ -116,6 +127,7 @@ export const flows: readonly Mutant[] = [
     what: 'The steps of a called run need no permit from the budget of its caller.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'isBudgeted: run.isBudgeted }', to: 'isBudgeted: false }' }],
+    foundAfter: 1,
   },
   {
     name: 'every-agent-fires-the-schedule',
@@ -123,6 +135,7 @@ export const flows: readonly Mutant[] = [
     what: 'Each agent of a type starts a run at the times of the schedule.',
     file: `${journal}/schedules.ts`,
     edits: [{ from: '!this.#host.isOldest() || ', to: '' }],
+    foundAfter: 2,
   },
   {
     name: 'waiting-run-stays-in-its-executor',
@@ -135,6 +148,7 @@ export const flows: readonly Mutant[] = [
         to: '    this.review(execution.run);',
       },
     ],
+    foundAfter: 2,
   },
   {
     name: 'restore-loses-sleeps',
@@ -144,6 +158,7 @@ export const flows: readonly Mutant[] = [
     edits: [
       { from: 'if (dueMs !== undefined) this.#push', to: 'if (dueMs !== undefined && !this.#restoring) this.#push' },
     ],
+    foundAfter: 1,
   },
   {
     name: 'other-branch-handles-a-failure',
@@ -151,5 +166,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: '(isUnhandled || failed.closed', to: '(failed.closed' }],
+    foundAfter: 39,
   },
 ];
