@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import type { FromExecutor, StepHeader, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
 import { Executor } from './executor.ts';
-import { failureOf } from './failures.ts';
+import { failureOf, traceOf } from './failures.ts';
 import type { Flow } from './flow.ts';
 
 const stepHeader: StepHeader = 'x-conclave-step';
@@ -12,7 +12,6 @@ const stepHeader: StepHeader = 'x-conclave-step';
 const timerMsMax = 2 ** 31 - 1;
 /** The steps have this long to see their signal when the input has ended. */
 const lastMs = 200;
-const stackLinesMax = 6;
 
 const steps = new AsyncLocalStorage<string | undefined>();
 const write = process.stdout.write.bind(process.stdout);
@@ -32,9 +31,7 @@ function send(message: FromExecutor<string>): void {
 }
 
 function onThrown(what: string, thrown: unknown): void {
-  const { stack } = Object(thrown) as { stack?: unknown };
-  const text = typeof stack === 'string' ? stack.split('\n', stackLinesMax).join('\n') : failureOf(thrown).message;
-  process.stderr.write(`${what}: ${text}\n`);
+  process.stderr.write(`${what}: ${traceOf(thrown, import.meta.url)}\n`);
 }
 
 /** Libraries read their key once and know nothing of steps, so their requests to the gateway get the header here. */
@@ -57,7 +54,9 @@ async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'lo
   Object.assign(globalThis, { [Symbol.for('conclave.flows')]: flows });
   const { default: main } = (await import(pathToFileURL(file).href)) as { default?: Flow };
   if (main === undefined || !flows.includes(main))
-    throw new TypeError('The default export of the module is not a flow.');
+    throw new TypeError(
+      `The default export of the module is not a flow. Write "export default flow('name', async (run, input) => …)".`,
+    );
   const executor = new Executor([main, ...flows.filter((flow) => flow !== main)], {
     send,
     soon: (run) => void setImmediate(run),

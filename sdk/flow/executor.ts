@@ -20,12 +20,21 @@ function checkedName(name: unknown, method: string): string {
   return name;
 }
 
+/** A deployment checks no types, and a misspelled option would silently leave its default in force. */
+function checkOptions(options: unknown, known: readonly string[], owner: string): void {
+  if (typeof options !== 'object') throw new TypeError(`${owner} takes an object with ${known.join(', ')}.`);
+  const unknown = Object.keys(options ?? {}).find((key) => !known.includes(key));
+  if (unknown === undefined) return;
+  throw new TypeError(`${owner} has the unknown option "${unknown}". Its options are ${known.join(', ')}.`);
+}
+
 /** What the function gets as `run`. Its methods need no `this`. */
 function runOf(replay: Replay): Run {
   const stepOf =
     (kind: 'step' | 'stream') =>
     (name: string, work: (context: StepContext) => unknown, options: StepOptions = {}) => {
       if (typeof work !== 'function') throw new TypeError(`run.${kind}() takes a name and a function`);
+      checkOptions(options, ['timeout', 'retries'], `The ${kind} "${name}"`);
       const { timeout = stepTimeoutMs, retries = retriesDefault } = options;
       return replay.ask(
         { kind, name: checkedName(name, kind) },
@@ -47,8 +56,11 @@ function runOf(replay: Replay): Run {
       const asked = { name: checkedName(question, 'approval'), details: jsonOf(shown, 'The details of the approval') };
       return replay.ask({ kind: 'approval', ...asked, ...timeoutOf(timeout) }) as Promise<Approval>;
     },
-    event: (name, { timeout } = {}) =>
-      replay.ask({ kind: 'event', name: checkedName(name, 'event'), ...timeoutOf(timeout) }) as Promise<never>,
+    event(name, options = {}) {
+      checkOptions(options, ['timeout'], `The event "${name}"`);
+      const timeout = timeoutOf(options.timeout);
+      return replay.ask({ kind: 'event', name: checkedName(name, 'event'), ...timeout }) as Promise<never>;
+    },
     sleep(time) {
       if (typeof time === 'object' && !(time?.getTime() >= 0))
         throw new TypeError('run.sleep() takes a duration or a date');
@@ -61,13 +73,9 @@ function runOf(replay: Replay): Run {
 /** What the manifest says of a flow. The node checks it. */
 function specOf({ name, options }: Flow): FlowSpec {
   const { schedule, ...others } = options;
-  const known = ['description', 'parallel', 'budget', 'a2a'];
-  const unknown = Object.keys(others).find((key) => !known.includes(key));
-  if (unknown !== undefined) {
-    throw new TypeError(
-      `The flow "${name}" has the unknown option "${unknown}". The options are ${known.join(', ')} and schedule.`,
-    );
-  }
+  checkOptions(options, ['description', 'parallel', 'budget', 'a2a', 'schedule'], `The flow "${name}"`);
+  checkOptions(options.budget ?? {}, ['tokens', 'usd', 'onLimit'], `The budget of the flow "${name}"`);
+  checkOptions(schedule ?? {}, ['cron', 'timeZone', 'input', 'missed'], `The schedule of the flow "${name}"`);
   return {
     name,
     ...others,

@@ -5,6 +5,7 @@ const pauseMsMax = 60_000;
 const retryAfterMsMax = 86_400_000;
 /** Beyond this many tries, a busy service counts as a failure. */
 const freeTriesMax = 100;
+const traceLinesMax = 6;
 
 type Fields = Record<string, unknown>;
 
@@ -20,6 +21,18 @@ export function failureOf(thrown: unknown): Failure {
   } catch {
     return { name: 'Error', message: 'It threw something that cannot be shown as text.' };
   }
+}
+
+/** The top of a stack trace. The frames of Node and of `executorUrl` are left out, since they hide the author's. */
+export function traceOf(thrown: unknown, executorUrl: string): string {
+  const { stack } = Object(thrown) as Fields;
+  if (typeof stack !== 'string') return failureOf(thrown).message;
+  const isForeign = (line: string) => /^\s+at /.test(line) && (/[ (]node:/.test(line) || line.includes(executorUrl));
+  return stack
+    .split('\n')
+    .filter((line) => !isForeign(line))
+    .slice(0, traceLinesMax)
+    .join('\n');
 }
 
 /** The HTTP answer in an error, in the forms of the usual libraries, which may wrap it. */

@@ -14,6 +14,7 @@ export function jsonOf(value: unknown, what: string): string {
     text = JSON.stringify(value, (_key, part) => {
       if (typeof part === 'number' && !Number.isFinite(part)) throw new TypeError(`it has the number ${part}`);
       const [, kind] = (typeof part === 'object' && lost.exec(Object.prototype.toString.call(part))) || [];
+      if (kind === 'Promise') throw new TypeError('it has a Promise, so an await is missing');
       if (kind !== undefined) throw new TypeError(`it has a ${kind}`);
       return part;
     });

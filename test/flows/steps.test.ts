@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { traceOf } from '../../sdk/flow/failures.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
@@ -212,4 +213,19 @@ test('a run that keeps crashing its executor fails, and the runs beside it go on
   const poison = await cluster.start('work', true, 'poison');
   expect(await cluster.end(poison)).toBe('The run has crashed its executor 5 times: out of memory');
   expect(await cluster.end(innocent)).toBe('fine');
+});
+
+test('a misspelled option of a step fails the run before the work begins', async () => {
+  const cluster = new SmallCluster();
+  let tries = 0;
+  cluster.deploy('pay', [flow('pay', (run) => run.step('pay', () => ++tries, { retry: 0 } as object))]);
+  const run = await cluster.start('pay', null);
+  await cluster.pass(100);
+  expect([tries, (await cluster.detail(run)).error?.message]).toEqual([0, expect.stringContaining('option "retry"')]);
+});
+
+test("a stack trace shows the author's frames, also below many of Node and the executor", () => {
+  const [head, own] = ['TypeError: no node:fs', '    at search (file:///code.mjs:3:1)'];
+  const foreign = [...Array(6).fill('    at fetch (node:internal/undici:1:1)'), '    at file:///executor.mjs:4:2'];
+  expect(traceOf({ stack: [head, ...foreign, own].join('\n') }, 'file:///executor.mjs')).toBe(`${head}\n${own}`);
 });
