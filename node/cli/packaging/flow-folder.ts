@@ -20,6 +20,7 @@ export const flowModule = 'conclave/flow';
 const entries = ['agent.json', 'agent.ts', 'agent.js', 'agent.mjs', pythonFile, 'flow.ts', 'flow.js', 'flow.mjs'];
 const pythonImport =
   /^[ \t]*(?:from[ \t]+conclave(?:\.\w+)*[ \t]+import\b|import[ \t]+(?:[\w.]+[ \t]*,[ \t]*)*conclave\b)/m;
+const variableRead = /\b(?:process\.env\.|(?:process\.env|environ)\[['"]|(?:environ\.get|getenv)\(['"])(\w+)/g;
 
 /** Undefined unless the argument is a folder whose entry imports the module of flows, itself or through own files. */
 export async function flowFolderOf(folder: string): Promise<FlowFolder | undefined> {
@@ -33,6 +34,12 @@ export async function flowFolderOf(folder: string): Promise<FlowFolder | undefin
     return isFlows ? { folder, entry, runtime: 'python3' } : undefined;
   }
   return name.startsWith('flow.') || (await importsFlows(entry)) ? { folder, entry, runtime: 'node' } : undefined;
+}
+
+/** The environment variables that the entry reads by name. It is a guess from the text, and good only for advice. */
+export async function variablesOf({ entry }: FlowFolder): Promise<string[]> {
+  const text = await readFile(entry, 'utf8').catch(() => '');
+  return [...new Set([...text.matchAll(variableRead)].map(([, name]) => name as string))];
 }
 
 async function importsFlows(entry: string): Promise<boolean> {

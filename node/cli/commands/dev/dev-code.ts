@@ -11,7 +11,7 @@ import type { Client } from '../../client/client.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { agentBuildOptions, agentFileOf, codeBody, type Module, readModule, typeOf } from '../../packaging/bundle.ts';
 import { flowBuildOptions } from '../../packaging/flow-bundle.ts';
-import { type FlowFolder, flowFolderOf } from '../../packaging/flow-folder.ts';
+import { type FlowFolder, flowFolderOf, variablesOf } from '../../packaging/flow-folder.ts';
 import { deployPackage, flowCodeOf, packFlows, uploadCode } from '../../packaging/flow-package.ts';
 import { uploadLargeCode } from '../../packaging/large-code.ts';
 import type { TypeJson } from '../upgrade.ts';
@@ -57,6 +57,11 @@ export class DevCode {
 
   get hasFlows(): boolean {
     return this.#flows !== undefined;
+  }
+
+  /** The environment variables that the entry of the flows reads. */
+  async variables(): Promise<string[]> {
+    return this.#flows ? variablesOf(this.#flows) : [];
   }
 
   /** A command that makes the code do something. */

@@ -9,6 +9,7 @@ import { type DevCluster, openDevCluster } from './dev-cluster.ts';
 import { DevCode } from './dev-code.ts';
 import { provideModels } from './dev-models.ts';
 import { DevScreen } from './dev-screen.ts';
+import { provideTools } from './dev-tools.ts';
 import { FolderWatch } from './folder-watch.ts';
 
 const help = `
@@ -60,12 +61,17 @@ async function develop(session: Session, folder: string, port: number | undefine
   const code = await DevCode.open(folder);
   let cluster: DevCluster | undefined;
   let removeModels: (() => Promise<void>) | undefined;
+  let removeTools: (() => Promise<void>) | undefined;
   try {
     cluster = await openDevCluster(session.globals, { port, needsPython: code.isPython }, screen);
     signal.throwIfAborted();
     removeModels = await provideModels(cluster, screen, process.env);
+    // A cluster with models of its own may be in real use, and gets no mock.
+    if (removeModels !== undefined)
+      removeTools = await provideTools(cluster.nodes, { type: code.type, variables: await code.variables() }, screen);
     await replaceAtEachSave(code, cluster, screen, signal);
   } finally {
+    await removeTools?.();
     await removeModels?.();
     await cluster?.close();
     await code.close();

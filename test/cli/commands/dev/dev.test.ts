@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { provideModels } from '../../../../node/cli/commands/dev/dev-models.ts';
 import { DevScreen } from '../../../../node/cli/commands/dev/dev-screen.ts';
+import { provideTools } from '../../../../node/cli/commands/dev/dev-tools.ts';
 import { FolderWatch } from '../../../../node/cli/commands/dev/folder-watch.ts';
+import { variablesOf } from '../../../../node/cli/packaging/flow-folder.ts';
 import { scripted } from '../../../sdk/client/scripted.ts';
 import { Printed } from '../../run.ts';
 
@@ -47,6 +49,39 @@ describe('the models of "dev"', () => {
       'PUT /providers/openai',
       'PUT /secrets/OPENAI_API_KEY',
     ]);
+  });
+});
+
+describe('the tools of "dev"', () => {
+  const secret = (name: string, type: string | null, at = 'first') => ({ name, type, changed_at: at });
+  const both = [secret('SEARCH_URL', 'research'), secret('PUBLISH_URL', 'research')];
+  const [search, publish] = both.map(({ name }) => `/secrets/${name}`);
+
+  /** The changes for the example of the README, while the cluster lists these secrets at the start, later and at the end. */
+  async function changes(before: object[], during: object[], after: object[]) {
+    let lists = [before, during];
+    const { nodes, sent } = scripted(() => Response.json({ secrets: lists.length > 1 ? lists.shift() : lists[0] }));
+    const variables = await variablesOf({ folder: '', entry: 'examples/research/agent.ts', runtime: 'node' });
+    const undo = await provideTools(nodes, { type: 'research', variables }, new DevScreen(new Printed()));
+    lists = [after];
+    await undo?.();
+    return sent.map(({ request }) => request).filter((request) => !request.startsWith('GET'));
+  }
+
+  it('the mock stands in for as long as "dev" runs', async () => {
+    const made = await changes([secret('SEARCH_URL', 'other')], both, both);
+    expect(made).toEqual([
+      `PUT ${search}`,
+      `PUT ${publish}`,
+      `DELETE ${search}?type=research`,
+      `DELETE ${publish}?type=research`,
+    ]);
+  });
+
+  it('a secret that the cluster had, or that the author replaced, stays', async () => {
+    const had = secret('SEARCH_URL', null);
+    const [lent, replaced] = ['first', 'later'].map((at) => [had, secret('PUBLISH_URL', 'research', at)]);
+    expect(await changes([had], lent as object[], replaced as object[])).toEqual([`PUT ${publish}`]);
   });
 });
 
