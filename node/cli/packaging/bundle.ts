@@ -25,6 +25,13 @@ const manifestFile = 'agent.json';
 const files = [manifestFile, 'agent.ts', 'agent.js', 'agent.mjs', pythonFile];
 /** Names of agent types, groups and agents. */
 export const typePattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
+
+/** The error for a folder whose name does not match `typePattern`. */
+export const badTypeName = (type: string): UsageError =>
+  new UsageError(
+    `"${type}" cannot name an agent type. Nothing was changed. Rename the folder: up to 128 letters, digits and ` +
+      '". _ : -", with a letter or digit first.',
+  );
 /** Largest source text that the log takes. The simulator has no blobs for more. */
 const sourceBytesMax = 256 * 1024;
 const target = 'node22';
@@ -60,7 +67,7 @@ export async function readModule(
   }
   const type = typeOf(argument);
   if (!typePattern.test(type)) {
-    throw new UsageError(`"${type}" cannot name an agent type. Nothing was changed. Rename the folder.`);
+    throw badTypeName(type);
   }
   const isManifest = basename(file) === manifestFile;
   const isPython = basename(file) === pythonFile;

@@ -6,7 +6,7 @@ import { whatIsWrongWithSchedule } from '../../flows/model/schedule.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import { UsageError } from '../output/command-error.ts';
-import { typeOf, typePattern } from './bundle.ts';
+import { badTypeName, typeOf, typePattern } from './bundle.ts';
 import { bundleFlows } from './flow-bundle.ts';
 import type { FlowFolder } from './flow-folder.ts';
 import { readFlowSpecs } from './flow-specs.ts';
@@ -42,7 +42,7 @@ export async function flowCodeOf(folder: FlowFolder, rebuild?: () => Promise<Bui
 export async function packFlows(folder: FlowFolder, packed?: string): Promise<FlowPackage> {
   const type = typeOf(folder.folder);
   if (!typePattern.test(type)) {
-    throw new UsageError(`"${type}" cannot name an agent type. Nothing was changed. Rename the folder.`);
+    throw badTypeName(type);
   }
   const { runtime } = folder;
   const code = packed ?? (await flowCodeOf(folder));

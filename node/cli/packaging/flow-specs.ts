@@ -7,7 +7,7 @@ import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protoc
 import type { FlowSpec } from '../../flows/model/manifest.ts';
 import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { UsageError } from '../output/command-error.ts';
-import type { FlowFolder } from './flow-folder.ts';
+import { type FlowFolder, variablesOf } from './flow-folder.ts';
 
 /** A node gives up on an executor that is silent for as long. */
 const loadedWithinMs = 30_000;
@@ -30,10 +30,23 @@ export async function readFlowSpecs(flows: FlowFolder, code: string, withinMs = 
       flows.runtime === 'node' ? ([process.execPath, executor] as const) : ([flows.python ?? 'python3', file] as const);
     const answer = await load(command, directory, file, withinMs);
     if (typeof answer !== 'string') return answer;
-    throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.`);
+    const advice = await adviceFor(flows, answer);
+    throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.${advice}`);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
+}
+
+/** The code is loaded on the author's machine, which has neither the nodes' libraries nor their secrets. */
+async function adviceFor(flows: FlowFolder, reason: string): Promise<string> {
+  if (reason.startsWith('ModuleNotFoundError')) {
+    const python = flows.python ?? 'the python3 of the PATH';
+    return ` The flows are read with ${python}: install the library there, or activate its virtual environment.`;
+  }
+  const unset = (await variablesOf(flows)).filter((name) => !(name in process.env || name in placeholders));
+  // The executor's own complaints all name a flow.
+  if (unset.length === 0 || /\bflow\b/.test(reason)) return '';
+  return ` Secrets are not set while the flows are read: use ${unset.join(', ')} only inside a function.`;
 }
 
 /** Resolves when the process has ended. A text says why there are no flows. */

@@ -71,9 +71,18 @@ it('a cancelled run ends its follower with the code 1, and goes on after a retry
   expect([code, JSON.parse(out.trimEnd().split('\n').at(-1) ?? '').result]).toEqual([0, 'a=b']);
 });
 
+it('run names an operation that the function did not await, and no other', async () => {
+  const cluster = hostFlows(here.node);
+  cluster.deploy('hasty', [flow('hasty', (run) => void run.approval('Pay?'))]);
+  cluster.deploy('calm', [flow('calm', (run) => run.step('pay', () => 1))]);
+  expect((await here.conclave('run', 'hasty')).err).toContain('before the approval "Pay?" was over');
+  expect((await here.conclave('run', 'calm')).err).not.toContain('await');
+});
+
 it.each([
   [['run', 'reprot'], 1, 'Did you mean report?'],
   [['run', 'report', 'no json'], 2, 'The input is not JSON'],
+  [['run', 'report', 'tidal power'], 2, `'"some text"'`],
   [['runs', 'report', '--cancel'], 2, '--cancel is about one run'],
 ])('conclave %j is refused with advice', async (argv, code, text) => {
   deploy();

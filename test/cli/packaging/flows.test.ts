@@ -57,6 +57,12 @@ describe('a folder of flows', () => {
     [{ 'agent.ts': `${head}flow(); let = ;` }, /agent\.ts:2:\d+: /],
     [{ 'agent.ts': `${head}throw new Error('SEARCH_URL is missing'); flow()` }, /loaded: SEARCH_URL is missing/],
     [{ 'agent.ts': `${head}export default flow('a', () => 1, { schedule: { cron: '61 * * * *' } })` }, /schedule/],
+    [{ 'flow.ts': `new URL(process.env.UNSET_URL)` }, /Invalid URL\n.*use UNSET_URL only inside a function/],
+    [{ 'flow.ts': `${head}flow('a', () => process.env.UNSET_URL)` }, /Write "export default flow.*\n[^\n]*changed\.\n/],
+    [
+      { 'flow.ts': `${head}export default flow('a', () => 1, { schedule: { cron: '@daily', timezone: 'UTC' } })` },
+      /unknown option "timezone".*timeZone/,
+    ],
     [{ 'flow.ts': `import 'left-out';`, 'package.json': '{"dependencies":{"left-out":"1"}}' }, / && npm install\n/],
     [{ 'flow.ts': `import '@a/b/c';`, 'package.json': '{}', 'pnpm-lock.yaml': '' }, / && pnpm add @a\/b\n/],
   ])('%j is refused before any request', async (files, text) => {

@@ -220,8 +220,10 @@ export function parseTask(text: string, what = 'task'): unknown {
     // The text of a file that Windows saved may begin with a byte-order mark.
     return parseExactly(text.replace(/^\ufeff/, ''));
   } catch (error) {
-    throw new UsageError(
-      `The ${what} is not JSON: ${(error as Error).message}. Nothing was sent. Quote it for the shell.`,
-    );
+    // The shell takes one pair of quotes away, so the author of a text has quoted it already.
+    const advice = /^\s*[[{]/.test(text)
+      ? `Quote it for the shell, and its keys and texts for JSON: '{"topic":"tides"}'.`
+      : `A text needs quotes for JSON inside those for the shell: '"some text"'.`;
+    throw new UsageError(`The ${what} is not JSON: ${(error as Error).message}. Nothing was sent. ${advice}`);
   }
 }

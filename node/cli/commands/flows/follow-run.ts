@@ -92,8 +92,15 @@ export async function followRun(session: Session, client: Client, flow: string, 
   }
   const run = await client.api<RunDetailAnswer>('GET', path);
   if (globals.json || run.status === 'succeeded') print(console, globals.json, run, () => printableJson(run.result, 2));
-  if (run.status === 'succeeded') return;
+  if (run.status === 'succeeded') {
+    const open = run.steps.find(({ closed_at }) => closed_at === null);
+    if (open === undefined || globals.json) return;
+    const what = `the ${open.kind}${open.name === '' ? '' : ` "${open.name}"`}`;
+    return printer.note(`The run returned before ${what} was over. Unless that lost a race, an await is missing.`);
+  }
   const why = run.error === null ? 'It was retried meanwhile.' : printable(`${run.error.name}: ${run.error.message}`);
-  const next = `"conclave runs ${flow} ${id}" shows its steps, and with --retry it goes on after those that are kept.`;
+  const next =
+    `"conclave runs ${flow} ${id}" shows its steps, and "conclave logs ${run.agent}" what its code printed and threw.\n` +
+    'With --retry it goes on after the kept steps, with the code that it began with. Changed code needs a new run.';
   throw new CommandRefused(`The run ${id} has no result. ${why}\n${next}`, { isAnswered: true });
 }
