@@ -24,6 +24,8 @@ export interface ProcessEvents {
 
 export interface ExecutorProcess {
   send(lines: string): void;
+  /** Resolves when the process has read its input, or has ended. */
+  drained?(): Promise<void>;
   end(): void;
 }
 
@@ -80,6 +82,7 @@ export class ExecutorProcesses {
     this.#watch ??= setInterval(() => void this.#look(), roundMs).unref();
     return {
       send: (lines) => watched.process.send(lines),
+      drained: () => watched.process.drained(),
       end: () => {
         this.#working.delete(watched);
         setTimeout(() => void watched.process.end('asked'), graceMs).unref();

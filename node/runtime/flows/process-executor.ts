@@ -16,6 +16,8 @@ export interface ProcessExecutorInit {
 }
 
 const retryPause = { msMin: 100, msMax: 10_000 };
+/** Large values that are fetched at a time. */
+const fetchesMax = 4;
 
 /** The object and the field in which a message has users' JSON. */
 function valuePlace(message: object): [holder: Record<string, Value>, field: string] | undefined {
@@ -28,10 +30,11 @@ function valuePlace(message: object): [holder: Record<string, Value>, field: str
 class Lanes {
   readonly #last = new Map<number, Promise<void>>();
 
-  add(execution: number, prepare: (() => Promise<void>) | undefined, finish: () => void): void {
+  /** `prepare` gets the promise of the job before. */
+  add(execution: number, prepare: ((before?: Promise<void>) => Promise<void>) | undefined, finish: () => void): void {
     const before = this.#last.get(execution);
     if (before === undefined && prepare === undefined) return finish();
-    const last = Promise.all([before, prepare?.()]).then(() => {
+    const last = Promise.all([before, prepare?.(before)]).then(() => {
       if (this.#last.get(execution) === last) this.#last.delete(execution);
       finish();
     });
@@ -46,6 +49,11 @@ export class ProcessExecutor implements Executor {
   readonly #reports = new Lanes();
   #process: ExecutorProcess | undefined;
   #unsent: string[] = [];
+  /** The executions that are over and still have orders in their lane. */
+  readonly #dropped = new Set<number>();
+  /** The fetches that wait for their turn, and the number of those under way. */
+  readonly #fetches: (() => void)[] = [];
+  #fetching = 0;
   #isLoaded = false;
   #isOver = false;
 
@@ -57,12 +65,41 @@ export class ProcessExecutor implements Executor {
   send(order: ExecutorOrder): void {
     const [holder, field = ''] = valuePlace(order) ?? [];
     const value = holder?.[field];
-    const fetch = async (): Promise<void> => {
-      Object.assign(order, { [field]: await this.#persist('A value', () => textOf(value ?? '', this.#init.blobs)) });
+    const { execution } = order;
+    const fetch = async (before?: Promise<void>): Promise<void> => {
+      await before;
+      Object.assign(order, { [field]: await this.#persist('A value', () => this.#fetch(execution, value ?? '')) });
     };
-    this.#orders.add(order.execution, typeof value === 'object' ? fetch : undefined, () => {
+    if (order.type === 'drop') this.#dropped.add(execution);
+    this.#orders.add(execution, typeof value === 'object' ? fetch : undefined, () => {
+      if (order.type === 'drop') this.#dropped.delete(execution);
+      else if (this.#dropped.has(execution)) return;
       if (this.#unsent.push(JSON.stringify(order)) === 1) queueMicrotask(() => this.#write());
     });
+  }
+
+  /** The values of one replay may be larger than the node's memory, so they are fetched as the process reads them. */
+  async #fetch(execution: number, value: Value): Promise<string> {
+    if (this.#dropped.has(execution)) return '';
+    await new Promise<void>((resolve) => {
+      this.#fetches.push(resolve);
+      this.#beginFetches();
+    });
+    try {
+      await this.#process?.drained?.();
+      return this.#isOver || this.#dropped.has(execution) ? '' : await textOf(value, this.#init.blobs);
+    } finally {
+      this.#fetching -= 1;
+      this.#beginFetches();
+    }
+  }
+
+  #beginFetches(): void {
+    if (!this.#isLoaded) return;
+    for (const begin of this.#fetches.splice(0, fetchesMax - this.#fetching)) {
+      this.#fetching += 1;
+      begin();
+    }
   }
 
   /** The orders so far still arrive, so that steps see their signal. */
@@ -113,6 +150,7 @@ export class ProcessExecutor implements Executor {
     else if (report.type === 'loaded') {
       this.#isLoaded = true;
       this.#write();
+      this.#beginFetches();
     } else if (report.type !== 'pong') this.#pass(report);
   }
 

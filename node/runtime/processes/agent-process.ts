@@ -81,6 +81,19 @@ export class AgentProcess {
     if (!this.#output.over && this.#child.stdin.writable) this.#child.stdin.write(`${line}\n`);
   }
 
+  /** Resolves when the process has read what was sent, or has ended. */
+  async drained(): Promise<void> {
+    const { stdin } = this.#child;
+    if (!stdin?.writableNeedDrain) return;
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        stdin.off('drain', done).off('close', done);
+        resolve();
+      };
+      stdin.on('drain', done).on('close', done);
+    });
+  }
+
   /** Ends the process with SIGTERM first, or kills it at once. No events follow. Resolves when it has ended. */
   end(how: 'asked' | 'killed'): Promise<void> {
     this.#output.close();
