@@ -34,7 +34,11 @@ export interface ExchangeInit extends Target {
 const aloneMsMax = 600_000;
 const storeTriesMax = 30;
 const storePauseMs = 1_000;
+const nextTryPolls = { count: 300, everyMs: 50 };
 const passedHeaders = ['content-type', 'x-request-id', 'retry-after', 'retry-after-ms', 'x-should-retry'];
+
+const notKept = (): Refusal =>
+  new Refusal(503, 'answer_not_kept', 'The answer cannot be kept beside its run now. Try again.', 1_000);
 
 const headersOf = ({ headers }: IncomingMessage): OutgoingHttpHeaders =>
   Object.fromEntries(passedHeaders.flatMap((name) => (headers[name] === undefined ? [] : [[name, headers[name]]])));
@@ -155,13 +159,20 @@ export class Exchange {
     const usage = { tokens: tokens.input + tokens.output, usd: this.#count(tokens) };
     if (this.#call === undefined) return;
     const value = await this.#store(await encodeAnswer(answer));
-    // The agent may have started again on this node, and its new try has taken the exchange over.
+    // The agent may start again on this node, and its new try then takes the exchange over.
     for (let tried: ModelCall | undefined; value !== undefined && tried !== this.#call; ) {
       const call: ModelCall = this.#call;
       if (await new Promise<boolean>((done) => call.keep(value, usage, done))) return;
       tried = call;
+      if (this.#call === call) await this.#waitForNextTry(call);
     }
-    throw new Refusal(503, 'answer_not_kept', 'The answer cannot be kept beside its run now. Try again.', 1_000);
+    throw notKept();
+  }
+
+  async #waitForNextTry(call: ModelCall): Promise<void> {
+    this.#fail(notKept().reply);
+    for (let polls = 0; polls < nextTryPolls.count && this.#call === call && call.isWanted(); polls++)
+      await delay(nextTryPolls.everyMs, undefined, { ref: false });
   }
 
   /** An answer that is too large to keep becomes the empty value, so that its cost still counts for the run. */

@@ -135,6 +135,18 @@ describe('the answers of a step', () => {
     expect(await both).toMatchObject([{ reason: { status: 503 } }, { status: 'rejected' }]);
   });
 
+  test('that come between two versions of the agent go to the next try', async () => {
+    const { inStep, mock, step } = await openStage();
+    step.writes = [];
+    const first = ask(inStep);
+    await until(() => expect(step.writes).toHaveLength(1));
+    step.writes[0]?.(false);
+    step.writes = undefined;
+    await expect(first).rejects.toMatchObject({ code: 'answer_not_kept' });
+    await ask(inStep);
+    expect([mock.calls.length, step.answers.size]).toEqual([1, 1]);
+  });
+
   test('go on after a crash of the executor, and the next try gets the stream from its beginning', async () => {
     const { inStep, mock, step } = await openStage();
     const gate = mock.hold({ afterPieces: 2 });
