@@ -8,6 +8,9 @@ import type { Surroundings } from './surroundings.ts';
 
 const stepTimeoutMs = 3_600_000;
 const retriesDefault = 3;
+/** The node ends an executor that passes these limits, with the steps of all its runs. */
+const nameLengthMax = 2_000;
+const dateMsMax = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 
 const timeoutOf = (timeout: Duration | undefined) => (timeout === undefined ? {} : { timeoutMs: msOf(timeout) });
 const settingsOf = ({ parallel, budget }: FlowOptions) => ({
@@ -17,6 +20,8 @@ const settingsOf = ({ parallel, budget }: FlowOptions) => ({
 
 function checkedName(name: unknown, method: string): string {
   if (typeof name !== 'string' || name === '') throw new TypeError(`run.${method}() takes a text first`);
+  if (name.length > nameLengthMax)
+    throw new TypeError(`run.${method}() takes a text of at most ${nameLengthMax} characters first. Shorten it.`);
   return name;
 }
 
@@ -62,8 +67,8 @@ function runOf(replay: Replay): Run {
       return replay.ask({ kind: 'event', name: checkedName(name, 'event'), ...timeout }) as Promise<never>;
     },
     sleep(time) {
-      if (typeof time === 'object' && !(time?.getTime() >= 0))
-        throw new TypeError('run.sleep() takes a duration or a date');
+      if (typeof time === 'object' && !(time?.getTime() >= 0 && time.getTime() <= dateMsMax))
+        throw new TypeError('run.sleep() takes a duration or a date from 1970 to 9999');
       const end = typeof time === 'object' ? { untilMs: time.getTime() } : { timeoutMs: msOf(time) };
       return replay.ask({ kind: 'sleep', name: '', ...end }) as Promise<void>;
     },

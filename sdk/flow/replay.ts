@@ -16,6 +16,7 @@ interface Pending {
 
 /** The function has this long to ask for the operation whose outcome is next. It may await something of its own. */
 const patienceMs = 10_000;
+const causesMax = 8;
 
 const nameOf = ({ kind, name }: { kind: string; name: string }): string =>
   name === '' ? `a ${kind}` : `the ${kind} "${name}"`;
@@ -157,8 +158,16 @@ export class Replay {
     return error;
   }
 
+  /** The function may throw an error of its own, with that of an operation as its `cause`. */
+  #causeOf(thrown: unknown): { cause: string; opened: number } | undefined {
+    let error: object = Object(thrown);
+    for (let depth = 0; depth < causesMax && !this.#causes.has(error); depth++)
+      error = Object(Object.getOwnPropertyDescriptor(error, 'cause')?.value);
+    return this.#causes.get(error);
+  }
+
   #onThrown(thrown: unknown): void {
-    const { cause, opened } = this.#causes.get(Object(thrown)) ?? {};
+    const { cause, opened } = this.#causeOf(thrown) ?? {};
     if (cause === undefined && !this.#isOver) this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
     const error = failureOf(thrown);
     const why = cause !== undefined && { cause, ...(opened === this.#opened && { isUnhandled: true as const }) };

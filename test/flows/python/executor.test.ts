@@ -177,6 +177,13 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toEqual(['a', 'b']);
   });
 
+  test('a retry opens the step again whose failure is the cause of the error', async () => {
+    const run = await start('wraps');
+    expect(await cluster.end(run)).toBe('wrapped: FinalError: not yet');
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(run)), ...run }));
+    expect(await cluster.end(run)).toBe('mended');
+  });
+
   test('a retry opens a failed operation again although another branch went on before the failure arrived', async () => {
     const run = await start('overtakes');
     await cluster.suspended(run, 2);

@@ -132,9 +132,10 @@ class Replay:
         if self.is_over:
             return
         end: Message = {"error": failure_of(error)}
-        if isinstance(error, OperationError) and error.key is not None:
-            end["cause"] = error.key
-            if self._failed_at.get(error.key) == self._opened:
+        cause = error if isinstance(error, OperationError) else error.__cause__
+        if isinstance(cause, OperationError) and cause.key is not None:
+            end["cause"] = cause.key
+            if self._failed_at.get(cause.key) == self._opened:
                 end["isUnhandled"] = True
         else:
             show_error(f"the run {self.begin['run']} raised", error)

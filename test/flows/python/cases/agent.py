@@ -193,6 +193,19 @@ def mends(run):
 
 
 @flow
+def wraps(run):
+    def work(step):
+        if step.attempt == 1:
+            raise FinalError("not yet")
+        return "mended"
+
+    try:
+        return run.step("work", work)
+    except OperationError as error:
+        raise ValueError("wrapped") from error
+
+
+@flow
 def overtakes(run):
     return run.all([lambda: run.sleep("1 min") or run.step("next", lambda: 1), lambda: run.event("on", timeout="1 min")])
 
