@@ -36,3 +36,19 @@ test('a run that begins after a secret has changed gets a new executor, and a st
   cluster.variablesVersion = 'changed';
   expect(await executorsAfter('r3')).toBe(2);
 });
+
+test('the answer of a model is wanted while a new version of the agent starts, and not for ever', async () => {
+  const cluster = new SmallCluster();
+  const flows = [flow('work', (run) => run.step('model', never))];
+  cluster.deploy('work', flows);
+  const run = await cluster.start('work');
+  const begin = async (): Promise<ModelCall> => {
+    await cluster.pass(2_000);
+    return cluster.agents.get(run.agent)?.code.beginModelCall(undefined, 'question') as ModelCall;
+  };
+  const first = await begin();
+  cluster.deploy('work', flows);
+  expect([(await begin()).key, first.isWanted()]).toEqual([first.key, true]);
+  await cluster.pass(10_000);
+  expect(first.isWanted()).toBe(false);
+});

@@ -240,7 +240,7 @@ export class SmallCluster {
       agent.bytes = joined([agent.bytes.subarray(0, offset), inserted, agent.bytes.subarray(offset + removed)]);
     }
     for (const [place, sending] of send.entries())
-      this.#send(agent.id, messageId(agent.id, agent.steps, place, 0), sending);
+      this.#send(agent.id, messageId(`${agent.id}:${agent.created}`, agent.steps, place, 0), sending);
     for (const timer of timers) {
       agent.cancelTimer?.();
       const fire = (): void => this.#task(agent.id, '~t:due', toBytes('null'), () => {});

@@ -5,6 +5,7 @@ import {
   beginTry,
   closeOperation,
   codeOf,
+  endIfTooLarge,
   endRun,
   openOperation,
   requestStep,
@@ -42,6 +43,9 @@ export class Execution {
   readonly #parts: ExecutionParts;
   /** The steps that the executor waits to begin. */
   readonly #requested = new Set<Operation>();
+  /** Those of them that `advance` has not looked at. The others can begin only after a waking. */
+  #newlyRequested: Operation[] = [];
+  #wakings = 0;
   /** How many of the run's outcomes are on their way to the executor, and how many orders in all. */
   #outcomeCount = 0;
   #orderCount = 0;
@@ -81,9 +85,11 @@ export class Execution {
       this.#order({ type: 'outcome', execution, key, ...outcome });
     }
     this.#outcomeCount = run.outcomes.length;
-    for (const step of this.#requested) {
-      if (step.dueMs !== undefined || !mayBegin(run, step)) continue;
-      this.#requested.delete(step);
+    const steps = this.#wakings === run.wakings ? this.#newlyRequested : this.#requested;
+    this.#wakings = run.wakings;
+    this.#newlyRequested = [];
+    for (const step of steps) {
+      if (step.dueMs !== undefined || !mayBegin(run, step) || !this.#requested.delete(step)) continue;
       beginTry(this.#parts.journal, run, step);
       this.#noteTry(step);
       this.#order({ type: 'go', execution, key: step.key, try: step.tries, failures: step.failures });
@@ -110,7 +116,7 @@ export class Execution {
     const { key, error, again } = report;
     if (again === undefined) return closeOperation(journal, run, step, { error });
     journal.write(run, { t: 'threw', key, error, dueMs: journal.nowMs() + again.afterMs, counts: again.counts });
-    this.#requested.add(step);
+    if (!endIfTooLarge(journal, run)) this.#request(step);
   }
 
   #onOpen({ key, operation: spec }: Extract<ExecutorReport, { type: 'open' }>): void {
@@ -121,7 +127,7 @@ export class Execution {
     const step = run.operations.get(key);
     if (step === undefined || !isStep(step) || step.closed !== undefined) return;
     if (isNew && step.isBegun) return this.#noteTry(step);
-    this.#requested.add(step);
+    this.#request(step);
     requestStep(journal, run, step);
     journal.changed.add(run);
   }
@@ -129,6 +135,11 @@ export class Execution {
   drop(reason: string): void {
     this.#isDropped = true;
     this.executor.send({ type: 'drop', execution: this.number, reason });
+  }
+
+  #request(step: Operation): void {
+    this.#requested.add(step);
+    this.#newlyRequested.push(step);
   }
 
   #noteTry(step: Operation): void {

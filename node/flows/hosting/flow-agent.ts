@@ -1,14 +1,23 @@
 import { commandTaskId, isCommandTask } from '../../core/hub/inbox-name.ts';
 import { isId } from '../../core/interface/operation-check.ts';
-import { ConclaveError, toErrorBody } from '../../core/model/errors.ts';
-import { answeredLateBy, isReplyTask, readMessageId } from '../../core/model/message-id.ts';
+import { ConclaveError, errors, toErrorBody } from '../../core/model/errors.ts';
+import { agentsIn, answeredLateBy, isReplyTask, readMessageId } from '../../core/model/message-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
 import { isTimerTask } from '../../core/tasks/mail.ts';
 import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
 import { codeOf, fireDue, keepAnswer } from '../journal/lifecycle.ts';
-import { isEnvelope, onReply, peerOf, pingLostCalls, type Reply, receive, takeMessages } from '../journal/links.ts';
+import {
+  type Envelope,
+  isEnvelope,
+  onReply,
+  peerOf,
+  pingLostCalls,
+  type Reply,
+  receive,
+  takeMessages,
+} from '../journal/links.ts';
 import type { Run } from '../journal/run.ts';
 import { Schedules } from '../journal/schedules.ts';
 import { Views } from '../journal/views.ts';
@@ -33,6 +42,8 @@ export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
 
 const cleanPrefix = commandTaskId('clean:');
 const lookEveryMs = 5_000;
+/** After an upgrade or a restart on this node, the next try of a step takes over the calls of models that are under way. */
+const takeOverWithinMs = 10_000;
 
 /**
  * A flow agent on its host. Its state is the journal of its runs, and its tasks are commands of users, notes of other
@@ -58,6 +69,7 @@ export class FlowAgent implements NodeAgent {
   #agentsSeen = '';
   #isCleaning = false;
   #isStopped = false;
+  #callsWantedUntilMs = Number.POSITIVE_INFINITY;
   #cancelLook: (() => void) | undefined;
 
   constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
@@ -127,6 +139,7 @@ export class FlowAgent implements NodeAgent {
 
   stop(): void {
     this.#isStopped = true;
+    this.#callsWantedUntilMs = this.#ports.nowMs() + takeOverWithinMs;
     this.#cancelLook?.();
     this.#flushes.stop();
     this.#followers.stop();
@@ -149,7 +162,7 @@ export class FlowAgent implements NodeAgent {
     if (answeredLateBy(task) !== undefined) return null;
     if (isReplyTask(task)) return this.#onReply(JSON.parse(text) as Reply);
     const message: unknown = readMessageId(task) && JSON.parse(text);
-    if (isEnvelope(message)) return { receipt: receive(journal, message), busy: this.#executions.busy };
+    if (isEnvelope(message)) return this.#receive(task, message);
     const flow = this.#manifest.flows[0]?.name ?? '';
     const run = isId(task) ? task : codeOf(task);
     const started = obey(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
@@ -161,6 +174,17 @@ export class FlowAgent implements NodeAgent {
     if (obeyed instanceof ConclaveError) return { ok: false, error: toErrorBody(obeyed) };
     this.#review();
     return { ok: true, run: this.#views.summary(obeyed.run), isNew: obeyed.isNew };
+  }
+
+  /**
+   * Notes name the code of a run, so an ordinary agent that passes a client's JSON on must not send any. A flow agent that
+   * this node does not know yet sends them again.
+   */
+  #receive(task: string, envelope: Envelope): object {
+    const [sender = ''] = agentsIn(readMessageId(task)?.sender ?? '').agents;
+    if (!this.#ports.types().some(({ agents }) => agents.some(({ id }) => id === sender)))
+      return errors.bodyMalformed({ reason: 'only an agent with flows can send "conclave.notes"' });
+    return { receipt: receive(this.#journal, sender, envelope), busy: this.#executions.busy };
   }
 
   #onReply(reply: Reply): null {
@@ -279,7 +303,7 @@ export class FlowAgent implements NodeAgent {
       kept: step.answers?.get(request),
       traceparent: traceparent && (this.#ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
       isWanted: () =>
-        !this.#isStopped &&
+        this.#ports.nowMs() < this.#callsWantedUntilMs &&
         run.end === undefined &&
         step.closed === undefined &&
         step.failures === failures &&

@@ -61,12 +61,12 @@ export function releasePermits(journal: Journal, run: Run, link?: string): void 
 
 /** Passes on the permits for which the run's own budget has room. Returns true if one waits and the budget is spent. */
 export function passPermits(journal: Journal, run: Run): boolean {
-  const permits = [...(run.permits ?? [])];
-  let openCount = permits.filter(([, { state }]) => state !== 'asked').length;
-  for (const [permit, { state, link }] of permits) {
-    if (state !== 'asked') continue;
-    if (!hasRoom(run, openCount)) return !hasRoom(run, 0);
+  let openCount = 0;
+  // Permits are passed on in their order, so the open ones come first.
+  for (const [permit, { state, link }] of run.permits ?? []) {
+    if (state === 'asked' && !hasRoom(run, openCount)) return !hasRoom(run, 0);
     openCount += 1;
+    if (state !== 'asked') continue;
     if (run.start.parent?.isBudgeted) {
       journal.write(run, { t: 'permit', permit, state: 'held', ...(link !== undefined && { link }) });
       tellParent(journal, run, { kind: 'permit', permit });

@@ -38,7 +38,7 @@ export function openOperation(
   spec: OperationSpec<Value>,
   calleeOf: (call: Extract<OperationSpec<Value>, { kind: 'call' }>) => Callee | Failure,
 ): void {
-  if (endIfTooLarge(journal, run)) return;
+  if (endIfTooLarge(journal, run, 1)) return;
   const { kind, name } = spec;
   const timeoutMs = 'timeoutMs' in spec ? spec.timeoutMs : undefined;
   const dueMs =
@@ -64,11 +64,11 @@ function openCall(journal: Journal, run: Run, opening: Opening, input: Value, ca
   journal.write(run, { t: 'noted', link: key, note: { kind: 'start', start } });
 }
 
-/** Ends a run that has reached a limit of the journal, since the agent's state has one. */
-export function endIfTooLarge(journal: Journal, run: Run): boolean {
+/** Ends a run that has reached a limit of the journal, since the agent's state has one. `opened`: its new operations. */
+export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
   const { operationsMax, runBytesMax, unfinishedBytesHardMax } = flowLimits;
   let message: string | undefined;
-  if (run.operations.size >= operationsMax)
+  if (run.operations.size + opened > operationsMax)
     message = `A run has at most ${operationsMax} operations. Split it with run.call.`;
   else if (run.bytes > runBytesMax)
     message = `The journal of a run has at most ${runBytesMax} bytes. Split it with run.call.`;
@@ -90,6 +90,8 @@ export function closeOperation(
   if (isStep(operation)) releasePermit(journal, run, permitOf(run, operation), operation.usage);
   else if (operation.child !== undefined) releasePermits(journal, run, operation.key);
   reviewBudget(journal, run);
+  // A run may open all its operations before the first result comes.
+  endIfTooLarge(journal, run);
 }
 
 /** An executor waits to begin a step. */
@@ -213,19 +215,27 @@ export const cancelRun = (journal: Journal, run: Run, message: string): void =>
   endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
 
 /**
- * Lets a run that failed or was cancelled go on. The operation whose failure ended it is opened again, unless the
- * function has done something about that failure: a replay has to take the same way.
+ * The operations that a retry opens again: the one whose failure ended the run, and the steps and calls that failed behind
+ * it. There are none if the function has done something about that failure: a replay has to take the same way.
  */
-export function retryRun(journal: Journal, run: Run): void {
-  const { cause = '', isUnhandled, error } = run.end ?? {};
-  const failed = run.operations.get(cause);
+function failuresToRepeat({ end, outcomes, operations }: Run): string[] {
+  const at = outcomes.findIndex(({ key }) => key === end?.cause);
+  const cause = outcomes[at];
   // Only the executor knows whether a later operation came from another branch, before the function got the failure.
-  const isLast =
-    failed?.closed?.error !== undefined && (isUnhandled || failed.closed.operations === run.operations.size);
+  if (cause === undefined || !(end?.isUnhandled || cause.closed?.operations === operations.size)) return [];
   // A call that found no flow has no run to retry, so only a new run of the caller can make it.
-  const isReopened = isLast && (failed.kind !== 'call' || failed.child !== undefined);
-  if (error?.name === budgetExceeded && failed === undefined) journal.write(run, { t: 'raised' });
-  journal.write(run, { t: 'retried', atMs: journal.nowMs(), ...(isReopened && { reopened: cause }) });
+  const canRepeat = (operation: Operation): boolean =>
+    isStep(operation) || operation.child !== undefined || (operation === cause && cause.kind === 'event');
+  const failed = outcomes.slice(at).filter(({ closed }) => closed?.error !== undefined);
+  return failed.filter(canRepeat).map(({ key }) => key);
+}
+
+/** Lets a run that failed or was cancelled go on. */
+export function retryRun(journal: Journal, run: Run): void {
+  const reopened = failuresToRepeat(run);
+  if (run.end?.error?.name === budgetExceeded && run.end.cause === undefined) journal.write(run, { t: 'raised' });
+  journal.write(run, { t: 'retried', atMs: journal.nowMs(), ...(reopened.length > 0 && { reopened }) });
+  if (endIfTooLarge(journal, run)) return;
   for (const { key, kind, name, child } of run.open()) {
     if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'retry', round: run.retries } });
     if (kind === 'event') takeSignal(journal, run, name);

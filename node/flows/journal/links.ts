@@ -14,7 +14,7 @@ import type { Link, Run } from './run.ts';
  */
 
 /** The task of a message. `link`: the receiver's name for it; `first`: the number of the first note. */
-interface Envelope {
+export interface Envelope {
   'conclave.notes': { from: string; run: string; link: string; first: number; notes: Note[] };
 }
 
@@ -90,7 +90,8 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   return link;
 }
 
-export function receive(journal: Journal, envelope: Envelope): Receipt {
+/** `sender`: the flow agent that has sent the message. */
+export function receive(journal: Journal, sender: string, envelope: Envelope): Receipt {
   const { from, run: id, link: name, first, notes } = envelope['conclave.notes'];
   let run = journal.runs.get(id);
   const [opening] = notes;
@@ -99,14 +100,16 @@ export function receive(journal: Journal, envelope: Envelope): Receipt {
     run = journal.startRun(opening.start);
   }
   const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
-  // A user may have given the id of a forgotten run to a new one.
-  if (run === undefined || peer?.run !== from) return 'gone';
+  // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
+  if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
   const { heard } = run.link(name);
   // Only a restore of one of the two agents leaves a gap.
   if (first > heard) return 'gone';
   const news = notes.slice(heard - first);
   if (news.length > 0) journal.write(run, { t: 'heard', link: name, count: news.length });
-  for (const note of news) hear(journal, run, name, note);
+  // An agent that was restored to an earlier state uses its numbers again. An end takes effect once in any case.
+  const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
+  for (const note of [...ends, ...news]) hear(journal, run, name, note);
   reviewBudget(journal, run);
   return 'heard';
 }
@@ -140,6 +143,8 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
 /** A failure does not count if this run has ended or was retried since the call: the child is then retried as well. */
 function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Note, { kind: 'end' }>): void {
   const call = run.operation(link);
+  // No retry lets such a run go on, and the results of its calls would fill the agent.
+  if (run.end !== undefined && run.bytes > flowLimits.runBytesMax) return;
   if (end.error === undefined) closeOperation(journal, run, call, { value: end.value });
   else if (run.end === undefined && end.round >= call.round) closeOperation(journal, run, call, { error: end.error });
 }

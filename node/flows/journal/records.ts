@@ -87,8 +87,8 @@ export type RunRecord =
   | { t: 'suspended' }
   | { t: 'crashed' }
   | ({ t: 'ended'; atMs: number } & RunEnd)
-  /** `reopened`: the failed operation, which is tried again. */
-  | { t: 'retried'; atMs: number; reopened?: string }
+  /** `reopened`: the failed operations that are tried again. */
+  | { t: 'retried'; atMs: number; reopened?: string | string[] }
   | { t: 'round'; round: number }
   | { t: 'noted'; link: string; note: Note }
   /** The first `count` notes of the link are in a message. */

@@ -62,6 +62,8 @@ export class Run {
   /** How many times the run may spend its budget. */
   allowance = 1;
   isSuspended = false;
+  /** How often a step has got its permit or ended its pause. */
+  wakings = 0;
   /** Executors that crashed with this run since it last made progress. */
   crashes = 0;
   retries = 0;
@@ -124,6 +126,11 @@ function use(run: Run, operation: Operation, usage: Usage): void {
   run.usage = sumOf(run.usage, usage);
 }
 
+function wake(run: Run): void {
+  run.isSuspended = false;
+  run.wakings += 1;
+}
+
 const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void } = {
   started: () => {},
   opened(run, opening) {
@@ -159,7 +166,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
   },
   woke(run, { key }) {
     run.operation(key).dueMs = undefined;
-    run.isSuspended = false;
+    wake(run);
   },
   closed(run, { key, signal, request, ...outcome }) {
     const operation = run.operation(key);
@@ -187,7 +194,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
   permit(run, { permit, state, link }) {
     run.permits ??= new Map();
     run.permits.set(permit, { state, link });
-    if (state === 'granted' && link === undefined) run.isSuspended = false;
+    if (state === 'granted' && link === undefined) wake(run);
   },
   released(run, { permit, cost }) {
     run.permits?.delete(permit);
@@ -201,20 +208,20 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.end = end;
     run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
   },
-  retried(run, { atMs, reopened }) {
+  retried(run, { atMs, reopened = [] }) {
     run.end = undefined;
     run.isSuspended = false;
     run.crashes = 0;
     run.retries += 1;
     run.events.push({ type: 'retried', atMs });
     for (const event of run.lateEvents?.splice(0) ?? []) run.events.push(event);
-    if (reopened !== undefined) {
-      const operation = run.operation(reopened);
-      run.outcomes = run.outcomes.filter((other) => other !== operation);
+    for (const key of [reopened].flat()) {
+      const operation = run.operation(key);
       operation.reopenings += 1;
       // The same answers of the model would lead to the same failure.
       Object.assign(operation, { closed: undefined, failures: 0, answers: undefined, dueMs: undefined });
     }
+    run.outcomes = run.outcomes.filter(({ closed }) => closed !== undefined);
     for (const operation of run.open()) operation.round = run.retries;
   },
   round: (run, { round }) => void (run.round = round),

@@ -1,0 +1,65 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { messageId } from '../../node/core/model/message-id.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
+import { flowLimits } from '../../node/flows/model/limits.ts';
+import { flow, type Run } from '../../sdk/flow/flow.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+const page = 'x'.repeat(5_000);
+const many = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+const reader = flow('reader', () => page);
+
+test.each([
+  ['steps', (run: Run) => run.step('read', () => page)],
+  ['calls', (run: Run) => run.call(reader, null)],
+])('the results of %s that are all open end a run at the limit of its journal', async (_, read) => {
+  const { runBytesMax } = flowLimits;
+  Object.assign(flowLimits, { runBytesMax: 100_000 });
+  onTestFinished(() => void Object.assign(flowLimits, { runBytesMax }));
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', async (run) => (await Promise.all(many(40, () => read(run)))).length), reader]);
+  const run = await cluster.start('work');
+  expect(await cluster.end(run)).toContain(`at most ${flowLimits.runBytesMax} bytes`);
+  const ended = await cluster.detail(run);
+  expect(ended.steps.filter(({ closedMs }) => closedMs !== undefined).length).toBeLessThan(21);
+  expect((await cluster.settle(cluster.service.retry({ ...ended, ...run }))).run.status).toBe('failed');
+});
+
+test.each([
+  ['a long question', (run: Run) => run.approval('?'.repeat(flowLimits.textLengthMax + 1)), 'at most 2000 characters'],
+  ['the latest date', (run: Run) => run.sleep(new Date(8.64e15)), 'a date'],
+])('%s fails its own run, and not the executor', async (_, body, message) => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow<unknown, unknown>('work', body)]);
+  expect(await cluster.end(await cluster.start('work'))).toContain(message);
+});
+
+test('the steps that wait for a permit are not searched for each further one', async () => {
+  const cluster = new SmallCluster();
+  const count = 300;
+  const ask = (run: Run) => run.step('model', () => cluster.model('question', () => 'answer'));
+  const all = async (run: Run) => (await Promise.all(many(count, () => ask(run)))).length;
+  cluster.deploy('work', [flow('work', all, { budget: { tokens: 1e9 } })]);
+  const { get } = Map.prototype;
+  let searches = 0;
+  Map.prototype.get = function (key) {
+    if (typeof key === 'string' && key.startsWith('r/')) searches += 1;
+    return get.call(this, key);
+  };
+  onTestFinished(() => void (Map.prototype.get = get));
+  expect(await cluster.end(await cluster.start('work'))).toBe(count);
+  expect(searches).toBeLessThan(20 * count);
+});
+
+test('an agent without flows cannot send notes, which name the code of a run', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', () => 'done')]);
+  const parent = { agent: 'relay', run: 'p', key: '1', isBudgeted: false };
+  const start = { id: 'c', flow: 'work', code: { blob: 'f'.repeat(64), runtime: 'node' }, input: '', parent };
+  const forged = { from: 'p', run: 'c', link: 'parent', first: 0, notes: [{ kind: 'start', start }] };
+  for (const notes of [forged, null]) {
+    const payload = toBytes(JSON.stringify({ 'conclave.notes': notes }));
+    expect(cluster.agents.get('work-1')?.code.run(messageId('relay:7', 1, 0, 0), payload).refusal).toContain('flows');
+  }
+  expect((await cluster.settle(cluster.service.runs({}, 10))).items).toEqual([]);
+});
