@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import type { ProcessEvents } from '../../node/runtime/flows/executor-processes.ts';
 import { ProcessExecutor } from '../../node/runtime/flows/process-executor.ts';
@@ -8,6 +8,7 @@ import { ProcessExecutor } from '../../node/runtime/flows/process-executor.ts';
 async function stage() {
   const [fetched, sent, readers]: [string[], string[], (() => void)[]] = [[], [], []];
   let process: ProcessEvents | undefined;
+  const broken = vi.fn();
   const executor = new ProcessExecutor({
     prepare: async () => ({ file: 'code', variables: {} }),
     start(_file, events) {
@@ -19,7 +20,7 @@ async function stage() {
       };
     },
     blobs: { put: undefined as never, get: async (blob) => toBytes(String(fetched.push(blob))) },
-    events: { report() {}, broken() {} },
+    events: { report() {}, broken },
     print() {},
   });
   const read = async (): Promise<void> => {
@@ -30,7 +31,7 @@ async function stage() {
   const send = (execution: number, blob: string) =>
     executor.send({ type: 'outcome', execution, key: '1', value: { blob } });
   await nextTurn();
-  return { executor, fetched, sent, read, send, load: () => process?.line('{"type":"loaded"}') };
+  return { executor, broken, fetched, sent, read, send, load: () => process?.line('{"type":"loaded"}') };
 }
 
 test('a replay fetches its large values as fast as the process reads them, and none after its end', async () => {
@@ -55,4 +56,16 @@ test('many replays fetch a few values at a time', async () => {
   expect(fetched).toHaveLength(4);
   await read();
   expect(fetched).toHaveLength(6);
+});
+
+test('an executor whose code never finishes loading is given up', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [hanging, loaded] = [await stage(), await stage()];
+  loaded.load();
+  vi.runAllTimers();
+  expect([hanging.broken.mock.calls, loaded.broken.mock.calls]).toEqual([
+    [['its code was not loaded within 120 s']],
+    [],
+  ]);
 });

@@ -18,6 +18,8 @@ export interface ProcessExecutorInit {
 const retryPause = { msMin: 100, msMax: 10_000 };
 /** Large values that are fetched at a time. */
 const fetchesMax = 4;
+/** A module that awaits something for ever still answers pings. */
+const loadedWithinMs = 120_000;
 
 /** The object and the field in which a message has users' JSON. */
 function valuePlace(message: object): [holder: Record<string, Value>, field: string] | undefined {
@@ -54,6 +56,7 @@ export class ProcessExecutor implements Executor {
   /** The fetches that wait for their turn, and the number of those under way. */
   readonly #fetches: (() => void)[] = [];
   #fetching = 0;
+  #loadTimer: NodeJS.Timeout | undefined;
   #isLoaded = false;
   #isOver = false;
 
@@ -106,6 +109,7 @@ export class ProcessExecutor implements Executor {
   close(): void {
     this.#write();
     this.#isOver = true;
+    clearTimeout(this.#loadTimer);
     this.#process?.end();
   }
 
@@ -117,6 +121,8 @@ export class ProcessExecutor implements Executor {
       printed: this.#init.print,
       broken: (reason) => this.#break(reason),
     });
+    const late = `its code was not loaded within ${loadedWithinMs / 1_000} s`;
+    this.#loadTimer = setTimeout(() => this.#break(late), loadedWithinMs).unref();
     this.#process.send(JSON.stringify({ type: 'load', protocol: 1, ...prepared } satisfies ToExecutor<string>));
   }
 
@@ -149,6 +155,7 @@ export class ProcessExecutor implements Executor {
     else if (report.type === 'unloadable') this.#break(`its code cannot be loaded: ${report.reason}`);
     else if (report.type === 'loaded') {
       this.#isLoaded = true;
+      clearTimeout(this.#loadTimer);
       this.#write();
       this.#beginFetches();
     } else if (report.type !== 'pong') this.#pass(report);
