@@ -165,7 +165,7 @@ export const flows: readonly Mutant[] = [
     area,
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
-    edits: [{ from: '(isUnhandled || failed.closed', to: '(failed.closed' }],
+    edits: [{ from: 'end?.isUnhandled || ', to: '' }],
     foundAfter: 39,
   },
 ];
