@@ -4,6 +4,7 @@ import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '..
 import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
 import { type Blobs, isInline, textOf, type Value, valueOf } from '../../flows/model/value.ts';
 import type { ExecutorProcess, ProcessEvents } from './executor-processes.ts';
+import { JoinedPieces } from './joined-pieces.ts';
 import { readReport } from './reports.ts';
 
 export interface ProcessExecutorInit {
@@ -49,6 +50,7 @@ export class ProcessExecutor implements Executor {
   readonly #init: ProcessExecutorInit;
   readonly #orders = new Lanes();
   readonly #reports = new Lanes();
+  readonly #pieces = new JoinedPieces((report) => this.#pass(report));
   #process: ExecutorProcess | undefined;
   #unsent: string[] = [];
   /** The executions that are over and still have orders in their lane. */
@@ -158,7 +160,7 @@ export class ProcessExecutor implements Executor {
       clearTimeout(this.#loadTimer);
       this.#write();
       this.#beginFetches();
-    } else if (report.type !== 'pong') this.#pass(report);
+    } else if (report.type !== 'pong') this.#pieces.add(report);
   }
 
   #pass(report: ExecutorReport): void {
