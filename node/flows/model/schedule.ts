@@ -3,7 +3,7 @@ import type { Schedule } from './manifest.ts';
 import { changeBetween, type Zone, zoneOf } from './zone.ts';
 
 /**
- * The times of a cron expression in a time zone, by the rules of Vixie cron (docs/schedules.md). Croner only finds the
+ * The times of a cron expression in a time zone, by the rules of Vixie cron (docs/flows/schedules.md). Croner only finds the
  * next reading of a clock that matches. Its own rules for changes of the clocks are others, and its `Cron` reads the time.
  */
 
