@@ -8,7 +8,7 @@ import { ProcessExecutor } from '../../node/runtime/flows/process-executor.ts';
 async function stage() {
   const [fetched, sent, readers]: [string[], string[], (() => void)[]] = [[], [], []];
   let process: ProcessEvents | undefined;
-  const broken = vi.fn();
+  const broken = vi.fn<(reason: string) => void>();
   const executor = new ProcessExecutor({
     prepare: async () => ({ file: 'code', variables: {} }),
     start(_file, events) {
