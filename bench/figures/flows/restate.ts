@@ -10,6 +10,8 @@ import type { Bench } from '../../figure.ts';
 
 const packages = ['@restatedev/restate-server@1.8.1', '@restatedev/restate-sdk@1.17.2'];
 const readyWithinMs = 120_000;
+/** A new cluster moves the leaders of its partitions while its nodes join. */
+const settleMs = 20_000;
 
 /** The same work as the bench's flows. A workflow, like a run, has an id and keeps its result. */
 const service = `
@@ -95,8 +97,13 @@ export class Restate {
       restate.servers.push(spawn(program, ['--config-file', 'restate.toml'], { cwd, stdio: 'ignore' }));
     }
     try {
+      if (nodes > 1) await delay(settleMs, undefined, { signal: bench.signal });
       await restate.#register(`http://127.0.0.1:${first}`, bench.signal);
       return await use(restate);
+    } catch (error) {
+      bench.signal.throwIfAborted();
+      bench.say(`Restate has failed, so there is no peer: ${(error as Error).message}`);
+      return undefined;
     } finally {
       restate.#client.close();
       await close();
@@ -104,9 +111,23 @@ export class Restate {
   }
 
   /** Runs a workflow through one of the servers, and resolves with its result. */
-  run(server: number, name: string, id: string, input: unknown, withinMs = readyWithinMs): Promise<number> {
+  async run(server: number, name: string, id: string, input: unknown, withinMs = readyWithinMs): Promise<number> {
     const port = (this.#ports[server % this.#ports.length] ?? 0) + 2;
-    return this.#client.ask('POST', `http://127.0.0.1:${port}/${name}/${id}/run`, input, withinMs);
+    const { status, text } = await this.#client.send(
+      'POST',
+      `http://127.0.0.1:${port}/${name}/${id}/run`,
+      input,
+      withinMs,
+    );
+    if (status === 200) return Number(text);
+    // A server that repeats the request at a partition's new leader finds that it has started the workflow itself.
+    if (status !== 409) throw new Error(`Restate answered ${status}: ${text.slice(0, 300)}`);
+    return this.#client.ask(
+      'GET',
+      `http://127.0.0.1:${port}/restate/workflow/${name}/${id}/attach`,
+      undefined,
+      withinMs,
+    );
   }
 
   /** Resolves when every server has run workflows, in most of the partitions. */
@@ -115,7 +136,9 @@ export class Restate {
     for (let round = 0; ; round++) {
       try {
         await this.#client.ask('POST', `http://127.0.0.1:${(this.#ports[0] ?? 0) + 1}/deployments`, { uri });
-        await Promise.all(Array.from({ length: 96 }, (_, at) => this.run(at, 'steps', `ready-${round}-${at}`, 1)));
+        await Promise.all(
+          Array.from({ length: 96 }, (_, at) => this.run(at, 'steps', `ready-${round}-${at}`, 1, 15_000)),
+        );
         return;
       } catch (error) {
         if (performance.now() > deadlineMs) throw error;
