@@ -1,3 +1,4 @@
+import { type NewText, StreamTexts } from '../../../../sdk/client/run-text.ts';
 import type { RunDetailAnswer, RunEventAnswer } from '../../../api/json/run-json.ts';
 import type { ErrorBody } from '../../../core/model/errors.ts';
 import type { Client } from '../../client/client.ts';
@@ -39,6 +40,7 @@ async function readEvents(client: Client, path: string, onEvent: OnEvent, signal
 /** Writes the text of streams to standard output, and all that is said about it to the error stream. */
 class StreamPrinter {
   readonly #console: Console;
+  readonly #texts = new StreamTexts();
   #stream: string | undefined;
   #isLineOpen = false;
 
@@ -47,9 +49,8 @@ class StreamPrinter {
   }
 
   readonly take: OnEvent = (event) => {
-    if (event.type === 'piece') this.#piece(event);
-    else if (event.type === 'restarted') this.note(`${event.name} begins again; its text so far is void.`);
-    else if (event.type === 'opened' && event.approval !== null) {
+    for (const news of this.#texts.take(event)) this.#write(news);
+    if (event.type === 'opened' && event.approval !== null) {
       this.note(`${event.name} "conclave approve ${event.approval}" or "conclave reject" answers.`);
     } else if (event.type === 'opened' && event.kind === 'event')
       this.note(`The run waits for the event ${event.name}.`);
@@ -65,7 +66,8 @@ class StreamPrinter {
     this.#isLineOpen = false;
   }
 
-  #piece({ stream, name, text }: Extract<RunEventAnswer, { type: 'piece' }>): void {
+  #write({ stream, name, text, discarded }: NewText): void {
+    if (discarded !== undefined) this.note(`${name} begins again; its text so far is void.`);
     if (text === '') return;
     if (stream !== (this.#stream ?? stream)) this.note(`${name}:`);
     this.#stream = stream;
