@@ -31,7 +31,16 @@ async function stage() {
   const send = (execution: number, blob: string) =>
     executor.send({ type: 'outcome', execution, key: '1', value: { blob } });
   await nextTurn();
-  return { executor, broken, fetched, sent, read, send, load: () => process?.line('{"type":"loaded"}') };
+  return {
+    executor,
+    broken,
+    exceed: (why: string) => process?.broken(why),
+    fetched,
+    sent,
+    read,
+    send,
+    load: () => process?.line('{"type":"loaded"}'),
+  };
 }
 
 test('a replay fetches its large values as fast as the process reads them, and none after its end', async () => {
@@ -68,4 +77,12 @@ test('an executor whose code never finishes loading is given up', async () => {
     [['its code was not loaded within 120 s']],
     [],
   ]);
+});
+
+test('the steps of a process that is ended at a limit are dropped before its end, so their signals fire', async () => {
+  const { executor, broken, exceed, sent, load } = await stage();
+  broken.mockImplementation((reason) => executor.send({ type: 'drop', execution: 1, reason }));
+  load();
+  exceed('it needs too much memory');
+  expect(sent).toEqual(['load', 'drop']);
 });

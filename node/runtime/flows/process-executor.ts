@@ -109,6 +109,7 @@ export class ProcessExecutor implements Executor {
 
   /** The orders so far still arrive, so that steps see their signal. */
   close(): void {
+    if (this.#isOver) return;
     this.#write();
     this.#isOver = true;
     clearTimeout(this.#loadTimer);
@@ -179,7 +180,8 @@ export class ProcessExecutor implements Executor {
 
   #break(reason: string): void {
     if (this.#isOver) return;
-    this.close();
+    // The agent drops its executions first, so that their steps get the reason by their signal.
     this.#init.events.broken(reason);
+    this.close();
   }
 }
