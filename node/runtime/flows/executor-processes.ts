@@ -115,6 +115,8 @@ export class ExecutorProcesses {
       file,
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
+      // Its runs go on in a process with an empty directory.
+      warn: (why) => watched.events?.broken(why),
       table: this.#table,
       dataMbMax,
       filesMax: 4_096,

@@ -14,6 +14,8 @@ export interface AgentProcessInit extends AgentOutputInit {
   variables: Readonly<Record<string, string>> | undefined;
   /** Creates the process's working directory. */
   scratch: Scratch;
+  /** The directory has too many files, and the process is ended unless it removes some. */
+  warn(why: string): void;
   table: ProcessTable;
   /** Limit of the data segment (`ulimit -d`), MB. */
   dataMbMax: number;
@@ -49,7 +51,7 @@ export class AgentProcess {
     this.#output = new AgentOutput(init);
     this.#directory = init.scratch.make((mbMax) => {
       this.#output.break(`it has more than the ${mbMax} MB of files that an agent may have in its directory`);
-    });
+    }, init.warn);
     this.#child = this.#spawn();
     const child = this.#child;
     this.#exited = new Promise((resolve) => {

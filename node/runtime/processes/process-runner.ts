@@ -67,7 +67,7 @@ export function createProcessRunner(init: ProcessRunnerInit): Runner {
     limits,
     events: init.events,
     offersParts: true,
-    open: (order, events) => processes.open(order, events),
+    open: (order, events) => processes.open(order, events, runner),
     begins: ({ channel }) => processes.forgetTime(channel),
     look: () => processes.judgeAll(runner),
     close: () => processes.close(),
@@ -102,17 +102,21 @@ class Processes {
     });
   }
 
-  open(order: StartedInstance, { line, broken }: LineChannelEvents): AgentProcess {
+  open(order: StartedInstance, { line, broken }: LineChannelEvents, runner: LineRunner<AgentProcess>): AgentProcess {
     const { agent, source, file, interpreter = '', variables } = order;
     const { interpreters, log } = this.#init;
     const path = interpreters.get(interpreter);
     if (path === undefined) throw new Error(`this node has no interpreter "${interpreter}"`);
     const { memoryMbMax, partsMemoryMb, lineBytesMax, graceMs, lineLengthMax, linesPerSMax } = this.#limits;
-    const opened = new AgentProcess({
+    const opened: AgentProcess = new AgentProcess({
       interpreter: path,
       file: file ?? this.#files.fileOf(source),
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
+      warn(why) {
+        const instance = runner.all.find(({ channel }) => channel === opened);
+        if (instance?.running !== undefined) runner.warn(instance, why);
+      },
       table: this.#table,
       dataMbMax: memoryMbMax + partsMemoryMb + reservedMb,
       lineBytesMax,

@@ -27,6 +27,11 @@ export interface ScratchInit {
   roundMs?: number | undefined;
 }
 
+/** Aborts the signal of the code that works, with this reason. */
+type Warn = (why: string) => void;
+/** Code that was warned has this long to remove files. */
+const graceMs = 500;
+
 /** Working directories of agents. Each exists for as long as its agent runs. */
 export class Scratch {
   readonly #directory: string;
@@ -34,7 +39,7 @@ export class Scratch {
   readonly #roundMs: number;
   readonly #trouble: (reason: string) => void;
   /** Callbacks for directories that exceed the limit, by path. The directory that was measured last is at the end. */
-  readonly #callbacks = new Map<string, (mbMax: number) => void>();
+  readonly #callbacks = new Map<string, { tooMuch(mbMax: number): void; warn: Warn | undefined }>();
   #isLooking = false;
   #isTold = false;
   /** Removals run one after the other, because the node needs the disk first. */
@@ -53,11 +58,12 @@ export class Scratch {
   }
 
   /**
-   * Creates a directory. `tooMuch` is called once if the directory exceeds the limit. Throws the file system's error.
+   * Creates a directory. `tooMuch` is called once if the directory still exceeds the limit after `warn`. Throws the file
+   * system's error.
    */
-  make(tooMuch: (mbMax: number) => void): string {
+  make(tooMuch: (mbMax: number) => void, warn?: Warn): string {
     const path = mkdtempSync(join(this.#directory, 'agent-'));
-    this.#callbacks.set(path, tooMuch);
+    this.#callbacks.set(path, { tooMuch, warn });
     if (!this.#isLooking) void this.#lookAround();
     return path;
   }
@@ -69,13 +75,18 @@ export class Scratch {
       await delay(Math.max(this.#roundMs / this.#callbacks.size, tookMs / lookingShare), undefined, { ref: false });
       const [next] = this.#callbacks;
       if (next === undefined) break;
-      const [path, tooMuch] = next;
+      const [path, callbacks] = next;
       const begunMs = performance.now();
-      const isTooMuch = await holdsMore(path, this.#mbMax * mb);
+      let isTooMuch = await holdsMore(path, this.#mbMax * mb);
       tookMs = performance.now() - begunMs;
+      if (isTooMuch && callbacks.warn !== undefined && this.#callbacks.has(path)) {
+        callbacks.warn(`the agent's directory exceeded its limit of ${this.#mbMax} MB of files`);
+        await delay(graceMs, undefined, { ref: false });
+        isTooMuch = await holdsMore(path, this.#mbMax * mb);
+      }
       if (!this.#callbacks.delete(path)) continue;
-      if (isTooMuch) tooMuch(this.#mbMax);
-      else this.#callbacks.set(path, tooMuch);
+      if (isTooMuch) callbacks.tooMuch(this.#mbMax);
+      else this.#callbacks.set(path, callbacks);
     }
     this.#isLooking = false;
   }

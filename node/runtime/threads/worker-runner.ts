@@ -97,7 +97,7 @@ const atOnce = (next: () => void): void => next();
 const measureIntervalMs = 250;
 
 /** Creates a runner of `worker` agents. Throws the file system's error when the directory cannot be created. */
-export function createWorkerRunner(init: WorkerRunnerInit): Runner {
+export function createWorkerRunner(init: WorkerRunnerInit): Runner & Pick<WorkerRunner, 'warnAll'> {
   return new WorkerRunner(init);
 }
 
@@ -197,6 +197,11 @@ class WorkerRunner implements Runner {
     const instance = this.#instances.get(agent, epoch);
     if (instance === undefined || this.#instances.cancelWaiting(instance, task)) return;
     instance.place?.thread.cancel(instance.place.slot, task);
+  }
+
+  /** Asks all running tasks to give up. */
+  warnAll(why: string): void {
+    for (const { place } of this.#instances.all) place?.thread.cancel(place.slot, place.slot.work?.task ?? '', why);
   }
 
   /** Agents that share a thread need no preparation. */

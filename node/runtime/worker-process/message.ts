@@ -30,6 +30,8 @@ export type ToWorkerProcess =
   | { type: 'more' }
   | { type: 'prepare'; what: Parameters<Runner['prepare']>[0] }
   | { type: 'release'; agent: string; migration: number }
+  /** Asks all running tasks to give up, because the process has exceeded a limit. */
+  | { type: 'warn'; why: string }
   | { type: 'keep'; threads: number }
   | { type: 'ping' };
 

@@ -87,9 +87,12 @@ export class WorkerProcess {
   /** Throws the system's error when there are no more processes or files. */
   constructor(init: WorkerProcessInit) {
     this.#init = init;
-    this.#directory = init.scratch?.make((mbMax) => {
-      this.end(`its agents have more than ${mbMax} MB of files in the directory that they share`);
-    });
+    this.#directory = init.scratch?.make(
+      (mbMax) => {
+        this.end(`its agents have more than ${mbMax} MB of files in the directory that they share`);
+      },
+      (why) => this.send({ type: 'warn', why }),
+    );
     try {
       this.#child = this.#spawn();
     } catch (error) {

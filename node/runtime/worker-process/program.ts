@@ -2,7 +2,7 @@ import { writeFileSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import { noBytes } from '../../core/primitives/bytes.ts';
-import type { Runner, RunnerEvents } from '../runner/ports.ts';
+import type { RunnerEvents } from '../runner/ports.ts';
 import { instanceKey } from '../runner/runner-instances.ts';
 import { fromMachineMs } from '../threads/machine-clock.ts';
 import { createWorkerRunner } from '../threads/worker-runner.ts';
@@ -42,7 +42,7 @@ interface Known {
  */
 class WorkerProcessProgram {
   readonly #channel: WorkerProcessChannel;
-  #runner: Runner | undefined;
+  #runner: ReturnType<typeof createWorkerRunner> | undefined;
   /** Chunks of large states whose agents have not started yet, by id. */
   readonly #beginnings = new Map<number, Uint8Array[]>();
   /** Running agents by id, and their ids by agent and epoch, which the runner knows them by. */
@@ -98,6 +98,8 @@ class WorkerProcessProgram {
         return this.#runner?.release(message.agent, message.migration);
       case 'keep':
         return this.#runner?.keep?.(message.threads);
+      case 'warn':
+        return this.#runner?.warnAll(message.why);
       case 'ping':
         return this.#sendUsage();
       default:

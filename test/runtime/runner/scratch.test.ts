@@ -82,3 +82,22 @@ test('threads that fill the disk are ended with their process, and restart in an
   expect(await readdir(String(second))).toEqual([]);
   await stage.runner.stopAll();
 });
+
+test('a task learns by its signal that there are too many files', async () => {
+  const source = `import { once } from 'node:events'; import { rmSync, writeFileSync } from 'node:fs';
+    export default { init: () => 0, async handle(state, _task, { signal }) {
+      const aborted = once(signal, 'abort');
+      writeFileSync('log', Buffer.alloc(3e6, 1));
+      await aborted;
+      rmSync('log');
+      return { state, result: signal.reason.message };
+    } };`;
+  const scratch = new Scratch({ directory: join(directory, 'files'), trouble() {}, mbMax: 2, roundMs: 20 });
+  const stage = new RunnerStage((events) =>
+    createAgents({ directory: join(directory, 'types'), events, scratch, limits: { sparesMax: 0 } }),
+  );
+  stage.runner.start({ agent: 'a', agentType: 'c', epoch: 1, source, state: undefined });
+  await stage.first('started', () => true);
+  expect((await stage.run('a', 't', null)).value).toBe("the agent's directory exceeded its limit of 2 MB of files");
+  await stage.runner.stopAll();
+});
