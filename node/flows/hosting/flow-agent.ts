@@ -62,8 +62,8 @@ export class FlowAgent implements NodeAgent {
   readonly #traces: RunTraces | undefined;
   /** The time of the agent's timer; undefined if this instance has not set it, or it has fired. */
   #timerMs: number | undefined;
-  /** The end of each run that `ports.ended` was told of, or that an earlier instance saw. */
-  readonly #toldEnds = new WeakSet<object>();
+  /** The ends of runs that this instance or an earlier one has seen, so that each failure is printed once. */
+  readonly #seenEnds = new WeakSet<object>();
   /** Model answers that wait to be durable. */
   readonly #keeping = new Set<(isKept: boolean) => void>();
   #agentsSeen = '';
@@ -99,7 +99,7 @@ export class FlowAgent implements NodeAgent {
   start(): void {
     this.#journal.endRestore();
     this.#journal.asked.length = 0;
-    for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#toldEnds.add(end);
+    for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#seenEnds.add(end);
     for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
     this.#review();
     // The first step sets the timer and sends the notes that wait.
@@ -225,7 +225,7 @@ export class FlowAgent implements NodeAgent {
         this.#executions.review(run);
         this.#followers.onChanged(run.id);
         this.#traces?.review(run);
-        this.#tellEnd(run);
+        this.#printFailure(run);
       }
       this.#executions.beginQueued();
     } while (changed.size > 0);
@@ -240,14 +240,12 @@ export class FlowAgent implements NodeAgent {
     this.#flushes.whenDurable(() => asked({ approval, flow: run.start.flow, run: run.id }));
   }
 
-  #tellEnd(run: Run): void {
+  #printFailure(run: Run): void {
     const { end } = run;
-    if (end === undefined || this.#toldEnds.has(end)) return;
-    this.#toldEnds.add(end);
-    const { print, ended } = this.#ports;
+    if (end === undefined || this.#seenEnds.has(end)) return;
+    this.#seenEnds.add(end);
+    const { print } = this.#ports;
     if (end.status === 'failed') print(`The run ${run.id} of ${run.start.flow} has failed: ${end.error?.message}`);
-    const detail = ended && this.#views.detail(run);
-    if (detail !== undefined) this.#flushes.whenDurable(() => ended?.(detail));
   }
 
   #settle(isUrgent: boolean): void {

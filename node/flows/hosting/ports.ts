@@ -4,7 +4,6 @@ import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
 import type { Code } from '../model/manifest.ts';
 import type { RunTracer } from '../model/run-tracer.ts';
 import type { Value } from '../model/value.ts';
-import type { RunDetail } from '../model/views.ts';
 
 /** What a flow agent tells an executor, which has loaded its code by itself. */
 export type ExecutorOrder = Exclude<ToExecutor<Value>, { type: 'load' | 'ping' }>;
@@ -30,7 +29,7 @@ export interface FlowPorts {
   nowMs(): number;
   /** Returns the function that cancels the call. */
   later(afterMs: number, run: () => void): () => void;
-  /** Letters and digits that no other call on any node returns. */
+  /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
   /** Gives the node a task. `done` is not called from within this call. */
   ask(task: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
@@ -43,8 +42,6 @@ export interface FlowPorts {
   print(line: string): void;
   /** A run has asked a person, durably. The call is left out if the agent leaves the node at that moment. */
   asked?: ((approval: { approval: string; flow: string; run: string }) => void) | undefined;
-  /** A run has ended, durably. The call is left out if the agent leaves the node at that moment. */
-  ended?: ((run: RunDetail) => void) | undefined;
   /** Undefined while tracing is off. */
   tracer?: RunTracer | undefined;
 }

@@ -27,7 +27,6 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
   /** The address of the model gateway, and the agent's key for it. */
   gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
   variablesVersion?(type: string): string;
-  ended?: FlowPorts['ended'];
   tracer?: FlowPorts['tracer'];
   /** Events that repeat reach the log counted, and ever more rarely. */
   report(kind: 'approvalAsked', text: string, details: Record<string, unknown>): void;
@@ -103,7 +102,7 @@ export class NodeFlows {
   }
 
   #portsOf(agent: string, type: string, print: (line: string) => void): FlowPorts {
-    const { host, blobs, gatewayVariables, ended, tracer } = this.#init;
+    const { host, blobs, gatewayVariables, tracer } = this.#init;
     return {
       nowMs: Date.now,
       later(afterMs, run) {
@@ -127,7 +126,6 @@ export class NodeFlows {
           print,
         }),
       print,
-      ended,
       tracer,
       asked: (about) =>
         this.#init.report('approvalAsked', `the run ${about.run} of ${about.flow} waits for ${about.approval}`, {
