@@ -8,7 +8,7 @@ export interface CollectorPorts {
   monotonicMs(): number;
   /** Returns the function that cancels the call. */
   later(afterMs: number, run: () => void): () => void;
-  /** Letters and digits that no other call on any node returns. */
+  /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
   ask(operation: Operation): Promise<Outcome>;
   /** Every reference in the cluster. Rejects if a place that may have some does not answer. */

@@ -19,7 +19,7 @@ const budgetExceeded = 'BudgetExceeded';
 /** The most operations that one step of the agent closes because their time has come. */
 const dueMax = 1_000;
 
-/** 64 bits, as letters and digits. */
+/** A hash of 64 bits, in base 36. */
 export const codeOf = (text: string): string =>
   [text, `${text.length} ${text}.`].map((part) => textHash(part).toString(36).padStart(7, '0')).join('');
 

@@ -24,7 +24,7 @@ import { answerNote, cancelNote, retryNote } from './run-notes.ts';
 export interface FlowServiceInit {
   ask(operation: Operation): Promise<Outcome>;
   blobs: Blobs;
-  /** Letters and digits that no other call on any node returns. */
+  /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
   /** The only type that the user may see. */
   onlyType?: string | undefined;

@@ -7,7 +7,7 @@ const windowMs = 50;
 
 /**
  * Joins the pieces of a stream that follow each other closely. A piece costs a record of some hundred bytes, and in a
- * called run a message too, while a model sends a few letters at a time. The first piece after a pause waits for nothing.
+ * called run a message too, while a model sends a few characters at a time. The first piece after a pause waits for nothing.
  */
 export class JoinedPieces {
   readonly #pass: (report: ExecutorReport) => void;

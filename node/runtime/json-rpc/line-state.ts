@@ -167,7 +167,7 @@ export class LineState {
     return this.#incoming.kept.state;
   }
 
-  /** A program without parts could not take a larger state back. */
+  /** An agent that cannot receive its state in parts could not restore a larger one. */
   #whyNotInLine(whole: Uint8Array): string | undefined {
     return this.hasParts ? undefined : whatIsTooLarge(noBytes, whole.byteLength, false);
   }
