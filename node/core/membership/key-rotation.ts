@@ -144,7 +144,19 @@ export class KeyRotation {
   vouch(from: NodeId, join: MessageOf<'join'>): MessageOf<'join'> {
     const own = newestOf(this.#kept.network);
     const { keyGeneration: said = 0, ...rest } = join;
+    if (join.node === from && this.#mayUseOlderKey(from)) return rest;
     const keyGeneration = join.node === from ? own : Math.min(said, own);
     return keyGeneration > 1 ? { ...rest, keyGeneration } : rest;
+  }
+
+  /**
+   * Whether a peer's connection proves nothing about its keys: a member may open or keep one with an older key until it
+   * has confirmed the newest. The leader may have forgotten that member by now, and retired its key.
+   */
+  #mayUseOlderKey(peer: NodeId): boolean {
+    const { state } = this.#decisions;
+    const { behind, network } = this.#kept;
+    const isUnconfirmed = (state.keys.held[peer] ?? 0) < (network.at(-1)?.revision ?? 0);
+    return behind.includes(peer) || (isUnconfirmed && isKeyHolder(state, peer));
   }
 }
