@@ -3,10 +3,10 @@ import { mixOf } from '../mix.ts';
 import type { Need } from '../need.ts';
 import { strategies as known } from '../registry.ts';
 import type { Decision, Strategy } from '../strategy.ts';
-import { type Choice, Ranking } from './ranking.ts';
+import { type Choice, type Leaders, Ranking } from './ranking.ts';
 import { type NodeProfile, Slot } from './slot.ts';
 
-/** Maximum number of nodes times rankings that a planner keeps, 100 to 300 bytes each; others are computed again. */
+/** Maximum number of nodes times rankings that a planner keeps, 60 to 90 bytes each; others are computed again. */
 const cellsMaxDefault = 4_000_000;
 const rankingsMin = 16;
 
@@ -139,6 +139,11 @@ export class Planner {
   /** As `choose`, with every node and its score or the reason for its rejection. Takes time for each node. */
   explain(ask: Ask): Decision | undefined {
     return this.#answer(ask, (ranking) => ranking.explain(ask.turn));
+  }
+
+  /** As in `Ranking`; undefined when no node can take the agent or the strategy is unknown. */
+  leaders(need: Need, strategy: string): Leaders | undefined {
+    return this.#rankingOf(need, strategy)?.leaders();
   }
 
   /** Whether a move would bring a placed agent closer to others of its type, which its strategy keeps apart. */

@@ -24,6 +24,12 @@ export interface Choice {
   rejected: Rejections;
 }
 
+/** The node that a choice would name, and the node with the best score. They differ only where a type is spread. */
+export interface Leaders {
+  chosen: string;
+  byScore: string;
+}
+
 /** The nodes of one site, or all nodes when the agents of the type are not spread over sites. */
 interface Site {
   readonly name: string;
@@ -33,15 +39,6 @@ interface Site {
   /** Number of nodes that could take the agent if they had room. */
   eligible: number;
   /** Number of agents of the type. */
-  ofType: number;
-}
-
-/** What the ranking knows of one node. */
-interface Place {
-  readonly site: Site;
-  readonly leaf: number;
-  /** Position of the first filter that rejects the node, plus 1; `fits` when none does. */
-  code: number;
   ofType: number;
 }
 
@@ -83,8 +80,16 @@ export class Ranking {
   /** Only where agents are spread by type. Such a strategy has neither turns nor scores of sites. */
   readonly #typeSpread: TypeSpread | undefined;
   readonly #sites: Site[] = [];
-  readonly #places: Place[] = [];
-  /** Number of nodes by `code`. */
+  // The next four are by rank. Each reservation reaches all rankings, and an object per node cost a cache miss in each.
+  /** Position of the node's site in `#sites`. */
+  readonly #siteAt: Int32Array;
+  /** Position of the node in its site. */
+  readonly #leaves: Int32Array;
+  /** Position of the first filter that rejects the node, plus 1; `fits` when none does. */
+  readonly #codes: Uint8Array;
+  /** Number of agents of the type. */
+  readonly #ofType: Int32Array;
+  /** Number of nodes by code. */
   readonly #counts: number[];
   #lastRejections: Rejections | undefined;
 
@@ -97,14 +102,20 @@ export class Ranking {
     this.#fixedCount = this.#filters.filter(({ fixed }) => fixed).length;
     this.#hasTurns = hasTurns(mix);
     this.#typeSpread = isSpreadByType(mix, need) ? new TypeSpread(need.agentType, candidates) : undefined;
+    this.#siteAt = new Int32Array(candidates.length);
+    this.#leaves = new Int32Array(candidates.length);
+    this.#ofType = new Int32Array(candidates.length);
     // Until a node is examined, it counts as rejected by the first filter.
+    this.#codes = new Uint8Array(candidates.length).fill(1);
     this.#counts = [0, candidates.length, ...this.#filters.slice(1).map(() => 0)];
     const ranks = [...candidates.keys()];
     const siteOf = (rank: number): string => (need.spread === undefined ? '' : (candidates[rank] as Candidate).site);
     for (const [name, there] of Map.groupBy(ranks, siteOf)) {
-      const site = { name, ranks: there, scores: new ScoreTree(there.length), eligible: 0, ofType: 0 };
-      this.#sites.push(site);
-      for (const [leaf, rank] of there.entries()) this.#places[rank] = { site, leaf, code: 1, ofType: 0 };
+      for (const [leaf, rank] of there.entries()) {
+        this.#siteAt[rank] = this.#sites.length;
+        this.#leaves[rank] = leaf;
+      }
+      this.#sites.push({ name, ranks: there, scores: new ScoreTree(there.length), eligible: 0, ofType: 0 });
     }
     for (const rank of ranks) this.update(rank);
   }
@@ -112,25 +123,33 @@ export class Ranking {
   /** Examines a node again after a change. `isNewProfile`: whether more changed than the agents on the node. */
   update(rank: number, isNewProfile = true): void {
     const candidate = this.#candidates[rank] as Candidate;
-    const place = this.#places[rank] as Place;
-    const { site, leaf, code: before } = place;
+    const site = this.#siteOf(rank);
+    const before = this.#codes[rank] as number;
     const mayFit = isNewProfile || this.#isEligible(before);
     const code = mayFit ? this.#firstRejecting(candidate, isNewProfile ? 0 : this.#fixedCount) : before;
     if (code !== before) {
       (this.#counts[before] as number) -= 1;
       (this.#counts[code] as number) += 1;
       site.eligible += Number(this.#isEligible(code)) - Number(this.#isEligible(before));
-      place.code = code;
+      this.#codes[rank] = code;
       this.#lastRejections = undefined;
     }
     if (this.#need.spread !== undefined) {
       const ofType = candidate.byType?.get(this.#need.agentType) ?? 0;
-      site.ofType += ofType - place.ofType;
-      place.ofType = ofType;
+      site.ofType += ofType - (this.#ofType[rank] as number);
+      this.#ofType[rank] = ofType;
     }
-    if (code === fits) site.scores.set(leaf, nodeTotal(this.#mix, candidate, this.#need));
-    else if (before === fits) site.scores.set(leaf, infeasible);
-    this.#typeSpread?.update(rank, site.scores.scoreOf(leaf));
+    const score = code === fits ? nodeTotal(this.#mix, candidate, this.#need) : infeasible;
+    if (code === fits || before === fits) site.scores.set(this.#leaves[rank] as number, score);
+    this.#typeSpread?.update(rank, score);
+  }
+
+  #siteOf(rank: number): Site {
+    return this.#sites[this.#siteAt[rank] as number] as Site;
+  }
+
+  #scoreOf(rank: number): number {
+    return this.#siteOf(rank).scores.scoreOf(this.#leaves[rank] as number);
   }
 
   /** Whether the move of an agent from one node to another would bring agents closer together that are to be spread. */
@@ -162,6 +181,15 @@ export class Ranking {
     const [first, ...next] = listed;
     const spreading = this.#whySpread(picks[0], turn, sites);
     return { node: first?.node, score: first?.score ?? 0, spreading, next, ...this.#tally(sites) };
+  }
+
+  /** The leading nodes, without the cost of runners-up and reasons. Only for a strategy without turns. */
+  leaders(): Leaders | undefined {
+    const sites = this.#spread();
+    const byScore = this.#bestByScore(0, sites);
+    if (byScore === undefined) return undefined;
+    const nodeOf = ({ rank }: Pick): string => (this.#candidates[rank] as Candidate).node;
+    return { chosen: nodeOf(this.#best(0, sites) as Pick), byScore: nodeOf(byScore) };
   }
 
   #whySpread(chosen: Pick | undefined, turn: number, sites: SiteSpread): string | undefined {
@@ -202,7 +230,7 @@ export class Ranking {
 
   #whyNot(rank: number, sites: SiteSpread): Reason | undefined {
     const candidate = this.#candidates[rank] as Candidate;
-    const { code } = this.#places[rank] as Place;
+    const code = this.#codes[rank] as number;
     if (code === fits) return sites.whyNot(candidate.site, this.#need);
     return this.#filters[code - 1]?.reason(candidate, this.#need);
   }
@@ -222,12 +250,11 @@ export class Ranking {
         open.set(site, { site: sites.standing(site.name), total: this.#siteTotal(site, sites) });
     }
     const found: (Pick & { standing: Standing })[] = [];
-    for (let rank = 0; rank < this.#places.length; rank++) {
-      const { code, site, leaf } = this.#places[rank] as Place;
-      const shared = code === fits ? open.get(site) : undefined;
+    for (let rank = 0; rank < this.#candidates.length; rank++) {
+      const shared = this.#codes[rank] === fits ? open.get(this.#siteOf(rank)) : undefined;
       if (shared === undefined) continue;
       const turnsUntil = (found.length - (turn % feasible) + feasible) % feasible;
-      const total = site.scores.scoreOf(leaf) + shared.total + turnTotal(this.#mix, turnsUntil, feasible);
+      const total = this.#scoreOf(rank) + shared.total + turnTotal(this.#mix, turnsUntil, feasible);
       found.push({ rank, total, standing: { turnsUntil, feasible, site: shared.site } });
     }
     return found;
@@ -240,26 +267,24 @@ export class Ranking {
     for (let best = this.#best(turn, sites); best !== undefined; best = this.#best(turn, sites)) {
       picks.push(best);
       if (picks.length === picksMax) break;
-      const { site, leaf } = this.#places[best.rank] as Place;
-      hidden.push([best.rank, site.scores.scoreOf(leaf)]);
+      hidden.push([best.rank, this.#scoreOf(best.rank)]);
       this.#show(best.rank, infeasible);
     }
     for (const [rank, score] of hidden) this.#show(rank, score);
     return picks;
   }
 
+  /** Changes a score in the tree that `#best` reads. */
   #show(rank: number, score: number): void {
-    const { site, leaf } = this.#places[rank] as Place;
-    site.scores.show(leaf, score);
-    this.#typeSpread?.update(rank, score);
+    if (this.#typeSpread === undefined) this.#siteOf(rank).scores.show(this.#leaves[rank] as number, score);
+    else this.#typeSpread.update(rank, score);
   }
 
   #best(turn: number, sites: SiteSpread): Pick | undefined {
     if (this.#typeSpread === undefined) return this.#bestByScore(turn, sites);
     const isOpen = (site: string): boolean => sites.whyNot(site, this.#need) === undefined;
     const open = sites === anywhere ? undefined : this.#sites.map(({ name }) => name).filter(isOpen);
-    const best = this.#typeSpread.first(open);
-    return best && { rank: best.rank, total: best.score };
+    return this.#typeSpread.first(open);
   }
 
   #bestByScore(turn: number, sites: SiteSpread): Pick | undefined {

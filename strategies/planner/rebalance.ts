@@ -121,22 +121,22 @@ class Rebalance {
 
   /** The emptiest node. If the agent would crowd its type there, the node on which a new agent would be placed. */
   #target(agent: string, from: Candidate, need: Need, mayCrowd: boolean): Target {
-    const strategy = leastLoaded.name;
-    const isAllowed = (to: string): boolean => mayCrowd || !this.#planner.wouldCrowd({ agent, need, strategy }, to);
-    const emptiest = this.#targetBy(loadAlone, agent, from, need);
-    if (typeof emptiest === 'string' || isAllowed(emptiest.to)) return emptiest;
-    const apart = this.#targetBy(strategy, agent, from, need);
-    return typeof apart !== 'string' && isAllowed(apart.to) ? apart : 'would come closer to others of their type';
-  }
-
-  #targetBy(strategy: string, agent: string, from: Candidate, need: Need): Target {
     const planner = this.#planner;
+    const strategy = mayCrowd ? loadAlone : leastLoaded.name;
     // While the agent is on its site it counts there, which alone could prevent the move.
     const isSpread = need.spread?.skewMax !== undefined;
     if (isSpread) planner.release(agent);
-    const { node: to } = planner.choose({ agent, need, strategy, turn: 0 }) ?? {};
+    const leaders = planner.leaders(need, strategy);
     if (isSpread) planner.reserve(agent, from.node, need);
-    if (to === undefined) return 'fit on no other node';
+    if (leaders === undefined) return 'fit on no other node';
+    const isAllowed = (to: string): boolean => !planner.wouldCrowd({ agent, need, strategy }, to);
+    const emptiest = this.#ifGaining(from, leaders.byScore, need);
+    if (typeof emptiest === 'string' || isAllowed(emptiest.to)) return emptiest;
+    const apart = this.#ifGaining(from, leaders.chosen, need);
+    return typeof apart !== 'string' && isAllowed(apart.to) ? apart : 'would come closer to others of their type';
+  }
+
+  #ifGaining(from: Candidate, to: string, need: Need): Target {
     const gain = this.#gain(from, to, need);
     return gain > 0 ? { to, gain } : 'would not improve the balance';
   }

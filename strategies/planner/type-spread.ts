@@ -1,138 +1,115 @@
 import type { Candidate } from '../candidate.ts';
+import { type Bracket, bracketOf, none } from './bracket.ts';
 import { infeasible } from './score-tree.ts';
-
-/** A node, a machine or a site. */
-interface Domain {
-  /** Number of agents of the type. */
-  count: number;
-}
-
-/** A match of the tournament. A leaf is a node, and has no sides. */
-interface Match {
-  /** The best feasible node at or below this match. */
-  winner: Entrant | undefined;
-  parent: Match | undefined;
-  readonly left: Match | undefined;
-  readonly right: Match | undefined;
-}
-
-interface Entrant extends Domain, Match {
-  readonly rank: number;
-  readonly machine: Domain;
-  readonly site: Domain;
-  score: number;
-}
-
-const byCrowding = (a: Entrant, b: Entrant): number =>
-  a.count - b.count || a.machine.count - b.machine.count || a.site.count - b.site.count;
-
-function better(a: Entrant | undefined, b: Entrant | undefined): Entrant | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  return (byCrowding(a, b) || b.score - a.score || a.rank - b.rank) < 0 ? a : b;
-}
-
-/** Joins matches, of which there is at least one, into a balanced tree. */
-function joined(matches: readonly Match[], from = 0, to = matches.length): Match {
-  if (to - from === 1) return matches[from] as Match;
-  const middle = (from + to) >> 1;
-  const left = joined(matches, from, middle);
-  const right = joined(matches, middle, to);
-  const match = { winner: better(left.winner, right.winner), parent: undefined, left, right };
-  left.parent = match;
-  right.parent = match;
-  return match;
-}
 
 /**
  * TypeSpread orders nodes by the agents of one type on the node, then on its machine, then on its site, then by score
  * (ADR 79). The nodes play a tournament in which each machine and each site is a subtree. A new count of a machine
  * changes no result inside that subtree, so a change replays only the matches between one node and the final.
+ *
+ * Every reservation reaches the tournaments of all types. With an object for each match, most of the time went into
+ * cache misses, so the results are in arrays of numbers.
  */
 export class TypeSpread {
   readonly #agentType: string;
   readonly #candidates: readonly Candidate[];
-  readonly #entrants: Entrant[] = [];
-  /** The last match of each site. */
-  readonly #sites = new Map<string, Match>();
-  readonly #final: Match | undefined;
+  readonly #bracket: Bracket;
+  /** By match: the rank of the best feasible node at or below the match, or `none`. */
+  readonly #winners: Int32Array;
+  /** Number of agents of the type, by the match that stands for a node, a machine or a site. */
+  readonly #counts: Int32Array;
+  /** By rank. */
+  readonly #scores: Float64Array;
 
   /** `candidates`: in the order of their ids. No node is feasible until `update` gives it a score. */
   constructor(agentType: string, candidates: readonly Candidate[]) {
+    const bracket = bracketOf(candidates);
     this.#agentType = agentType;
     this.#candidates = candidates;
-    const at = (rank: number): Candidate => candidates[rank] as Candidate;
-    for (const [name, onSite] of Map.groupBy(candidates.keys(), (rank) => at(rank).site)) {
-      const site = { count: 0 };
-      const machines = [...Map.groupBy(onSite, (rank) => at(rank).machine || rank).values()];
-      this.#sites.set(name, joined(machines.map((ranks) => this.#enter(ranks, site))));
-    }
-    this.#final = candidates.length === 0 ? undefined : joined([...this.#sites.values()]);
-  }
-
-  #enter(ranks: readonly number[], site: Domain): Match {
-    const machine = { count: 0 };
-    const entrants = ranks.map((rank) => {
-      const entrant: Entrant = {
-        winner: undefined,
-        parent: undefined,
-        left: undefined,
-        right: undefined,
-        rank,
-        machine,
-        site,
-        count: 0,
-        score: infeasible,
-      };
-      this.#entrants[rank] = entrant;
-      return entrant;
-    });
-    return joined(entrants);
+    this.#bracket = bracket;
+    this.#winners = new Int32Array(bracket.next.length).fill(none);
+    this.#counts = new Int32Array(bracket.next.length);
+    this.#scores = new Float64Array(candidates.length).fill(infeasible);
   }
 
   /** Takes in the score of a node, or `infeasible`, and counts its agents again. */
   update(rank: number, score: number): void {
-    const entrant = this.#entrants[rank] as Entrant;
     const { byType, draining } = this.#candidates[rank] as Candidate;
     // The agents of a draining node are about to leave, and must not keep each other off the rest of its machine.
-    const change = (draining ? 0 : (byType?.get(this.#agentType) ?? 0)) - entrant.count;
-    if (change === 0 && score === entrant.score) return;
-    entrant.count += change;
-    entrant.machine.count += change;
-    entrant.site.count += change;
-    entrant.score = score;
-    entrant.winner = score === infeasible ? undefined : entrant;
-    for (let match = entrant.parent; match !== undefined; match = match.parent) {
-      match.winner = better(match.left?.winner, match.right?.winner);
+    const change = (draining ? 0 : (byType?.get(this.#agentType) ?? 0)) - this.#count(rank);
+    if (change === 0 && score === this.#scores[rank]) return;
+    if (change !== 0) this.#add(rank, change);
+    this.#scores[rank] = score;
+    const { next, rival } = this.#bracket;
+    const winners = this.#winners;
+    let winner = score === infeasible ? none : rank;
+    for (let match = rank; match !== none; match = next[match] as number) {
+      // A new score alone changes nothing beyond a match that the same other node wins again.
+      if (change === 0 && winner !== rank && winner === winners[match]) return;
+      winners[match] = winner;
+      winner = this.#better(winner, this.#winnerOf(rival[match] as number));
     }
   }
 
+  #add(rank: number, change: number): void {
+    const machine = this.#bracket.machine[rank] as number;
+    const site = this.#bracket.site[rank] as number;
+    (this.#counts[rank] as number) += change;
+    // A machine with one node, or a site with one machine, is the same match as that part.
+    if (machine !== rank) (this.#counts[machine] as number) += change;
+    if (site !== machine) (this.#counts[site] as number) += change;
+  }
+
+  #count(match: number | undefined): number {
+    return this.#counts[match as number] as number;
+  }
+
+  #winnerOf(match: number): number {
+    return match === none ? none : (this.#winners[match] as number);
+  }
+
+  #better(rank: number, other: number): number {
+    if (rank === none) return other;
+    if (other === none) return rank;
+    const scores = this.#scores;
+    const order = this.compare(rank, other) || (scores[other] as number) - (scores[rank] as number) || rank - other;
+    return order < 0 ? rank : other;
+  }
+
   /** The best feasible node; with `sites`, the best one on these sites. */
-  first(sites?: readonly string[]): { rank: number; score: number } | undefined {
-    if (sites === undefined) return this.#final?.winner;
-    return sites.map((site) => this.#sites.get(site)?.winner).reduce(better, undefined);
+  first(sites?: readonly string[]): { rank: number; total: number } | undefined {
+    const matches = sites?.map((site) => this.#bracket.sites.get(site) ?? none) ?? [this.#bracket.final];
+    let rank = none;
+    for (const match of matches) rank = this.#better(rank, this.#winnerOf(match));
+    return rank === none ? undefined : { rank, total: this.#scores[rank] as number };
   }
 
   /** Below 0 when the first node is less crowded than the second. */
   compare(rank: number, other: number): number {
-    return byCrowding(this.#entrants[rank] as Entrant, this.#entrants[other] as Entrant);
+    const { machine, site } = this.#bracket;
+    return (
+      this.#count(rank) - this.#count(other) ||
+      this.#count(machine[rank]) - this.#count(machine[other]) ||
+      this.#count(site[rank]) - this.#count(site[other])
+    );
   }
 
   /** Whether an agent that counts on `from` would have more of its type around it on another node. */
   wouldCrowd(from: number, to: number): boolean {
-    const here = this.#entrants[from] as Entrant;
-    const there = this.#entrants[to] as Entrant;
-    const more = (left: Domain, entered: Domain): number => (left === entered ? 0 : entered.count - (left.count - 1));
-    return (more(here, there) || more(here.machine, there.machine) || more(here.site, there.site)) > 0;
+    const { machine, site } = this.#bracket;
+    const more = (left: number | undefined, entered: number | undefined): number =>
+      left === entered ? 0 : this.#count(entered) - (this.#count(left) - 1);
+    return (more(from, to) || more(machine[from], machine[to]) || more(site[from], site[to])) > 0;
   }
 
   /** Says why a node comes before another, more crowded one. */
   whyBefore(rank: number, other: number): string {
-    const own = this.#entrants[rank] as Entrant;
-    const theirs = this.#entrants[other] as Entrant;
     const { name } = this.#candidates[other] as Candidate;
     const lead = `spreads type ${this.#agentType}:`;
-    if (own.count !== theirs.count) return `${lead} ${own.count} on this node, ${theirs.count} on ${name}`;
-    const level = own.machine.count === theirs.machine.count ? 'site' : 'machine';
-    return `${lead} ${own[level].count} on this ${level}, ${theirs[level].count} on the ${level} of ${name}`;
+    if (this.#count(rank) !== this.#count(other))
+      return `${lead} ${this.#count(rank)} on this node, ${this.#count(other)} on ${name}`;
+    const on = (level: 'machine' | 'site', node: number): number => this.#count(this.#bracket[level][node]);
+    const level = on('machine', rank) === on('machine', other) ? 'site' : 'machine';
+    return `${lead} ${on(level, rank)} on this ${level}, ${on(level, other)} on the ${level} of ${name}`;
   }
 }
