@@ -31,6 +31,7 @@ import { rebalance } from './figures/rebalance.ts';
 import { discover } from './figures/registrants/discover_ms.ts';
 import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
 import { siteJoin, siteJoinContainer } from './figures/sites/site_join_s.ts';
+import { snapshotStall } from './figures/snapshots/snapshot_stall_ms.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
 import { up5 } from './figures/up5_ms.ts';
 import { upgrade5, upgradeRefused } from './figures/upgrade/upgrade_5_s.ts';
@@ -85,6 +86,7 @@ export const figures: readonly Figure[] = [
   leaderIdle,
   leaderDeploy,
   leaderLoss,
+  snapshotStall,
   deploy1000,
   backup1000,
   restore1000,
