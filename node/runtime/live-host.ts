@@ -294,7 +294,8 @@ export class LiveHost {
     for (const [at, effect] of this.#effects.entries()) {
       if (effect.type !== 'persist') continue;
       if (writes.length > 0 && writes.length + effect.writes.length > batchWritesMax) break;
-      writes.push(...effect.writes);
+      // Spread into one call, the removals of a long log would overflow the stack.
+      for (const write of effect.writes) writes.push(write);
       through = at + 1;
     }
     this.#isWriting = true;

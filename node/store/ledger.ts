@@ -45,11 +45,18 @@ export class Ledger {
     return { sequence: this.#sequence, link: this.#link };
   }
 
-  /** Adds a batch. Returns the operations that store it; the last one writes its head. */
+  /** Adds a batch, or its last part. Returns the operations that store it; the last one writes its head. */
   add(batch: readonly Write[]): Operation[] {
-    const origin = { sequence: this.#sequence + 1, link: this.#link };
+    const operations = this.addPart(batch);
+    operations.push({ type: 'put', key: headKey, value: this.#close(this.#origin) });
+    return operations;
+  }
+
+  /** Adds a part of a batch that `add` completes. The operations of all parts must take effect together. */
+  addPart(writes: readonly Write[]): Operation[] {
+    const origin = this.#origin;
     const operations: Operation[] = [];
-    for (const { key, value } of batch) {
+    for (const { key, value } of writes) {
       if (value === undefined) {
         this.#remove(key);
         operations.push({ type: 'del', key });
@@ -59,8 +66,12 @@ export class Ledger {
       this.#put(key, digest);
       operations.push({ type: 'put', key, value: record });
     }
-    operations.push({ type: 'put', key: headKey, value: this.#close(origin) });
     return operations;
+  }
+
+  /** The origin of the records of the next batch. */
+  get #origin(): Origin {
+    return { sequence: this.#sequence + 1, link: this.#link };
   }
 
   #put(key: string, digest: Digest): void {

@@ -1,7 +1,8 @@
 import { setTimeout as later } from 'node:timers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Level } from 'level';
 import type { Write } from '../../core/interface/effect.ts';
-import { headKey, Ledger, reservedPrefix } from '../../store/ledger.ts';
+import { headKey, Ledger, type Operation, reservedPrefix } from '../../store/ledger.ts';
 import type { Mark } from '../../store/mark.ts';
 import { recordVersion } from '../../store/record.ts';
 import type { Store } from '../runner/ports.ts';
@@ -32,6 +33,8 @@ interface Opened {
 /** Delay until a durable batch is recorded in the mark. */
 const markDelayMs = 1_000;
 const readAtOnce = 1_000;
+/** A longer batch, such as the removal of a whole log, is put together in several turns of the event loop. */
+const writesAtOnce = 4_096;
 /**
  * Bytes written until the database is reopened. By then LevelDB's list of tables has grown by some 13 MB, and its own
  * log by twice that.
@@ -105,19 +108,37 @@ class LevelStore implements Store {
   async #write(batch: readonly Write[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     if (batch.length === 0) return;
-    const operations = this.#ledger.add(batch);
-    const mark = this.#ledger.mark();
     try {
       if (this.#bytes > this.#reopenAfterBytes) await this.#reopen();
-      await this.#database.batch(operations, { sync: true });
+      if (batch.length > writesAtOnce) await this.#writeLong(batch);
+      else await this.#database.batch(this.#counted(this.#ledger.add(batch)), { sync: true });
     } catch (error) {
       // After a failed sync it is unknown what is on the disk, so the store fails for the rest of this process.
       this.#failure ??= writeError(this.#directory, error);
       throw this.#failure;
     }
-    this.#durable = mark;
+    this.#durable = this.#ledger.mark();
     this.#markSoon();
+  }
+
+  /** Writes one atomic batch as well: LevelDB sees none of it before the last part. */
+  async #writeLong(batch: readonly Write[]): Promise<void> {
+    const chained = this.#database.batch();
+    for (let from = 0; from < batch.length; from += writesAtOnce) {
+      await nextTurn();
+      const part = batch.slice(from, from + writesAtOnce);
+      const isLast = from + writesAtOnce >= batch.length;
+      for (const operation of this.#counted(isLast ? this.#ledger.add(part) : this.#ledger.addPart(part))) {
+        if (operation.type === 'put') chained.put(operation.key, operation.value);
+        else chained.del(operation.key);
+      }
+    }
+    await chained.write({ sync: true });
+  }
+
+  #counted(operations: Operation[]): Operation[] {
     for (const operation of operations) if (operation.type === 'put') this.#bytes += operation.value.byteLength;
+    return operations;
   }
 
   /**

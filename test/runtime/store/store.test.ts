@@ -162,3 +162,28 @@ describe('the store', () => {
     }
   });
 });
+
+test('a long batch is one batch, although the event loop turns while it is put together', async () => {
+  const directory = await newDirectory();
+  const store = await openStore(directory);
+  const names = Array.from({ length: 6_000 }, (_, n) => `entry/${n}`);
+  let turns = 0;
+  const turnsAtWrites = new Set<number>();
+  const counted = (key: string): Write => ({
+    key,
+    get value() {
+      turnsAtWrites.add(turns);
+      return undefined;
+    },
+  });
+  let next = setImmediate(function count() {
+    turns += 1;
+    next = setImmediate(count);
+  });
+  await store.write([...names.map((key) => put(key, 'x')), ...names.slice(1).map(counted), put('last', 'y')]);
+  clearImmediate(next);
+  expect(turnsAtWrites.size).toBe(2);
+  expect(store.batch).toBe(1);
+  await store.close();
+  expect(await contents(directory)).toEqual({ 'entry/0': 'x', last: 'y' });
+});
