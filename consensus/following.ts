@@ -18,6 +18,8 @@ export class Following {
   readonly #state: State;
   readonly #events: FollowingEvents;
   #assembly: SnapshotAssembly | undefined;
+  /** A whole snapshot that waits for `installPending`, with its latest chunk, which is not answered until then. */
+  #pending: { snapshot: Snapshot; from: string; chunk: SnapshotChunk } | undefined;
   #installedSnapshot: Snapshot | undefined;
 
   constructor(state: State, events: FollowingEvents) {
@@ -40,7 +42,7 @@ export class Following {
     state.leaderHas(request.commitIndex, request.ageMs, request.answersMs);
     const body = acceptAppend(state, request);
     // Append requests have delivered the entries that the snapshot covers.
-    if (this.#assembly !== undefined && this.#assembly.index <= state.commitIndex) this.#assembly = undefined;
+    if (this.#assembly !== undefined && this.#assembly.index <= state.commitIndex) this.#forget();
     if (body === undefined) this.#events.rejected();
     else if (request.round > 0) state.sendLate(from, { type: 'appendReply', body: { ...body, sentMs } });
   }
@@ -78,25 +80,62 @@ export class Following {
         this.#events.rejected();
         return;
       }
-      answer.installed = index <= state.commitIndex || this.#assemble(chunk);
+      answer.installed = index <= state.commitIndex || this.#assemble(from, chunk);
+      // The sender repeats a chunk that has no reply, and so finds out when this node has restarted and lost the others.
+      if (this.#pending?.chunk === chunk && !answer.installed) return;
       answer.offset = this.#assembly?.offset ?? 0;
     }
     state.sendLate(from, { type: 'snapshotReply', body: answer });
   }
 
   /** Adds a chunk of a snapshot. Returns true when that was the last one and the snapshot has replaced the log. */
-  #assemble(chunk: SnapshotChunk): boolean {
-    if (!this.#assembly?.isOf(chunk)) this.#assembly = new SnapshotAssembly(chunk);
+  #assemble(from: string, chunk: SnapshotChunk): boolean {
+    if (!this.#assembly?.isOf(chunk)) {
+      this.#assembly = new SnapshotAssembly(chunk);
+      this.#pending = undefined;
+    }
     this.#assembly.take(chunk);
     if (!this.#assembly.isWhole) return false;
-    const snapshot = this.#assembly.finish();
-    this.#assembly = undefined;
+    const snapshot = this.#pending?.snapshot ?? this.#assembly.finish();
     if (snapshot === undefined) {
+      this.#forget();
       this.#events.rejected();
       return false;
     }
+    if (this.#state.options.holdSnapshots) this.#pending = { snapshot, from, chunk };
+    else this.#install(snapshot);
+    return this.#pending === undefined;
+  }
+
+  #install(snapshot: Snapshot): void {
+    this.#forget();
     this.#state.install(snapshot);
     this.#installedSnapshot = snapshot;
+  }
+
+  #forget(): void {
+    this.#assembly = undefined;
+    this.#pending = undefined;
+  }
+
+  /** The snapshot that waits for `installPending`, unless the entries that it covers have been committed here since. */
+  get pendingSnapshot(): Snapshot | undefined {
+    if (this.#pending !== undefined && this.#pending.snapshot.index <= this.#state.commitIndex) this.#forget();
+    return this.#pending?.snapshot;
+  }
+
+  /**
+   * Installs the pending snapshot as if its last chunk arrived only now. Returns false, state unchanged, unless the node
+   * still follows the leader of that chunk's term.
+   */
+  installPending(): boolean {
+    const state = this.#state;
+    if (this.pendingSnapshot === undefined || this.#pending === undefined) return false;
+    const { snapshot, from, chunk } = this.#pending;
+    const { term, index, round } = chunk;
+    if (term !== state.term || state.role !== 'follower' || state.leader === '') return false;
+    this.#install(snapshot);
+    state.sendLate(from, { type: 'snapshotReply', body: { term, index, offset: 0, installed: true, round } });
     return true;
   }
 

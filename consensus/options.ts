@@ -50,6 +50,8 @@ export interface RaftOptions {
   snapshotBytesMax: number;
   snapshotChunkBytes: number;
   snapshotChunksInFlightMax: number;
+  /** A received snapshot waits as `pendingSnapshot` until the caller has prepared it and calls `installSnapshot`. */
+  holdSnapshots: boolean;
   /**
    * Number of learners that a leader always serves itself. When there are more, the leader serves this many or the
    * square root of their number, whichever is greater, and these relay the log to the others. At most 256.
@@ -99,6 +101,7 @@ export const defaultOptions: Readonly<RaftOptions> = {
   snapshotBytesMax: 2 * 1024 * 1024 * 1024,
   snapshotChunkBytes: 256 * 1024,
   snapshotChunksInFlightMax: 4,
+  holdSnapshots: false,
   directLearnersMin: 8,
   readsWaitingMax: 4096,
   diskStallMsMax: 1000,

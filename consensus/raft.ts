@@ -227,6 +227,23 @@ export class Raft {
     return base < goal;
   }
 
+  /**
+   * With `holdSnapshots`: a snapshot that has arrived whole and has changed nothing yet, so that the caller can decode and
+   * store it in steps. Any later message may replace it, or make it needless.
+   */
+  get pendingSnapshot(): Snapshot | undefined {
+    return this.#following.pendingSnapshot;
+  }
+
+  /**
+   * Replaces the log with `pendingSnapshot`, which the next output returns as `installed`. Returns false, state
+   * unchanged, when there is none, or the present leader has not sent it: call again after later messages.
+   */
+  installSnapshot(nowMs: number): boolean {
+    this.#observe(nowMs);
+    return this.#following.installPending();
+  }
+
   /** Sets the node's priority as a leader, from 0 (only if no other voter can lead) to 1. It applies to elections. */
   setPriority(priority: number): void {
     if (typeof priority !== 'number' || Number.isNaN(priority)) {
