@@ -775,10 +775,8 @@ export class Node {
     this.#membership.onMembersChanged(this.#detector, this.#loads);
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
-    for (const agent of new Set([...state.agents.keys(), ...this.#hosting.agents()])) {
-      this.#hosting.onDecided(agent);
-      this.#requests.onDecided(agent);
-    }
+    this.#hosting.onSnapshotInstalled();
+    this.#requests.onSnapshotInstalled();
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#operator.onSnapshotInstalled();
   }

@@ -75,7 +75,7 @@ export class Hosting {
     return this.#instances.get(agent);
   }
 
-  agents(): string[] {
+  #agents(): string[] {
     return [...this.own().map(({ name }) => name), ...this.#preparations.agents()];
   }
 
@@ -110,6 +110,16 @@ export class Hosting {
     this.#instances.get(id)?.onMigration(agent.migration);
     if (agent.upgrade?.settled === false) return;
     this.#instances.get(id)?.onUpgradeSettled();
+  }
+
+  /** Does the work of `onDecided` for all agents that concern this node, without going through those of the cluster. */
+  onSnapshotInstalled(): void {
+    const { agents, reservations } = this.#state;
+    const { self } = this.#context;
+    // The target of a move has a reservation.
+    const assigned = [agents.idsOn(self), reservations.on(self).agentIds];
+    const known = agents.named(...assigned, this.#agents(), this.#holder.agents(), this.output.keys());
+    for (const id of new Set([...known.map((agent) => agent.id), ...this.#agents()])) this.onDecided(id);
   }
 
   #isHereOrComing(agent: AgentRecord | undefined): boolean {

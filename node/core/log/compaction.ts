@@ -4,6 +4,7 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { encodeState, StateEncoder } from '../state-machine/state-snapshot.ts';
 import type { LogRecords } from './log-records.ts';
+import { PacedWork, type Steps } from './paced-work.ts';
 
 /** Pause between two steps, ms. A step takes about half of it, which leaves the node time for its other work. */
 const stepPauseMs = 20;
@@ -14,9 +15,6 @@ const logShare = 1 / 4;
 
 /** The largest snapshot that a node of log version 1 accepts. */
 const firstSnapshotBytesMax = 256 * 1024 * 1024;
-
-/** Work in steps. A step yields a number of ms, which is the pause until the next one. */
-type Steps = Generator<number, void>;
 
 /**
  * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send.
@@ -32,18 +30,17 @@ export class Compaction {
   #bytesBehind = 0;
   /** Log index at which the state was last too large for a snapshot. */
   #tooLargeIndex = 0;
-  #steps: Steps | undefined;
-  /** When the next step is due, ms; Infinity when no snapshot is in progress, or a part is being written. */
-  #deadlineMs = Number.POSITIVE_INFINITY;
+  readonly #work: PacedWork;
 
   constructor(context: Context, state: ClusterState, records: LogRecords) {
     this.#context = context;
     this.#state = state;
     this.#records = records;
+    this.#work = new PacedWork(context, stepPauseMs);
   }
 
   get deadlineMs(): number {
-    return this.#deadlineMs;
+    return this.#work.deadlineMs;
   }
 
   onApplied(bytes: number): void {
@@ -51,9 +48,12 @@ export class Compaction {
   }
 
   /** Gives up the snapshot in progress: the leader's snapshot is newer. */
+  giveUp(): void {
+    this.#work.end();
+  }
+
   onInstalled(): void {
     this.#bytesBehind = 0;
-    this.#end();
   }
 
   /** Begins a snapshot if one is due. The state must have all entries that Raft has returned. */
@@ -63,7 +63,7 @@ export class Compaction {
     const entries = index - Math.max(raft.snapshotIndex, this.#tooLargeIndex);
     const hasManyEntries = entries >= Math.max(compactEntries, logShare * agents.size);
     const hasManyBytes = this.#bytesBehind >= Math.max(compactBytes, logShare * raft.snapshotBytes);
-    if (this.#steps !== undefined || !(hasManyEntries || hasManyBytes)) return;
+    if (this.#work.isRunning || raft.pendingSnapshot !== undefined || !(hasManyEntries || hasManyBytes)) return;
     this.#bytesBehind = 0;
     // An older program cannot read parts that were written ahead, and an operator may still go back to one.
     if (agents.size <= snapshotStepAgents || this.#state.logVersion === 1) {
@@ -73,50 +73,38 @@ export class Compaction {
     }
     const place = raft.snapshotPlace();
     if (place === undefined) return;
-    this.#steps = this.#compact(raft, place, new StateEncoder(this.#state));
-    this.#deadlineMs = this.#context.nowMs + stepPauseMs;
+    this.#work.begin(this.#compact(raft, place, new StateEncoder(this.#state)));
   }
 
   /** Does the next step of the snapshot in progress, if it is due. */
   step(): void {
-    const { nowMs } = this.#context;
-    if (this.#steps === undefined || nowMs < this.#deadlineMs) return;
-    const { done, value: pauseMs } = this.#steps.next();
-    if (done) this.#end();
-    else this.#deadlineMs = nowMs + pauseMs;
-  }
-
-  #end(): void {
-    this.#steps = undefined;
-    this.#deadlineMs = Number.POSITIVE_INFINITY;
+    this.#work.step();
   }
 
   *#compact(raft: Raft, place: SnapshotPlace, encoder: StateEncoder): Steps {
     const { snapshotStepAgents, keptEntries } = this.#context.settings;
-    while (encoder.encodeAgents(snapshotStepAgents)) yield stepPauseMs;
+    while (encoder.encodeAgents(snapshotStepAgents)) yield;
     const pieces = encoder.takePieces();
     const length = pieces.reduce((sum, { byteLength }) => sum + byteLength, 0);
     if (!this.#fits(length)) return;
     const builder = new SnapshotBuilder(place, length);
     yield* this.#write(builder, pieces);
-    raft.adoptSnapshot(builder.finish());
-    while (raft.dropEntries(keptEntries, entriesPerAgent * snapshotStepAgents)) yield stepPauseMs;
+    const snapshot = builder.finish();
+    this.#records.onWrittenAhead(snapshot.data);
+    raft.adoptSnapshot(snapshot);
+    while (raft.dropEntries(keptEntries, entriesPerAgent * snapshotStepAgents)) yield;
   }
 
   /** Moves the pieces into the snapshot, and writes one part of it at a time, each when the last one is on disk. */
   *#write(builder: SnapshotBuilder, pieces: Uint8Array[]): Steps {
-    const { settings, out } = this.#context;
-    const steps = this.#steps;
-    const onDurable = (): void => {
-      if (this.#steps === steps) this.#deadlineMs = this.#context.nowMs + stepPauseMs;
-    };
+    const { snapshotPartBytes } = this.#context.settings;
     // A piece that was taken from the list is freed, so the state is not in memory twice.
     pieces.reverse();
-    for (let from = 0; from < builder.length; from += settings.snapshotPartBytes) {
-      const to = Math.min(builder.length, from + settings.snapshotPartBytes);
+    for (let part = 0; part * snapshotPartBytes < builder.length; part++) {
+      const to = Math.min(builder.length, (part + 1) * snapshotPartBytes);
       while (builder.offset < to) builder.append(pieces.pop() as Uint8Array);
-      out.persist(this.#records.writesAhead(builder.place.index, builder.read(from, to)), onDurable, true);
-      yield Number.POSITIVE_INFINITY;
+      const value = builder.read(part * snapshotPartBytes, to);
+      yield* this.#work.persist(this.#records.writesAhead(builder.place.index, part, value));
     }
   }
 

@@ -15,9 +15,10 @@ import { applyOnce } from '../state-machine/apply-once.ts';
 import { ClusterState } from '../state-machine/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
-import { loadState } from '../state-machine/state-snapshot.ts';
+import { adoptState, type DecodedState, loadState } from '../state-machine/state-snapshot.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Compaction } from './compaction.ts';
+import { Installation } from './installation.ts';
 import { LogCounter } from './log-counter.ts';
 import { LogFreshness } from './log-freshness.ts';
 import { LogRecords, type StoredLog } from './log-records.ts';
@@ -74,6 +75,7 @@ export class Decisions {
   /** Callbacks of the pending linearizable reads, by the id of the read. Bounded by Raft. */
   readonly #reads = new Map<number, (isLeader: boolean) => void>();
   readonly #compaction: Compaction;
+  readonly #installation: Installation;
   /** The span of the traced operation that is being carried out right now. */
   #operationSpan: SpanNumber | undefined;
   #lastLeadership = { leader: '', ready: false, term: 0 };
@@ -88,6 +90,7 @@ export class Decisions {
     this.timeouts = new Timeouts(context);
     this.#records = new LogRecords(stored);
     this.#compaction = new Compaction(context, this.state, this.#records);
+    this.#installation = new Installation(context, this.state, this.#records);
     this.#startIndex = stored.entries.at(-1)?.index ?? stored.snapshot?.index ?? 0;
     this.#startedMs = context.wallMs;
     if (stored.snapshot !== undefined) {
@@ -99,7 +102,7 @@ export class Decisions {
 
   #createRaft({ hardState, entries, base, snapshot, committed }: Omit<StoredLog, 'snapshotKeys'>): Raft {
     const { self, random, nowMs, settings } = this.#context;
-    const options = { leaseReads: settings.leaseReads };
+    const options = { leaseReads: settings.leaseReads, holdSnapshots: true };
     const wallMs = (): number => this.#wallMs;
     const raft = new Raft({ id: self, hardState, entries, base, snapshot, committed, options, random, wallMs, nowMs });
     this.timeouts.adopt(this.state.timeouts, raft);
@@ -249,7 +252,7 @@ export class Decisions {
 
   /** The earliest time at which `tick` has work to do, ms. */
   deadlineMs(): number {
-    return Math.min(this.raft.deadlineMs(), this.#compaction.deadlineMs);
+    return Math.min(this.raft.deadlineMs(), this.#compaction.deadlineMs, this.#installation.deadlineMs);
   }
 
   /** Does the work that is due. `flush` has to follow. */
@@ -259,15 +262,25 @@ export class Decisions {
     this.#compaction.step();
   }
 
-  /** Carries out the output of the Raft module, in its order, until there is none left. */
+  /** Carries out the output of the Raft module, and goes on with a snapshot from the leader. */
   flush(): void {
+    this.#takeOutput();
+    if (this.raft.pendingSnapshot !== undefined) this.#compaction.giveUp();
+    const decoded = this.#installation.advance(this.raft);
+    if (decoded !== undefined) this.#takeOutput(decoded);
+    if (this.state.raftIndex >= this.raft.commitIndex) this.freshness.applied(this.raft.ageMs(this.#context.nowMs));
+    this.#noticeLeadership();
+  }
+
+  /** Carries out Raft's output, in its order, until there is none left. `decoded`: a snapshot that was just installed. */
+  #takeOutput(decoded?: DecodedState): void {
     for (let rounds = 0; rounds < 10_000; rounds++) {
       const { early, persist, late, installed, committed, reads, readsLost, more } = this.raft.takeOutput();
       const count = early.length + late.length + committed.length + reads.length + readsLost.length;
       if (count === 0 && persist === undefined && installed === undefined && !more) break;
       if (persist !== undefined) this.#persist(persist);
       for (const { to, message } of late) this.#context.out.send(to, message);
-      if (installed !== undefined) this.#passOver(installed);
+      if (installed !== undefined) this.#passOver(installed, decoded as DecodedState);
       for (const entry of committed) this.#apply(entry);
       for (const { id } of reads) this.#endRead(id, true);
       for (const id of readsLost) this.#endRead(id, false);
@@ -277,8 +290,6 @@ export class Decisions {
       if (committed.length + reads.length + readsLost.length === 0 && installed === undefined && !more) break;
       if (!more) this.#compaction.beginIfLong(this.raft);
     }
-    if (this.state.raftIndex >= this.raft.commitIndex) this.freshness.applied(this.raft.ageMs(this.#context.nowMs));
-    this.#noticeLeadership();
   }
 
   #persist(persist: Persist): void {
@@ -296,9 +307,9 @@ export class Decisions {
    * Replaces the state with a snapshot. Earlier proposals of this node may or may not be among the skipped entries, so
    * their outcome is reported as unknown.
    */
-  #passOver({ index, data }: Snapshot): void {
+  #passOver({ index }: Snapshot, decoded: DecodedState): void {
     const before = this.state.index;
-    loadState(this.state, data);
+    adoptState(this.state, decoded);
     this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#reportAudit(before);
     this.decidedIndex = index;

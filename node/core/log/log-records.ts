@@ -44,20 +44,30 @@ export class LogRecords {
   #partKeys: Set<string>;
   /** The parts of the last snapshot that this start has written. */
   #present: Parts | undefined;
-  /** The parts that `writesAhead` has written of the next snapshot. */
-  #ahead: Parts | undefined;
+  /** Keys of the parts that `writesAhead` has written of the next snapshot, and its data once it has all of them. */
+  #ahead: { keys: string[]; data?: Uint8Array } = { keys: [] };
 
   constructor(stored: Pick<StoredLog, 'snapshotKeys'>) {
     this.#partKeys = new Set(stored.snapshotKeys);
   }
 
-  /** The batch for the next part of a snapshot that Raft does not have yet. The present snapshot stays whole. */
-  writesAhead(index: number, value: Uint8Array): Write[] {
-    const part = this.#ahead?.index === index ? this.#ahead.parts : 0;
-    this.#ahead = { index, parts: part + 1, isAhead: true };
+  /**
+   * The batch for the next part of a snapshot that Raft does not have yet. The present snapshot stays whole. Part 0
+   * removes the parts of a snapshot that was given up.
+   */
+  writesAhead(index: number, part: number, value: Uint8Array): Write[] {
     const key = keys.snapshotPartAhead(index, part);
+    const unused = part === 0 ? this.#ahead.keys.filter((known) => known !== key) : [];
+    if (part === 0) this.#ahead = { keys: [] };
+    for (const known of unused) this.#partKeys.delete(known);
+    this.#ahead.keys.push(key);
     this.#partKeys.add(key);
-    return [{ key, value }];
+    return [...unused.map((known) => ({ key: known, value: undefined })), { key, value }];
+  }
+
+  /** Records that `writesAhead` has had all parts of this data, so that Raft's `persist` need not write them again. */
+  onWrittenAhead(data: Uint8Array): void {
+    this.#ahead.data = data;
   }
 
   /** The batch of writes for one `persist` of Raft. */
@@ -74,7 +84,9 @@ export class LogRecords {
   }
 
   #putSnapshot({ index, term, configuration, base, data }: Snapshot & { base: LogBase }, writes: Write[]): void {
-    const written = [this.#present, this.#ahead].find((parts) => parts?.index === index);
+    const ahead: Parts | undefined =
+      this.#ahead.data === data ? { index, parts: this.#ahead.keys.length, isAhead: true } : undefined;
+    const written = this.#present?.index === index ? this.#present : ahead;
     const present = written ?? { index, parts: Math.ceil(data.byteLength / partBytes) };
     const { parts, isAhead } = present;
     const record: SnapshotRecord = { index, term, configuration, base, parts, ...(isAhead && { isAhead }) };
@@ -88,7 +100,7 @@ export class LogRecords {
     this.#partKeys = new Set(used);
     for (const key of before) if (!this.#partKeys.has(key)) writes.push({ key, value: undefined });
     this.#present = present;
-    this.#ahead = undefined;
+    this.#ahead = { keys: [] };
   }
 }
 

@@ -126,7 +126,7 @@ export interface Settings {
   auditEntriesMax: number;
   /** Number of entries that the snapshot covers and that are kept for followers that lag a little. */
   keptEntries: number;
-  /** A state with more agents is encoded in steps of this many, and written in parts of `snapshotPartBytes`. */
+  /** A state with more agents is encoded and decoded in steps of this many, and written in parts of this size. */
   snapshotStepAgents: number;
   snapshotPartBytes: number;
   /**

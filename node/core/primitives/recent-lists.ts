@@ -54,6 +54,11 @@ export class RecentLists<T> {
     return this.#lists.get(key)?.items ?? [];
   }
 
+  /** The keys that have items, or have lost some. */
+  keys(): string[] {
+    return [...new Set([...this.#lists.keys(), ...this.#cut])];
+  }
+
   /** Whether a limit has dropped items of the key. */
   isCut(key: string): boolean {
     return this.#cut.has(key);

@@ -1,5 +1,6 @@
 import { needsEngine } from '../../../strategies/capability.ts';
 import type { AgentView } from '../interface/operation.ts';
+import type { Derived } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 
 type Status = AgentView['status'];
@@ -27,18 +28,8 @@ function cohortOf(agent: AgentRecord): string {
   return `${placement?.host} ${placement?.boot} ${flags.map(Number).join('')} ${unplacedReplicas(agent)}`;
 }
 
-/**
- * Counts agents by status, and their missing replicas, in a time that grows with the nodes and not with the agents. The
- * first count goes through all agents once; the census then follows their changes.
- */
-export class AgentCensus {
-  readonly #state: ClusterState;
-  readonly #cohorts = new Map<string, Cohort>();
-
-  constructor(state: ClusterState) {
-    this.#state = state;
-    state.agents.follow(this);
-  }
+class Cohorts implements Derived {
+  readonly byKey = new Map<string, Cohort>();
 
   update(_id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
     if (before !== undefined) this.#add(before, -1);
@@ -47,10 +38,26 @@ export class AgentCensus {
 
   #add(agent: AgentRecord, change: 1 | -1): void {
     const key = cohortOf(agent);
-    const cohort = this.#cohorts.get(key) ?? { sample: agent, count: 0 };
+    const cohort = this.byKey.get(key) ?? { sample: agent, count: 0 };
     cohort.count += change;
-    if (cohort.count === 0) this.#cohorts.delete(key);
-    else this.#cohorts.set(key, cohort);
+    if (cohort.count === 0) this.byKey.delete(key);
+    else this.byKey.set(key, cohort);
+  }
+}
+
+/**
+ * Counts agents by status, and their missing replicas, in a time that grows with the nodes and not with the agents. The
+ * first count goes through all agents once; the census then follows their changes.
+ */
+export class AgentCensus {
+  readonly #state: ClusterState;
+
+  constructor(state: ClusterState) {
+    this.#state = state;
+  }
+
+  get #cohorts(): ReadonlyMap<string, Cohort> {
+    return this.#state.agents.view(Cohorts).byKey;
   }
 
   /** Every status has a count, also 0: an alert cannot compare a value that is absent. */

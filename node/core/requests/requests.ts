@@ -647,18 +647,26 @@ export class Requests {
 
   /** Called when an agent was placed, became active, or was deleted. */
   onDecided(agent: string): void {
-    const isDeleted = !isKnown(agent, this.#parts);
-    for (const pending of this.#tasks.values()) {
-      const operation = pending.operation as TaskOperation;
-      if (operation.agent !== agent) continue;
-      if (this.#isRerouted(pending)) this.#dispatch(pending);
-      if (!pending.isToHost || this.#pendingOperations.get(pending.id) !== pending) continue;
-      // Once the task was sent, it may have been done before.
-      if (isDeleted) {
-        const wasSent = pending.firstSentMs !== undefined;
-        this.#end(pending, refusal(wasSent ? unknownTask(operation) : errors.agentUnknown({ agent })));
-      } else if (pending.sentTo !== taskHostOf(operation, this.#parts)) this.#dispatch(pending);
-    }
+    for (const pending of this.#tasks.values())
+      if ((pending.operation as TaskOperation).agent === agent) this.#followAgent(pending);
+  }
+
+  /** Does the same for all agents. The task of an agent that the snapshot lacks is left to its next retry. */
+  onSnapshotInstalled(): void {
+    for (const pending of this.#tasks.values())
+      if (isKnown((pending.operation as TaskOperation).agent, this.#parts)) this.#followAgent(pending);
+  }
+
+  #followAgent(pending: PendingOperation): void {
+    const operation = pending.operation as TaskOperation;
+    const { agent } = operation;
+    if (this.#isRerouted(pending)) this.#dispatch(pending);
+    if (!pending.isToHost || this.#pendingOperations.get(pending.id) !== pending) return;
+    // Once the task was sent, it may have been done before.
+    if (!isKnown(agent, this.#parts)) {
+      const wasSent = pending.firstSentMs !== undefined;
+      this.#end(pending, refusal(wasSent ? unknownTask(operation) : errors.agentUnknown({ agent })));
+    } else if (pending.sentTo !== taskHostOf(operation, this.#parts)) this.#dispatch(pending);
   }
 
   // ---- time ----

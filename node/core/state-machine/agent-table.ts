@@ -21,7 +21,8 @@ const optional = <K>(key: K | undefined): readonly K[] => (key === undefined ? n
 const nodesOf = (placement: Placement | undefined): readonly NodeId[] =>
   placement === undefined ? none : [placement.host, ...placement.holders];
 
-interface Derived {
+/** Data that follows the records of agents. */
+export interface Derived {
   update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void;
 }
 
@@ -80,7 +81,7 @@ const changesSpare = 1_024;
 
 /** The agents that were created, changed or deleted since one reader last asked. */
 export class AgentChanges implements Derived {
-  readonly #agents: ReadonlyMap<string, AgentRecord>;
+  #agents: ReadonlyMap<string, AgentRecord>;
   #ids: Set<string> | undefined;
 
   constructor(agents: ReadonlyMap<string, AgentRecord>) {
@@ -98,6 +99,12 @@ export class AgentChanges implements Derived {
   /** Records nothing until the next `take`, so a reader that is not in use costs nothing. */
   forget(): void {
     this.#ids = undefined;
+  }
+
+  /** Goes on with another table, in which any agent may differ. */
+  moveTo(agents: ReadonlyMap<string, AgentRecord>): void {
+    this.#agents = agents;
+    this.forget();
   }
 
   update(id: string): void {
@@ -132,6 +139,7 @@ export class AgentTable extends Map<string, AgentRecord> {
     this.#held,
     this.#declared,
   ];
+  readonly #views = new Map<new () => Derived, Derived>();
   /** The result of `unsettled`, which several loops of a pass ask for; undefined after a change. */
   #unsettledInOrder: readonly AgentRecord[] | undefined;
 
@@ -163,17 +171,38 @@ export class AgentTable extends Map<string, AgentRecord> {
     for (const derived of this.#derived) derived.update(id, before, after);
   }
 
-  /** Begins to record changes for a reader that lives as long as this table. */
+  /** Begins to record changes for a reader that lives as long as the cluster state. */
   watch(): AgentChanges {
     const changes = new AgentChanges(this);
     this.#derived.push(changes);
     return changes;
   }
 
-  /** Tells a reader that lives as long as this table of all present agents, and then of every change. */
-  follow(reader: Derived): void {
-    for (const [id, agent] of this) reader.update(id, undefined, agent);
-    this.#derived.push(reader);
+  /** The table's instance of a class. The first call tells it of all present agents; then it follows every change. */
+  view<View extends Derived>(kind: new () => View): View {
+    const known = this.#views.get(kind);
+    if (known !== undefined) return known as View;
+    const view = new kind();
+    for (const [id, agent] of this) view.update(id, undefined, agent);
+    this.#views.set(kind, view);
+    this.#derived.push(view);
+    return view;
+  }
+
+  /** An empty table with the same kinds of views, which so are built while it is filled. */
+  emptyCopy(): AgentTable {
+    const table = new AgentTable();
+    for (const kind of this.#views.keys()) table.view(kind);
+    return table;
+  }
+
+  /** Passes the readers of `watch` on to the table that replaces this one. */
+  handOver(next: AgentTable): void {
+    for (const derived of this.#derived) {
+      if (!(derived instanceof AgentChanges)) continue;
+      derived.moveTo(next);
+      next.#derived.push(derived);
+    }
   }
 
   /** The existing agents among these ids, each once, oldest first. */

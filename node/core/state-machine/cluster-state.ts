@@ -109,9 +109,10 @@ export class ClusterState {
   readonly plannedMoves = new Map<string, PlannedMove>();
   readonly members = new Map<NodeId, Member>();
   readonly admissions = new Admissions();
-  readonly agents = new AgentTable();
+  /** A snapshot replaces this table and `reservations`, so no other object may keep them beyond one event. */
+  agents = new AgentTable();
   /** The resources of each node that are taken by agents; derived from the agents' records. */
-  readonly reservations = new Reservations();
+  reservations = new Reservations();
   /** Deleted agents that are not gone yet, by name: their names are still taken. */
   readonly deletedAgents = new Map<string, DeletedAgent>();
   readonly names = new NumberedNames((name) => this.isNameTaken(name));

@@ -127,12 +127,6 @@ export class Reservations {
     if (after !== undefined) for (const node of placesOf(after)) this.on(node).add(after.id, needAt(after, node));
   }
 
-  load(agents: Iterable<Placed>): void {
-    this.#nodes.clear();
-    this.#registrants.clear();
-    for (const agent of agents) this.change(undefined, agent);
-  }
-
   /** Runs a function that sees the nodes without the agent's reservations. */
   without<T>(agent: Placed, run: () => T): T {
     const there = placesOf(agent)

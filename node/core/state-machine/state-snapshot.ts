@@ -2,19 +2,23 @@ import type { Report } from '../interface/effect.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
+import type { RememberedRequest } from '../model/asked-before.ts';
 import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import type { SiteMove } from '../model/sites/move.ts';
 import { joined } from '../primitives/bytes.ts';
-import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
+import { parseInSteps } from '../primitives/json-steps.ts';
+import { fromBytes, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './access/admissions.ts';
 import type { StoredTrail } from './access/audit-trail.ts';
+import { AgentTable } from './agent-table.ts';
 import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
 import type { StoredGateway } from './gateway-table.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
+import { Reservations } from './reservations.ts';
 import type { StoredHome } from './sites/home-state.ts';
 import type { StoredSites } from './sites/site-table.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
@@ -132,8 +136,13 @@ const drainInOrder = ({ since, deadlineMs, asked, stopping, overdue, done }: Dra
   done,
 });
 
-function headOf(state: ClusterState): Head {
-  const { index, members, deletedAgents, types, requests, sessions, voters, voterNote, rebalance, audit } = state;
+type BeforeRequests = Pick<
+  Head,
+  'index' | 'turn' | 'placedIndex' | 'planned' | 'sessions' | 'members' | 'ending' | 'types' | 'groups'
+>;
+
+function headBeforeRequests(state: ClusterState): BeforeRequests {
+  const { index, members, deletedAgents, types, sessions } = state;
   return {
     index,
     turn: state.placementCount,
@@ -144,9 +153,12 @@ function headOf(state: ClusterState): Head {
     ending: [...deletedAgents],
     types: [...types],
     groups: state.groups.size > 0 ? [...state.groups] : undefined,
-    requests: [...requests].map(([request, { agents: made, contentHash }]) =>
-      contentHash === undefined ? [request, made] : [request, made, contentHash],
-    ),
+  };
+}
+
+function headAfterRequests(state: ClusterState): Omit<Head, keyof BeforeRequests | 'requests'> {
+  const { voters, voterNote, rebalance, audit } = state;
+  return {
     admissions: state.admissions.encode(),
     voters: [...voters],
     voterNote,
@@ -170,57 +182,144 @@ function headOf(state: ClusterState): Head {
   };
 }
 
+/** The text of a long JSON list without its brackets, in pieces. */
+class ListText {
+  readonly pieces: Uint8Array[] = [];
+  length = 0;
+
+  add(items: readonly unknown[]): void {
+    if (items.length === 0) return;
+    this.pieces.push(toBytes(`${this.length === 0 ? '' : ','}${JSON.stringify(items).slice(1, -1)}`));
+    this.length += items.length;
+  }
+}
+
 /**
  * Encodes a state for a snapshot, in steps: length of the head, head as JSON, agents, values of the keys. The result is
- * the state as it was when the encoder was made, since records of agents and keys are replaced and never changed.
+ * the state as it was when the encoder was made, since records of agents, requests and keys are replaced and never
+ * changed.
  */
 export class StateEncoder {
-  readonly #head: string;
+  readonly #beforeRequests: string;
+  readonly #afterRequests: string;
+  readonly #requests: readonly [string, RememberedRequest][];
   readonly #agents: readonly AgentRecord[];
   readonly #kv: readonly [string, KvRecord][];
-  readonly #agentLengths: number[] = [];
+  /** The two lists of the head that have an item for each agent. */
+  readonly #requestsText = new ListText();
+  readonly #lengthsText = new ListText();
   readonly #blocks: Uint8Array[] = [];
 
   constructor(state: ClusterState) {
-    this.#head = toJson(headOf(state));
-    this.#agents = [...state.agents.values()];
+    this.#beforeRequests = toJson(headBeforeRequests(state));
+    this.#afterRequests = toJson(headAfterRequests(state));
+    this.#requests = [...state.requests];
+    this.#agents = Array.from(state.agents.values());
     this.#kv = [...state.kv];
   }
 
-  /** Encodes the next agents. Returns whether more are left. */
+  /** Encodes the next agents, and requests that name about as many. Returns whether more are left. */
   encodeAgents(count: number): boolean {
-    const done = this.#agentLengths.length;
+    const done = this.#lengthsText.length;
     const texts = this.#agents.slice(done, done + count).map(jsonOf);
     // A buffer for each agent would keep the garbage collector busier than the encoding does.
     const text = texts.join('');
     const block = toBytes(text);
     const isAscii = block.byteLength === text.length;
-    for (const one of texts) this.#agentLengths.push(isAscii ? one.length : toBytes(one).byteLength);
-    this.#blocks.push(block);
-    return this.#agentLengths.length < this.#agents.length;
+    this.#lengthsText.add(texts.map((one) => (isAscii ? one.length : toBytes(one).byteLength)));
+    if (texts.length > 0) this.#blocks.push(block);
+    this.#encodeRequests(count);
+    return this.#lengthsText.length < this.#agents.length || this.#requestsText.length < this.#requests.length;
+  }
+
+  #encodeRequests(agentsMin: number): void {
+    const some: Head['requests'] = [];
+    let named = 0;
+    for (const [request, { agents, contentHash }] of this.#requests.slice(this.#requestsText.length)) {
+      some.push(contentHash === undefined ? [request, agents] : [request, agents, contentHash]);
+      named += agents.length;
+      if (named >= agentsMin) break;
+    }
+    this.#requestsText.add(some);
   }
 
   /** Encodes the rest, and returns the snapshot's data in pieces. Works once, because the encoder keeps no copy. */
   takePieces(): Uint8Array[] {
-    this.encodeAgents(this.#agents.length);
-    const lengths: Lengths = {
-      agents: this.#agentLengths,
-      kv: this.#kv.map(([key, { index, value }]) => [key, index, value.byteLength]),
-    };
-    const head = toBytes(`${this.#head.slice(0, -1)},${JSON.stringify(lengths).slice(1)}`);
+    this.encodeAgents(Number.POSITIVE_INFINITY);
+    const kv: Lengths['kv'] = this.#kv.map(([key, { index, value }]) => [key, index, value.byteLength]);
+    const head = [
+      toBytes(`${this.#beforeRequests.slice(0, -1)},"requests":[`),
+      ...this.#requestsText.pieces.splice(0),
+      toBytes(`],${this.#afterRequests.slice(1, -1)},"agents":[`),
+      ...this.#lengthsText.pieces.splice(0),
+      toBytes(`],"kv":${JSON.stringify(kv)}}`),
+    ];
+    const headBytes = head.reduce((sum, { byteLength }) => sum + byteLength, 0);
     const length = new Uint8Array(lengthBytes);
-    new DataView(length.buffer).setUint32(0, head.byteLength);
-    return [length, head, ...this.#blocks.splice(0), ...this.#kv.map(([, { value }]) => value)];
+    new DataView(length.buffer).setUint32(0, headBytes);
+    return [length, ...head, ...this.#blocks.splice(0), ...this.#kv.map(([, { value }]) => value)];
   }
 }
 
 /** Encodes the whole state at once. */
 export const encodeState = (state: ClusterState): Uint8Array => joined(new StateEncoder(state).takePieces());
 
-/** Replaces the content of a state by what `encodeState` encoded. Throws on other bytes. */
-export function loadState(state: ClusterState, bytes: Uint8Array): void {
+/** The content of a snapshot, with its indexes, which no cluster state has adopted yet. */
+export interface DecodedState {
+  readonly logVersion: number;
+  readonly head: Head;
+  readonly agents: AgentTable;
+  readonly reservations: Reservations;
+  readonly kv: readonly [string, KvRecord][];
+}
+
+/**
+ * Decodes what `encodeState` encoded, and yields after each step of so many agents, or bytes of the head. Throws on other
+ * bytes. `previous`: the table that is to be replaced, which is only read.
+ */
+export function* decodeState(
+  bytes: Uint8Array,
+  previous: AgentTable,
+  step: { agents: number; bytes: number },
+): Generator<void, DecodedState> {
+  let at = lengthBytes;
+  const next = (length: number): Uint8Array => {
+    at += length;
+    return bytes.subarray(at - length, at);
+  };
   const headBytes = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(0);
-  const head = fromJson(fromBytes(bytes.subarray(lengthBytes, lengthBytes + headBytes))) as Head & Lengths;
+  const head = (yield* parseInSteps(next(headBytes), step.bytes)) as Head & Lengths;
+  const agents = previous.emptyCopy();
+  const reservations = new Reservations();
+  for (const length of head.agents) {
+    if (agents.size > 0 && agents.size % step.agents === 0) yield;
+    const agent = recordIn(fromBytes(next(length)), previous);
+    agents.set(agent.id, agent);
+    reservations.change(undefined, agent);
+  }
+  const kv = head.kv.map(([key, index, length]): [string, KvRecord] => [key, { value: next(length).slice(), index }]);
+  return { logVersion: head.logVersion ?? 1, head, agents, reservations, kv };
+}
+
+/** Both tables share a record that has not changed: two whole states of the largest size do not fit into the heap. */
+function recordIn(json: string, previous: AgentTable): AgentRecord {
+  const agent = JSON.parse(json) as AgentRecord;
+  const known = previous.get(agent.id);
+  return known !== undefined && jsonOf(known) === json ? known : agent;
+}
+
+/** Replaces the content of a state by what `encodeState` encoded, at once. Throws on other bytes. */
+export function loadState(state: ClusterState, bytes: Uint8Array): void {
+  const whole = Number.POSITIVE_INFINITY;
+  const steps = decodeState(bytes, new AgentTable(), { agents: whole, bytes: whole });
+  let step = steps.next();
+  while (!step.done) step = steps.next();
+  adoptState(state, step.value);
+}
+
+/** Replaces the content of a state, in a time that does not grow with its agents. `decoded` is used up. */
+export function adoptState(state: ClusterState, decoded: DecodedState): void {
+  const { head, agents, kv } = decoded;
   state.index = head.index;
   state.skipped = head.skipped ?? 0;
   state.restore = head.restore;
@@ -244,7 +343,7 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.timeouts = head.timeouts;
   state.audit.load(head.audit);
   state.trail.load(head.trail, head.index);
-  state.logVersion = head.logVersion ?? 1;
+  state.logVersion = decoded.logVersion;
   state.webhook.load(head.webhook);
   state.registrants.load(head.registrants);
   state.sites.load(head.sites);
@@ -255,23 +354,11 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);
   fill(state.tokens, head.tokens ?? []);
-  let at = lengthBytes + headBytes;
-  const next = (length: number): Uint8Array => {
-    at += length;
-    return bytes.subarray(at - length, at);
-  };
-  const agents = head.agents.map((length) => JSON.parse(fromBytes(next(length))) as AgentRecord);
-  fill(
-    state.agents,
-    agents.map((agent) => [agent.id, agent]),
-  );
-  state.reservations.load(agents);
-  const records = head.kv.map(([key, index, length]): [string, KvRecord] => [
-    key,
-    { value: next(length).slice(), index },
-  ]);
-  fill(state.kv, records);
-  state.kvBytes = records.reduce((sum, [key, { value }]) => sum + key.length + value.byteLength, 0);
+  state.agents.handOver(agents);
+  state.agents = agents;
+  state.reservations = decoded.reservations;
+  fill(state.kv, kv);
+  state.kvBytes = kv.reduce((sum, [key, { value }]) => sum + key.length + value.byteLength, 0);
 }
 
 function fill<V>(map: Map<string, V>, entries: readonly [string, V][]): void {
