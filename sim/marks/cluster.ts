@@ -1,4 +1,5 @@
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
+import { keys } from '../../node/core/log/records.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { described } from './observations.ts';
 import { MarkTable } from './table.ts';
@@ -47,6 +48,21 @@ export const clusterMarks = new MarkTable()
   .on('leader struck', described(/its disk is lost for good/))
   .mark('older-disk-refused', 'A node ended because its disk had been replaced by an older copy.')
   .on('acted', described(/^ended with code 65: .*older copy/))
+
+  .mark('snapshot-installed-in-steps', 'A node installed a snapshot from its leader that it had written part by part.')
+  .remember('received snapshotChunk', (_, { node }) => node)
+  .remember('durable', (writes, { node, last }) => {
+    const chunk = last('received snapshotChunk', node, 'logPassedOver')?.it;
+    return chunk && writes.some(({ key }) => key === keys.snapshotPartAhead(chunk.index, 0)) && node;
+  })
+  .on('logPassedOver', (_, { node, last }) => last('durable', node, 'logPassedOver'))
+  .mark('node-died-while-it-installed-a-snapshot', 'A node died between the last chunk of a snapshot and its switch.')
+  .remember('sent snapshotReply', (_, { node }) => node)
+  .remember('ended', (node) => node)
+  .on('ended', (node, { last }) => {
+    const chunk = last('received snapshotChunk', node, 'sent snapshotReply', 'ended')?.it;
+    return chunk && chunk.offset + chunk.data.byteLength === chunk.length;
+  })
 
   .mark('drain-undone-on-the-way', 'An operator undid a drain that was not done.')
   .on('drainUndone', ({ node }, { last }) => last('drainBegun', node, 'drainDone'))
