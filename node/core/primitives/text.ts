@@ -50,7 +50,8 @@ export function toJson(value: unknown): string {
 function holdsBytes(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return true;
-  for (const key in value) if (holdsBytes((value as Record<string, unknown>)[key])) return true;
+  // With `for … in`, V8 discards the compiled code of this function and of its callers again and again.
+  for (const part of Array.isArray(value) ? value : Object.values(value)) if (holdsBytes(part)) return true;
   return false;
 }
 

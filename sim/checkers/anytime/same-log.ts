@@ -1,7 +1,6 @@
 import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
 import { snapshotIndexIn } from '../../../node/core/log/log-records.ts';
 import { keys } from '../../../node/core/log/records.ts';
-import { toJson } from '../../../node/core/primitives/text.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { hashBytes } from '../../engine/trace.ts';
@@ -111,7 +110,7 @@ export class SameLog implements Checker {
     this.#lastReports.set(node, { index, count: count + 1 });
     // `isHistory` depends on when the node started, and `replaces` on what it reported itself before.
     const { isHistory: _, replaces: _own, ...same } = report;
-    const text = toJson(same);
+    const text = JSON.stringify(same);
     let known = this.#reports.get(index);
     if (known === undefined) this.#reports.set(index, (known = []));
     const expected = known[count];
