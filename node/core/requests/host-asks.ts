@@ -49,9 +49,9 @@ export class HostAsks {
     const instance = this.#instance(agent);
     const { id = '', base } = instance?.assignment.branch ?? {};
     const provisional = base && { epoch: base.epoch, provisional: true as const, branch: id };
-    const notReady = refusal(errors.agentNotReady({ agent }));
-    const began = unsealed(instance)?.read((read) => done(read ? stateOutcome(agent, read, provisional) : notReady));
-    if (began !== true) done(notReady);
+    const notReady = () => refusal(errors.agentNotReady({ agent }));
+    const began = unsealed(instance)?.read((read) => done(read ? stateOutcome(agent, read, provisional) : notReady()));
+    if (began !== true) done(notReady());
   }
 
   readHistory(agent: string, done: Done<'history'>): void {
