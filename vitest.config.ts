@@ -18,6 +18,8 @@ const longest =
   /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients|quickest|two-sites)\.test\.ts$/;
 /** So are these, but they take half the time in a worker that has already simulated a while and compiled that code. */
 const simulated = /\/sim\/(regressions|fresh-seeds)\.test\.ts$/;
+/** The heap of the simulator's own threads (sim/run/pool.ts): most of the time of the pure tests is simulation. */
+const simulatorHeap = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--no-parallel-scavenge'];
 const minuteMs = 60_000;
 /** Some take a CI for a terminal with colours; the tests read plain text. */
 const env = { NO_COLOR: '1' };
@@ -91,6 +93,7 @@ export default defineConfig({
           name: 'pure',
           include: pure,
           exclude: [...exclude, ...simulator, ...browser, ...timed],
+          execArgv: simulatorHeap,
           isolate: false,
         },
       },
