@@ -284,6 +284,7 @@ export class Simulation {
     this.director.end();
     this.#isMended = true;
     for (const each of [workload, ...this.#invited]) each.thinkFactor = thinkFactorAfterFaults;
+    this.admissions?.spareNeededVoters();
     const majority = chooseMajority(this);
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);

@@ -77,6 +77,18 @@ export class Admissions implements Observer {
   /** Everything heals: a node whose removal never reached the log stays. One that is removed even now is replaced. */
   heal(): void {
     this.#isHealed = true;
+    this.#spare();
+  }
+
+  /**
+   * Call this before a majority is chosen. A node whose removal never reached the log may have become a voter since the
+   * request, and the other voters may be no majority without it.
+   */
+  spareNeededVoters(): void {
+    if (!this.#losses.isQuorum(new Set(this.#world.nodes))) this.#spare();
+  }
+
+  #spare(): void {
     for (const node of this.#doomed) if (!this.removed.has(node)) this.#losses.restore(node);
   }
 
@@ -84,8 +96,8 @@ export class Admissions implements Observer {
     const node = String(details.node);
     if (kind !== 'memberRemoved' || this.removed.has(node)) return;
     this.removed.add(node);
+    if (this.#isHealed || this.#doomed.has(node)) this.#losses.damage(node);
     if (!this.#isHealed) return;
-    this.#losses.damage(node);
     this.#world.timeline.after(0, () => this.#world.gone.has(node) || this.#world.replace(node));
   }
 
