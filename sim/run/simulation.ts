@@ -284,7 +284,6 @@ export class Simulation {
     this.director.end();
     this.#isMended = true;
     for (const each of [workload, ...this.#invited]) each.thinkFactor = thinkFactorAfterFaults;
-    this.admissions?.spareNeededVoters();
     const majority = chooseMajority(this);
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
@@ -365,6 +364,7 @@ export class Simulation {
    */
   #healUntilMajority(majority: NodeId[], healed: Set<NodeId>): void {
     const { world, losses } = this;
+    this.admissions?.spareNeededVoters();
     for (const node of world.nodes) {
       if (losses.isQuorum(healed)) return;
       if (healed.has(node) || losses.isLost(node)) continue;

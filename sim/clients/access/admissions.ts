@@ -81,8 +81,8 @@ export class Admissions implements Observer {
   }
 
   /**
-   * Call this before a majority is chosen. A node whose removal never reached the log may have become a voter since the
-   * request, and the other voters may be no majority without it.
+   * Call this while a majority is healed. A node whose removal never reached the log can become a voter at any time, and
+   * the other voters may be no majority without it.
    */
   spareNeededVoters(): void {
     if (!this.#losses.isQuorum(new Set(this.#world.nodes))) this.#spare();
