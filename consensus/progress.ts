@@ -75,6 +75,10 @@ export class Progress implements ProgressView {
     return messages < this.#limits.messagesInFlightMax && bytes < this.#limits.bytesInFlightMax;
   }
 
+  get hasAnsweredAll(): boolean {
+    return this.state === 'replicate' && this.#flights.length === 0;
+  }
+
   /** Whether a request with entries that was sent after this time is not answered yet. */
   awaitsAnswerSince(sinceMs: number): boolean {
     return this.#flights.some((flight) => carries(flight) && flight.sentMs > sinceMs);

@@ -430,6 +430,11 @@ export class Raft {
     return this.#state.sharedPatience;
   }
 
+  /** The time by which the last reply of a healthy learner may be older than usual, because timeouts are longer. */
+  get learnerReplyDelayMs(): number {
+    return this.#state.learnerReplyDelayMs;
+  }
+
   /** The factor by which this node lengthens its election timeouts at present, because it or its leader runs late. */
   get patience(): number {
     return this.#state.patience.at(this.#state.nowMs);

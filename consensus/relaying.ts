@@ -16,6 +16,8 @@ export class Relaying {
   readonly #leader: string;
   #namedMs: number;
   #passedOnMs = Number.NEGATIVE_INFINITY;
+  /** `Replication.acks` at the last report. */
+  #reportedAcks = 0;
 
   constructor(state: State) {
     this.#state = state;
@@ -38,13 +40,16 @@ export class Relaying {
     this.#replication.match(new Set(children), () => Number.NEGATIVE_INFINITY);
   }
 
-  /** Relays a heartbeat of the leader and reports to it which learners answer. */
+  /** Relays a heartbeat of the leader and reports to it which learners have answered since. */
   heard(): void {
     const { term, nowMs, options } = this.#state;
     // A busy leader sends far more messages than the learners need as heartbeats.
     if (!this.stands || nowMs - this.#passedOnMs < options.heartbeatIntervalMs / 2) return;
     this.#passedOnMs = nowMs;
     this.#replication.heartbeat();
+    const { acks } = this.#replication;
+    if (acks === this.#reportedAcks) return;
+    this.#reportedAcks = acks;
     const children = [...this.#replication.progress]
       .filter(([, { lastAckMs }]) => Number.isFinite(lastAckMs))
       .map(([id, { matchIndex, lastAckMs }]) => ({ id, matchIndex, ageMs: Math.ceil(nowMs - lastAckMs) }));

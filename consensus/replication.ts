@@ -18,6 +18,8 @@ export class Replication {
   #commitDueMs = Number.POSITIVE_INFINITY;
   /** Up to this index, followers are sent the commit index without delay. */
   #awaitedIndex = 0;
+  /** Time of the last heartbeat that asked learners for a reply. */
+  #learnersAskedMs = Number.NEGATIVE_INFINITY;
 
   /**
    * `asOfMs`: a time up to which this node knows everything that was committed. `leader`: set on a relay, which sends
@@ -147,11 +149,14 @@ export class Replication {
    * entries.
    */
   heartbeat(): void {
-    const { nowMs, options } = this.#state;
+    const { nowMs, options, learnerReplyDelayMs: delayMs } = this.#state;
+    const asksAll = delayMs === 0 || nowMs - this.#learnersAskedMs >= delayMs + options.heartbeatIntervalMs / 2;
+    if (asksAll) this.#learnersAskedMs = nowMs;
     for (const [to, progress] of this.#progress) {
       if (progress.relay !== undefined) continue;
       this.#noticeLack(progress);
-      if (progress.state !== 'probe') this.#heartbeat(to, progress);
+      if (!asksAll && this.#isQuietLearner(to, progress)) this.#sendCommitIndex(to, progress);
+      else if (progress.state !== 'probe') this.#heartbeat(to, progress);
       else if (this.#lacks(progress)) this.#heartbeat(to, progress);
       else if (!progress.maySend) this.#send(to, progress, progress.nextIndex - 1, []);
       // Chunks are only repeated for a follower that answers meanwhile: others would not receive them either.
@@ -159,6 +164,11 @@ export class Replication {
       if (progress.transfer?.isStuckSince(stuckMs)) progress.transfer.rewind();
     }
     this.flush();
+  }
+
+  /** Whether a node has no vote, and has answered all requests. Only a reply would show that one of them was lost. */
+  #isQuietLearner(node: string, progress: Progress): boolean {
+    return progress.hasAnsweredAll && !this.#state.configuration.voters.includes(node);
   }
 
   /** Asks the other voters to confirm the leader, for a read. */

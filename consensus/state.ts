@@ -9,6 +9,9 @@ import type { HardState, Persist } from './persist.ts';
 import { checksumOf, type LogBase, noBase, type Snapshot } from './snapshot.ts';
 import { Writes } from './writes.ts';
 
+/** A learner knows from its own replies how recent its log is, and behind a relay their delays add up. */
+const unansweredHeartbeatsMax = 2;
+
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
 /** The stored state and settings from which a node starts. An invalid stored state makes the constructor throw. */
@@ -170,6 +173,15 @@ export class State {
   /** The patience that the members of a large cluster have with their leader; 1 in a small cluster. */
   get sharedPatience(): number {
     return this.isLarge ? this.patience.at(this.nowMs) : 1;
+  }
+
+  /**
+   * For this long after a heartbeat that learners replied to, the next ones ask for no reply, as far as longer timeouts
+   * allow that. These replies decide nothing, and are a large part of the work of a machine that is too busy.
+   */
+  get learnerReplyDelayMs(): number {
+    const slack = this.isLarge ? Math.floor(this.sharedPatience * this.timeoutScale) : 1;
+    return Math.min(unansweredHeartbeatsMax, slack - 1) * this.options.heartbeatIntervalMs;
   }
 
   get configuration(): Configuration {

@@ -52,6 +52,27 @@ describe('200 learners behind 5 voters', () => {
     expect(new Set(reports.map(({ from }) => from)).size).toBe(5);
   });
 
+  it('learners reply to every third heartbeat of a leader that is late, and keep their relays and their leader', () => {
+    const { cluster, learners, leader } = large(5, 35);
+    const countIn3s = () => {
+      cluster.run(3_000);
+      const sent = cluster.takeSent();
+      const count = (type: string, isWanted: (one: (typeof sent)[number]) => boolean): number =>
+        sent.filter((one) => one.message.type === type && isWanted(one)).length;
+      return {
+        heartbeats: count('appendRequest', ({ to }) => learners.includes(to)),
+        direct: count('appendRequest', ({ from }) => from === leader),
+        ofVoters: count('appendReply', ({ from }) => voters.includes(from)),
+        ofLearners: count('appendReply', ({ from }) => learners.includes(from)),
+      };
+    };
+    const usual = countIn3s();
+    cluster.node(leader).expectLoad(cluster.nowMs);
+    countIn3s();
+    expect(countIn3s()).toEqual({ ...usual, ofLearners: usual.ofLearners / 3 });
+    cluster.commit('an entry for all', leader, learners);
+  });
+
   it('learners are not all served by the leader when the first relays are down', () => {
     const { cluster, learners, leader } = large(3, 200);
     for (const id of learners.slice(0, 16)) cluster.crash(id);

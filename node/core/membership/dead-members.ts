@@ -73,7 +73,7 @@ export class DeadMembers {
    */
   #answersLeader(node: NodeId): boolean {
     if (this.#detector.watchersOf(node).length === 0 || this.#detector.hasClosed(node)) return false;
-    return this.silentForMs(node) < answeredWithinMs;
+    return this.silentForMs(node) < answeredWithinMs + 2 * this.#decisions.raft.learnerReplyDelayMs;
   }
 
   /**

@@ -22,6 +22,8 @@ const learnerAnsweringMs = 600;
  * members: where many nodes join together, one configuration admits several.
  */
 const pauseMsPerLearner = 2;
+/** So many new learners at once are a mass join. Their handshakes will keep a machine busy that they share. */
+const massJoinNodes = 4;
 
 /**
  * Keeps the Raft configuration up to date while this node leads. New members become learners, and as many of them as
@@ -109,6 +111,7 @@ export class VoterChanges {
     this.#learnersChangedMs = nowMs;
     const kept = learners.filter((node) => !gone.includes(node));
     this.#decisions.changeConfiguration({ voters, learners: [...kept, ...unknown.map(({ node }) => node)] });
+    if (unknown.length >= massJoinNodes) raft.expectLoad(nowMs);
     return true;
   }
 
@@ -170,7 +173,9 @@ export class VoterChanges {
     const progress = raft.progress().get(node);
     const stable = this.#stable.get(node);
     const matched = node === self ? raft.lastIndex : (progress?.matchIndex ?? 0);
-    const answersWithinMs = raft.configuration().voters.includes(node) ? answeringMs : learnerAnsweringMs;
+    const answersWithinMs = raft.configuration().voters.includes(node)
+      ? answeringMs
+      : learnerAnsweringMs + raft.learnerReplyDelayMs;
     return {
       node,
       name: profile.name,

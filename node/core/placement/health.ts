@@ -208,8 +208,11 @@ export class Health {
    */
   #answerMs(node: NodeId): number {
     const { self, nowMs } = this.#context;
-    const lastAckMs = this.#decisions.raft.progress().get(node)?.lastAckMs ?? nowMs;
-    return node === self || !Number.isFinite(lastAckMs) ? 0 : nowMs - lastAckMs;
+    const { raft } = this.#decisions;
+    const lastAckMs = raft.progress().get(node)?.lastAckMs ?? nowMs;
+    if (node === self || !Number.isFinite(lastAckMs)) return 0;
+    const unaskedMs = raft.configuration().voters.includes(node) ? 0 : raft.learnerReplyDelayMs;
+    return Math.max(0, nowMs - lastAckMs - unaskedMs);
   }
 
   /**

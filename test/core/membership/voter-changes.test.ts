@@ -40,6 +40,7 @@ class Cluster {
     });
     const raft = {
       configuration: () => this.#configuration,
+      learnerReplyDelayMs: 0,
       progress: () => new Map(['n2', 'n3', 'n4'].map((node) => [node, answering(node)])),
       lastIndex: 10,
     };
