@@ -52,6 +52,8 @@ export interface Environment extends AdminSettings {
   /** The DNS servers that resolve the names of nodes; empty: the system's resolver. */
   dnsServers: string[];
   expect: number;
+  /** Number of members that the cluster is about to have; 0 if unknown. */
+  growsTo: number;
   /** Number of voters that the cluster should have. */
   voters: number;
   /** Whether leaders answer reads under a lease, without asking a majority each time. Leases rely on clocks. */
@@ -288,6 +290,7 @@ export function readEnvironment(given: Variables): Environment {
     join: addresses('CONCLAVE_JOIN', '', joined),
     dnsServers: addresses('CONCLAVE_DNS_SERVERS', '', dnsServer),
     expect: readExpect(name, list('CONCLAVE_FOUNDERS'), whole('CONCLAVE_EXPECT', 0, 0, 1_000)),
+    growsTo: whole('CONCLAVE_GROWS_TO', 0, 0, 5_000),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
     leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
     timeoutProfile: oneOf('CONCLAVE_TIMEOUTS', timeoutProfileNames, 'lan'),

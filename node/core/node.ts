@@ -86,6 +86,8 @@ export interface NodeInit {
   join: string[];
   /** Number of founding members that a new cluster waits for; 0: only join an existing cluster. */
   expect: number;
+  /** Number of members that the cluster is about to have, if this node starts together with others. Only for its first start. */
+  growsTo?: number | undefined;
   /** Seeded generator, [0, 1). */
   random: () => number;
   /** Omitted for a node without keys. */
@@ -98,8 +100,11 @@ export interface NodeInit {
 }
 
 const settleRoundsMax = 100;
-/** Number of ticks between two timers while no request and no probe is pending. */
-const quietTicks = 2;
+/**
+ * Number of ticks between two timers while no request and no probe is pending: more than between two heartbeats, so that
+ * the timer of a follower seldom fires.
+ */
+const quietTicks = 2.5;
 
 /** A handler for each type of event. */
 type EventHandlers = { [K in EventType]: (event: EventOf<K>) => void };
@@ -203,7 +208,7 @@ export class Node {
     out.persist([writeJson(keys.boot, context.boot)]);
 
     // The other nodes, and the log that all of them share.
-    const peers = new Peers(context, init.join, this.#peerFacts, init.expect === 0);
+    const peers = new Peers(context, init.join, this.#peerFacts, init.expect === 0, init.growsTo);
     this.#peers = peers;
     this.#connections = new Connections(context, peers);
     this.#founding = new Founding(context, peers, init.expect, restored.pledge, this.#foundingEvents);
@@ -437,6 +442,8 @@ export class Node {
     this.#tickMs = this.#context.nowMs;
     this.#peers.overlay.voters = this.#decisions.raft.configuration().voters;
     this.#peers.overlay.isCutOff = this.#autonomy.isAutonomous;
+    this.#peers.patience = this.#decisions.raft.sharedPatience;
+    this.#loads.isThrifty = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
     this.#peers.tick();
     this.#connections.tick();
     this.#disks.tick();

@@ -82,6 +82,8 @@ export interface Plan {
   nodes: number;
   /** Number of nodes that found the cluster, more than half of them; all when omitted. The others join it. */
   expect?: number;
+  /** The size that the other nodes announce, which the cluster may never reach; only with `expect`. */
+  growsTo?: number;
   /** Time during which faults strike, ms. */
   faultsMs: number;
   /** Nodes start within this time of each other, ms. */
@@ -251,7 +253,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   return {
     seed,
     nodes,
-    ...(random.fork('expect').chance(0.3) && { expect: Math.floor(nodes / 2) + 1 }),
+    ...drawFounding(random.fork('expect'), nodes),
     faultsMs,
     startSpreadMs: random.fork('spread').pick([0, 300, 300, 5_000]),
     faultsFromStart,
@@ -348,6 +350,13 @@ function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> 
     ...drawOverlay(random.fork('overlay')),
     ...(random.fork('health').chance(0.5) && hasty),
   };
+}
+
+/** In some runs a part of the nodes founds the cluster. In half of these the others ask to be admitted together. */
+function drawFounding(random: Random, nodes: number): Pick<Plan, 'expect' | 'growsTo'> {
+  if (!random.chance(0.3)) return {};
+  const expect = Math.floor(nodes / 2) + 1;
+  return random.chance(0.5) ? { expect } : { expect, growsTo: nodes + random.pick([0, 0, 5]) };
 }
 
 /**
@@ -518,6 +527,7 @@ export function worldOf(plan: Plan) {
     ...(rejoins !== undefined && { rejoins }),
     ...(joins !== undefined && { joins }),
     ...(plan.expect !== undefined && { expect: plan.expect }),
+    ...(plan.growsTo !== undefined && { growsTo: plan.growsTo }),
     clocksAlwaysRun: settings?.leaseReads === true,
     runner: { ...(chunkBytes !== undefined && { chunkBytes }), ...(taskTimeoutMs !== undefined && { taskTimeoutMs }) },
     // Nodes stand on the same site in pairs.

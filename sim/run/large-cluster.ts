@@ -1,8 +1,11 @@
 import { type QuietCost, quietCost } from '../checkers/eventually-quiet.ts';
 import { World } from '../world/world.ts';
 
-/** Time in which the nodes of a large cluster close the connections that they needed only to join, ms. */
-const settleMs = 40_000;
+/**
+ * Time in which the nodes of a large cluster close the connections that they needed only to join, ms. The patience of the
+ * mass join has faded by then: it would make the nodes look cheaper than they are.
+ */
+const settleMs = 70_000;
 /** Nodes that join together miss some first load reports of the others. Digests repair that in this time for each, ms. */
 const repairMsPerNode = 180;
 /** In a cluster of 100, each node reports its load at this interval, ms. */
@@ -20,7 +23,7 @@ function joined(seed: string, nodes: number): World {
     120_000,
     'that every node knows all members',
   );
-  world.runFor(Math.max(settleMs, repairMsPerNode * nodes));
+  world.runFor(settleMs + Math.max(0, repairMsPerNode * nodes - settleMs / 2));
   return world;
 }
 

@@ -51,6 +51,7 @@ export interface HostParts {
   profile: Profile;
   join: string[];
   expect: number;
+  growsTo?: number | undefined;
   timeline: Timeline;
   network: Network;
   trace: Trace;
@@ -194,7 +195,7 @@ export class Host {
   }
 
   #boot(lifeRandom: Random, keys: KeysInit): void {
-    const { id, profile, join, expect, disk, createNode } = this.#parts;
+    const { id, profile, join, expect, growsTo, disk, createNode } = this.#parts;
     const drawn = lifeRandom.fork('node');
     const start = `${id}/${this.#life}`;
     let records: Map<string, Uint8Array>;
@@ -208,7 +209,7 @@ export class Host {
     const { batch } = disk;
     this.#foundBatch = batch;
     const random = (): number => drawn.next();
-    this.#node = createNode({ id, start, profile, records, batch, join, expect, random, keys, at });
+    this.#node = createNode({ id, start, profile, records, batch, join, expect, growsTo, random, keys, at });
     this.feed({ type: 'wake' });
     if (this.#registrantAccess !== undefined) this.allowRegistrants(this.#registrantAccess);
     this.#sampleLoad(lifeRandom.fork('load'));

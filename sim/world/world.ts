@@ -38,6 +38,8 @@ export interface WorldOptions {
   nodes: number;
   /** Number of founding members that each node waits for; `nodes` when omitted. */
   expect?: number;
+  /** The first `expect` nodes alone found the cluster, as under `conclave up`, and the others announce this size. */
+  growsTo?: number;
   /** Nodes start within this time of each other, ms. */
   startSpreadMs?: number;
   /** Maximum offset of the wall clocks, ms. */
@@ -254,8 +256,9 @@ export class World {
    * later only join it: a few of them alone could found another one.
    */
   get #founders(): number {
-    const { expect, nodes } = this.#options;
+    const { expect, nodes, growsTo } = this.#options;
     if (expect === undefined) return nodes;
+    if (growsTo !== undefined && this.#hosts.size >= expect && this.#hosts.size < nodes) return 0;
     return this.#isFounded ? 0 : expect;
   }
 
@@ -273,6 +276,7 @@ export class World {
       profile: { ...profileOf(id, address), ...profile?.(address) },
       join: Array.from({ length: Math.min(joins, nodes) }, (_, i) => addressOf(i)),
       expect: founders,
+      growsTo: this.#options.growsTo,
       timeline: this.timeline,
       network: this.network,
       trace: this.trace,

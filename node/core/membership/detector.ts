@@ -13,6 +13,9 @@ const eagerWatchersMax = 4;
 const followerPatience = { small: 5, large: 4 };
 /** A node that is watched from now on and is not connected yet is first probed after this time, ms. */
 const connectingMs = 1_000;
+/** Time between the first probes of two such nodes for each step of patience: ms per member, and its limit. */
+const turnMsPerMember = 40;
+const turnMsMax = 4_000;
 
 /** A member that this node watches, and what it knows of that member. */
 interface Watched {
@@ -63,7 +66,7 @@ export interface DetectorEvents {
   voters(): readonly NodeId[];
   /** The leader, as far as it is known; empty when there is none. */
   leader(): NodeId;
-  /** Factor for the timeouts of probes: above 1 while a large cluster's leader, or this node, is late. */
+  /** Factor for the intervals and timeouts of probes: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }
 
@@ -146,6 +149,7 @@ export class Detector {
       : new Set(this.#members.filter((node) => node !== self));
     for (const node of this.#standsInFor) if (this.#boots.has(node)) targets.add(node);
     for (const node of this.#watchedNodes.keys()) if (!targets.has(node)) this.#forget(node);
+    let unconnected = 0;
     for (const node of targets) {
       const boot = this.#boots.get(node) ?? 0;
       const known = this.#watchedNodes.get(node);
@@ -155,8 +159,7 @@ export class Detector {
       this.#watchedNodes.set(node, {
         node,
         boot,
-        // A connection to the node may have to be opened first.
-        heardMs: this.#isLarge && !this.#peers.isConnected(node) ? nowMs + connectingMs : nowMs,
+        heardMs: this.#isLarge && !this.#peers.isConnected(node) ? nowMs + this.#connectingMs(unconnected++) : nowMs,
         vouchedMs: Number.NEGATIVE_INFINITY,
         probe: undefined,
         indirectDeadlineMs: undefined,
@@ -171,6 +174,16 @@ export class Detector {
     for (const [node, closedMs] of this.#closedConnections)
       if (nowMs - closedMs >= settings.rumorTtlMs || !this.#boots.has(node)) this.#closedConnections.delete(node);
     for (const node of targets) if (this.#closedConnections.delete(node)) this.onDisconnected(node);
+  }
+
+  /**
+   * Time for a connection to a node that is watched from now on, ms. After a mass join all neighbours are new, and each
+   * probe would begin a handshake. So while the leader is late, they wait in turn. `place`: from 0 on.
+   */
+  #connectingMs(place: number): number {
+    const patience = this.#events.patience();
+    const turnMs = Math.min(turnMsMax, this.#members.length * turnMsPerMember) * (patience - 1);
+    return connectingMs * patience + place * turnMs;
   }
 
   get #isLarge(): boolean {
@@ -354,7 +367,7 @@ export class Detector {
     const { settings, self } = this.#context;
     const leader = this.#events.leader();
     const watchers = Math.max(1, this.#watchedNodes.size / eagerWatchersMax);
-    if (this.#isLarge) return settings.probeIntervalMs * watchers * followerPatience.large;
+    if (this.#isLarge) return settings.probeIntervalMs * watchers * followerPatience.large * this.#events.patience();
     const isLeaderFirst = leader !== '' && leader !== self && !this.isSuspect(leader);
     return settings.probeIntervalMs * watchers * (isLeaderFirst ? followerPatience.small : 1);
   }
@@ -446,7 +459,8 @@ export class Detector {
    */
   #hangUpIfStale(watched: Watched): void {
     const { nowMs, settings, out } = this.#context;
-    if (nowMs - watched.heardMs < settings.hangUpAfterMs || !this.#peers.isConnected(watched.node)) return;
+    const staleMs = settings.hangUpAfterMs * this.#events.patience();
+    if (nowMs - watched.heardMs < staleMs || !this.#peers.isConnected(watched.node)) return;
     watched.heardMs = nowMs;
     out.push({ type: 'hangUp', node: watched.node });
   }

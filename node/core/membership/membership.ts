@@ -9,6 +9,7 @@ import type { Member } from '../state-machine/cluster-state.ts';
 import { joinsIn } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
+import { AdmissionBatches } from './admission-batches.ts';
 import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin } from './known-disks.ts';
@@ -21,6 +22,8 @@ const startLengthMax = 64;
 const reportIntervalMs = 500;
 /** Number of peers that forward a node's join request to the leader while the node does not know the leader itself. */
 const joinAskedMax = 3;
+/** Interval between the join requests of one node among many, ms. They may wait for a batch. */
+const askAmongManyMs = 1_000;
 
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
@@ -52,6 +55,7 @@ export class Membership {
   readonly #boots = new Map<NodeId, number>();
   #ring: Ring = [];
   readonly #goneMembers: GoneMembers;
+  readonly #batches: AdmissionBatches;
   readonly #turnedAway = new Set<NodeId>();
   readonly #strangers = new Set<NodeId>();
   /** Members that the entries applied just now declared dead. */
@@ -67,6 +71,7 @@ export class Membership {
     this.#context = context;
     this.#decisions = decisions;
     this.#goneMembers = new GoneMembers(context, decisions);
+    this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
     this.#hosting = hosting;
     this.#cluster = of.cluster;
@@ -88,8 +93,10 @@ export class Membership {
       return;
     }
     const { nowMs, settings } = this.#context;
+    const askMs = this.#peers.isAmongMany ? askAmongManyMs : settings.retryIntervalMs;
     if (this.#leavingSinceMs !== undefined) this.#goOnLeaving();
-    else if (!this.isMember() && nowMs - this.#askedMs >= settings.retryIntervalMs) this.#askToJoin();
+    else if (!this.isMember() && nowMs - this.#askedMs >= askMs) this.#askToJoin();
+    this.#admitBatch();
     if (nowMs - this.#lookMs < lookIntervalMs) return;
     this.#lookMs = nowMs;
     this.#goneMembers.look();
@@ -148,22 +155,39 @@ export class Membership {
   #join(): MessageOf<'join'> {
     const { self, boot, start, profile, settings } = this.#context;
     const foundBatch = this.#foundBatch();
+    const { growsTo } = this.#peers;
     return {
       node: self,
       boot,
       start,
       profile: { ...profile, logVersion: logVersionOf(settings) },
       ...(foundBatch !== undefined && { foundBatch }),
+      ...(growsTo > 0 && { growsTo }),
     };
   }
 
   onJoin(from: NodeId, join: MessageOf<'join'>): void {
     const { leader } = this.#decisions;
-    if (this.#decisions.isReady()) this.#admit(join);
+    if (this.#decisions.isReady()) this.#onJoinAsLeader(join);
     // A join request is forwarded only once: when it comes from the joining node itself.
     else if (join.node === from && leader !== '' && leader !== this.#context.self && this.#peers.canReach(leader)) {
       this.#context.out.send(leader, { type: 'join', body: join });
     }
+  }
+
+  #onJoinAsLeader(join: MessageOf<'join'>): void {
+    const { node, start, growsTo } = join;
+    if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit(join);
+    // A node repeats its request until it has read its admission.
+    const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
+    if (isAdmitted || this.#decisions.isProposed('memberJoin', `${node}/${start}`)) return;
+    this.#batches.add(join);
+    this.#admitBatch();
+  }
+
+  #admitBatch(): void {
+    const batch = this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin'));
+    if (this.#decisions.isReady()) for (const join of batch) this.#admit(join);
   }
 
   #admit({ node, boot, start, profile, keyGeneration = 1 }: MessageOf<'join'>): void {
@@ -216,6 +240,9 @@ export class Membership {
   awaited(): string | undefined {
     if (this.isLeaving) return undefined;
     if (this.#decisions.hearsQuorum()) return this.isMember() ? undefined : 'the leader to admit it';
+    const { growsTo } = this.#peers;
+    if (growsTo > 0)
+      return `the leader to admit it, together with the other new nodes of ${growsTo} (CONCLAVE_GROWS_TO)`;
     const { state, raft } = this.#decisions;
     const isAway = (node: NodeId): boolean => node !== this.#context.self && !this.#peers.isConnected(node);
     const away = raft.configuration().voters.filter(isAway);

@@ -3,6 +3,7 @@ import type { DialFailure } from '../interface/event.ts';
 import { limits, logVersionOf } from '../model/settings.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import type { Contact, MessageOf, NodeId, Profile } from '../wire/message.ts';
+import { heldMsMax } from './admission-batches.ts';
 import { DialBackoff } from './dial-backoff.ts';
 import { Overlay } from './overlay.ts';
 
@@ -20,6 +21,8 @@ const peersEnough = 3;
  */
 const joinDialsMax = 2;
 const joinPauseMs = 200;
+/** A node that joins with many others makes do with one connection for at most this long before its admission, ms. */
+const singlePeerMs = heldMsMax + 3_000;
 /** Pause between two dials of neighbours in a large cluster, ms per member: all nodes together make 20 a second. */
 const linkPauseMs = 50;
 /**
@@ -98,6 +101,8 @@ export class Peers {
   /** The join addresses, each with the time of its last dial, ms. The address that has waited longest comes first. */
   #join: { readonly address: string; triedMs: number }[];
   readonly #joinsOnly: boolean;
+  /** 0 from this node's admission on. */
+  #growsTo: number;
   readonly #facts: PeerFacts;
   readonly overlay: Overlay;
   readonly #backoff: DialBackoff;
@@ -116,6 +121,8 @@ export class Peers {
   /** Join addresses that led to this node itself when they were last tried. */
   readonly #own = new Set<string>();
   #joinTriedMs = Number.NEGATIVE_INFINITY;
+  /** Whether the dial of any join address has failed since this node started. */
+  #hasDialFailed = false;
   /** When this node last dialled a neighbour in a large cluster, ms. */
   #linkedMs = Number.NEGATIVE_INFINITY;
   /** When this node, cut off from the majority of a large cluster, last dialled a member, ms. */
@@ -124,12 +131,19 @@ export class Peers {
   #askedMs = Number.NEGATIVE_INFINITY;
   /** Whether this node is a member. If so, it dials join addresses only while no node is connected. */
   isMember = false;
+  /** Factor for the pause between two dials of neighbours: above 1 while the leader of a large cluster is late. */
+  patience = 1;
+  /** Until when a node that joins with many others makes do with one connection, ms; undefined before it has met them. */
+  #singlePeerUntilMs: number | undefined;
 
-  /** `joinsOnly`: this node founds no cluster. */
-  constructor(context: Context, join: readonly string[], facts: PeerFacts, joinsOnly = false) {
+  /** `joinsOnly`: this node founds no cluster. `growsTo`: see `NodeInit`. */
+  constructor(context: Context, join: readonly string[], facts: PeerFacts, joinsOnly = false, growsTo = 0) {
     this.#context = context;
     this.#facts = facts;
-    const { first, later } = joinOrder(join, context.profile?.addresses[0] ?? '');
+    this.#growsTo = joinsOnly && context.boot === 1 && growsTo > context.settings.fullMeshMax ? growsTo : 0;
+    const own = context.profile?.addresses[0] ?? '';
+    const { first, later } =
+      this.#growsTo > 0 ? { first: oldestFirst(join, context), later: [] } : joinOrder(join, own);
     this.#join = [
       ...first.map((address) => ({ address, triedMs: Number.NEGATIVE_INFINITY })),
       ...later.map((address) => ({ address, triedMs: context.nowMs })),
@@ -195,10 +209,28 @@ export class Peers {
     this.#context.out.push({ type: 'dial', node, addresses: known.addresses });
   }
 
+  /** Whether this node knows of more nodes than a small cluster has, also before it knows the members. */
+  get isAmongMany(): boolean {
+    return Math.max(this.#join.length, this.#knownPeers.size, this.#growsTo) > this.#context.settings.fullMeshMax;
+  }
+
   /** The handshakes of a few nodes overload no machine, and members of a large cluster have pauses of their own. */
   #mayDial(): boolean {
-    const isAmongMany = Math.max(this.#join.length, this.#knownPeers.size) > this.#context.settings.fullMeshMax;
-    return this.#context.out.cluster !== '' || !isAmongMany || this.#backoff.take();
+    return this.#context.out.cluster !== '' || !this.isAmongMany || this.#backoff.take();
+  }
+
+  /** The size of the large cluster that this new node joins together with others; else 0. */
+  get growsTo(): number {
+    return this.#growsTo;
+  }
+
+  /** Number of connections that this node still needs to learn of the others. */
+  get #lacks(): number {
+    return (this.#isOnePeerEnough ? 1 : peersEnough) - this.#connectedNodes.size;
+  }
+
+  get #isOnePeerEnough(): boolean {
+    return this.#context.nowMs < (this.#singlePeerUntilMs ?? Number.NEGATIVE_INFINITY);
   }
 
   /** Dials a node for which `canCall` is true, unless a dial is in progress. */
@@ -310,6 +342,7 @@ export class Peers {
    */
   onDialFailed(address: string, cause: DialFailure = 'unreachable'): void {
     this.#backoff.onFailed(address);
+    this.#hasDialFailed = true;
     if (this.#connectedNodes.size > 0 || !this.#join.some((one) => one.address === address)) return;
     if (cause === 'self') this.#own.add(address);
     else this.#own.delete(address);
@@ -322,6 +355,7 @@ export class Peers {
   onHello(from: NodeId, cluster: string, hello: MessageOf<'hello'>): void {
     const { nowMs, settings } = this.#context;
     if (hello.profile === undefined) return;
+    if (cluster !== '' && this.#growsTo > 0) this.#singlePeerUntilMs ??= nowMs + singlePeerMs;
     const { boot, profile, joinsOnly = false, closesIdle = false } = hello;
     this.#introducedPeers.set(from, { node: from, boot, profile, cluster, joinsOnly, closesIdle });
     this.learn(from, hello.profile.addresses, hello.boot, joinsOnly);
@@ -381,12 +415,25 @@ export class Peers {
 
   /** Sends the dials and introductions that are due. */
   tick(): void {
+    if (this.isMember && this.#growsTo > 0) this.#onAdmittedWithMany();
     this.#dialKnown();
     if (this.overlay.isCutOff) this.#dialNextMember();
-    const lacks = peersEnough - this.#connectedNodes.size;
+    const lacks = this.#lacks;
     if (lacks > 0) this.callSome([...this.#knownPeers.keys()], lacks);
     this.#introduceAgain();
     if (this.#connectedNodes.size === 0 || !this.isMember) this.#dialJoinAddresses();
+  }
+
+  /** The leader first has to reach all nodes of the batch, so they do not all dial their neighbours at this moment. */
+  #onAdmittedWithMany(): void {
+    const { nowMs, random } = this.#context;
+    this.#growsTo = 0;
+    this.#linkedMs = nowMs - (random() * this.#linkPauseMs) / 2;
+    this.#singlePeerUntilMs = nowMs + Math.min(this.#linkPauseMs, heldMsMax);
+  }
+
+  get #linkPauseMs(): number {
+    return this.overlay.members.length * linkPauseMs * this.patience;
   }
 
   #dialKnown(): void {
@@ -404,7 +451,7 @@ export class Peers {
       if (self > node && nowMs - lostMs <= helpAfterMs) continue;
       // When many nodes join together, each needs new neighbours, and so many handshakes at once would keep the leader from
       // its heartbeats.
-      if (this.overlay.isLarge && nowMs - this.#linkedMs < this.overlay.members.length * linkPauseMs) return;
+      if (this.overlay.isLarge && nowMs - this.#linkedMs < this.#linkPauseMs) return;
       this.#linkedMs = nowMs;
       this.#dial(node);
     }
@@ -448,7 +495,7 @@ export class Peers {
     if (this.overlay.members.length > 0) return (node) => this.overlay.keeps(node);
     // The members are not known yet.
     const recent = this.#recent();
-    if (recent.length < settings.fullMeshMax) return () => true;
+    if (recent.length < settings.fullMeshMax && this.#growsTo === 0) return () => true;
     if (out.cluster !== '' || this.#joinsOnly) return (node) => this.overlay.areVoters(node);
     const mayFound = (node: NodeId): boolean => this.#knownPeers.get(node)?.joinsOnly === false;
     const first = [self, ...recent.filter(mayFound)].sort().slice(0, foundersMet);
@@ -476,12 +523,17 @@ export class Peers {
   #dialJoinAddresses(): void {
     if (this.#join.length === 0) return;
     const { nowMs, out, settings } = this.#context;
-    const hasFew = this.#connectedNodes.size < peersEnough;
-    if (nowMs - this.#joinTriedMs < (hasFew ? joinPauseMs : this.#searchIntervalMs())) return;
+    const hasFew = this.#lacks > 0;
+    // The other addresses are mostly those of nodes that wait for the same batch.
+    if (!hasFew && this.#isOnePeerEnough) return;
+    // A single answer is enough for a node that joins with many others, so it waits for that, until a dial has failed.
+    const waits = this.#growsTo > 0 && !this.#hasDialFailed;
+    const fewPauseMs = waits ? settings.rejoinIntervalMs : joinPauseMs;
+    if (nowMs - this.#joinTriedMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;
     const reached = this.#reachedAddresses();
     const due = this.#join
       .filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
-      .slice(0, hasFew ? joinDialsMax : 1)
+      .slice(0, hasFew && !waits ? joinDialsMax : 1)
       .filter(() => this.#mayDial());
     if (due.length === 0) return;
     this.#joinTriedMs = nowMs;
@@ -529,4 +581,10 @@ function joinOrder(join: readonly string[], own: string): Record<'first' | 'late
   const ordered = [...sorted.slice(next), ...sorted.slice(0, next)];
   const half = Math.ceil(ordered.length / 2);
   return { first: ordered.slice(0, half), later: ordered.slice(half) };
+}
+
+/** The later addresses may be those of nodes that wait for their admission as well. So one of the first few comes first. */
+function oldestFirst(join: readonly string[], { random, settings }: Context): string[] {
+  const at = Math.floor(random() * Math.min(join.length, settings.votersMax));
+  return [...join.slice(at, at + 1), ...join.toSpliced(at, 1)];
 }

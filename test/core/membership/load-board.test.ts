@@ -8,10 +8,11 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
  * What a node sends in a minute if its load changes every second: the number of messages by gossip, or to each other
  * node. `n0` is the node itself; in a cluster of no size it is no member.
  */
-function reportedInAMinute(size: number): { gossip: number; direct: Record<string, number> } {
+function reportedInAMinute(size: number, isThrifty = false): { gossip: number; direct: Record<string, number> } {
   const out = new Outbox();
   const context = { random: () => 0.5, self: 'n0', boot: 1, nowMs: 0, wallMs: 0, settings: defaultSettings, out };
   const board = new LoadBoard(context as unknown as Context);
+  board.isThrifty = isThrifty;
   board.keep(new Map(Array.from({ length: size }, (_, at) => [`n${at}`, undefined])));
   for (let second = 0; second < 60; second++) {
     context.nowMs = second * 1_000;
@@ -37,6 +38,11 @@ test('a node that is no member reports no load', () => {
 test('a node receives a few load reports a second at most, in a cluster of 20 nodes as in one of 500', () => {
   const heardInAMinute = [20, 100, 500].map((size) => size * reportedInAMinute(size).gossip);
   expect(heardInAMinute).toEqual([100, 100, 500]);
+});
+
+test('a large cluster gossips no load while processor time is short, and a small one reports as usual', () => {
+  expect(reportedInAMinute(20, true)).toEqual({ gossip: 0, direct: {} });
+  expect(reportedInAMinute(4, true)).toEqual(reportedInAMinute(4));
 });
 
 describe('a digest', () => {

@@ -33,7 +33,8 @@ test('all nodes of 40 learn of a death at once if the connections close, and soo
 });
 
 describe(`a cluster of ${count}`, { timeout: 120_000 }, () => {
-  const cluster = new Cluster('size', { nodes: count, startSpreadMs: 3_000 });
+  // A client waits 3 s at each node that is cut off. With few of them, their progress would be a matter of luck.
+  const cluster = new Cluster('size', { nodes: count, startSpreadMs: 3_000 }, { clients: 6 });
   const { world, simulation } = cluster;
   const random = new Random('size');
   const deaths = (): number => [...world.reports.values()].flat().filter(({ kind }) => kind === 'memberDead').length;

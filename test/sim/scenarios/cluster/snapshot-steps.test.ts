@@ -15,7 +15,10 @@ function withHostBehind(seed: string): { cluster: Cluster; victim: string; marks
   const cut = world.partition([[victim], world.nodes.filter((node) => node !== victim)], 'lost');
   world.runUntil(() => cluster.simulation.ledger.members.get(victim)?.membership === 'dead', 30_000);
   for (let n = 0; n < 8; n++) cluster.ask(leader, deployment(`later-${n}`, { holders: 2 }));
-  cluster.progress(30, 30_000);
+  const runsElsewhere = (agent: string): boolean =>
+    world.instances().some((one) => one.agent === agent && one.node !== victim);
+  world.runUntil(() => cluster.agents.every(runsElsewhere), 30_000, 'that all agents run on the other nodes');
+  world.runFor(2_000);
   world.mend(cut);
   return { cluster, victim, marks };
 }

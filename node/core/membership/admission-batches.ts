@@ -1,0 +1,63 @@
+import type { Context } from '../interface/context.ts';
+import { limits } from '../model/settings.ts';
+import type { MessageOf, NodeId } from '../wire/message.ts';
+
+/** Pause between two batches, ms per member, and its limit. */
+const pauseMsPerMember = 50;
+const pauseMsMax = 2_000;
+/** Requests wait for the nodes that they announce at most this long, and this long after the latest of them, ms. */
+export const heldMsMax = 40_000;
+const heldAfterLastMs = 4_000;
+/** No more nodes wait for each other. On a machine that they share, more would keep the leader from its heartbeats. */
+const heldNodesMax = 36;
+
+type Join = MessageOf<'join'>;
+
+/**
+ * The join requests that wait at the leader (docs/adr/0081). Every member receives and writes each batch, and then one
+ * configuration with all its learners, and the ring changes once. A single request does not wait, unless it announces more
+ * nodes.
+ */
+export class AdmissionBatches {
+  readonly #context: Context;
+  /** The latest request of each node. */
+  readonly #waiting = new Map<NodeId, Join>();
+  /** When the first and the last of the waiting nodes asked, ms. */
+  #firstMs = 0;
+  #lastMs = 0;
+  #takenMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Beyond the limit a request is dropped. Its node asks again. */
+  add(join: Join): void {
+    const { nowMs } = this.#context;
+    const earlier = this.#waiting.get(join.node);
+    if (earlier === undefined ? this.#waiting.size >= limits.contactsMax : join.boot < earlier.boot) return;
+    if (this.#waiting.size === 0) this.#firstMs = nowMs;
+    if (earlier === undefined) this.#lastMs = nowMs;
+    this.#waiting.set(join.node, join);
+  }
+
+  /** Returns the waiting requests if their time has come. `members`: the number of living ones. */
+  takeDue(members: number): Join[] {
+    const { nowMs } = this.#context;
+    if (this.#waiting.size === 0) return [];
+    const batch = [...this.#waiting.values()];
+    if (!this.#isDue(batch, members)) return [];
+    this.#waiting.clear();
+    this.#takenMs = nowMs;
+    return batch;
+  }
+
+  #isDue(batch: readonly Join[], members: number): boolean {
+    const { nowMs } = this.#context;
+    const size = members + batch.length;
+    if (batch.length < heldNodesMax && batch.every(({ growsTo = 0 }) => growsTo > size))
+      return nowMs - this.#firstMs >= heldMsMax || nowMs - this.#lastMs >= heldAfterLastMs;
+    const isComplete = batch.some(({ growsTo }) => growsTo === size);
+    return isComplete || nowMs - this.#takenMs >= Math.min(pauseMsMax, members * pauseMsPerMember);
+  }
+}
