@@ -205,7 +205,17 @@ module.exports = {
       name: 'main-stays-inside',
       severity: 'error',
       from: { path: '^node/main\\.ts$' },
-      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows)/|consensus/|strategies/)' },
+      to: {
+        path: ours,
+        pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|start)/|consensus/|strategies/)',
+      },
+    },
+    {
+      name: 'start-stands-alone',
+      comment: 'The loader is compiled anew at each start.',
+      severity: 'error',
+      from: { path: '^node/start/' },
+      to: { path: ours, pathNot: '^node/start/' },
     },
     {
       name: 'nobody-knows-main',

@@ -10,12 +10,16 @@ COPY dist /opt/conclave
 # Two arenas of the C library's allocator take 14 MB less than one for each thread.
 ENV NODE_ENV=production \
     MALLOC_ARENA_MAX=2 \
+    NODE_COMPILE_CACHE=/opt/conclave/compiled \
     CONCLAVE_IN_CONTAINER=on \
     CONCLAVE_DATA=/data \
     CONCLAVE_LISTEN=/ip4/0.0.0.0/tcp/7000 \
     CONCLAVE_ADMIN_HOST=0.0.0.0 \
     CONCLAVE_ADMIN_PORT=8000 \
     CONCLAVE_TYPES=/opt/conclave/agents
+# Compiled code fits only the Node that made it, with the same flags, so it is made here.
+USER 0:0
+RUN ["/usr/local/bin/node", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/warm-up.mjs"]
 USER 1000:1000
 WORKDIR /opt/conclave
 EXPOSE 7000 8000

@@ -1,29 +1,30 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { access, constants, readdir, readFile } from 'node:fs/promises';
-import { flushCompileCache } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
-import { checkPublicKeys } from './api/bearer.ts';
 import type { earlierApi } from './api/earlier/earlier-api.ts';
 import type { Extension } from './api/earlier/extension.ts';
-import { reportJson } from './api/json/views.ts';
+import { reportJson } from './api/json/report-json.ts';
 import { answerLastRequests } from './api/last-requests.ts';
+import { ApiListener } from './api/listener.ts';
+import { checkPublicKeys } from './api/public-keys.ts';
 import { serveCall } from './api/routes/hub/serve-call.ts';
 import type { makeSelfSigned } from './api/self-signed.ts';
-import { createServer } from './api/server.ts';
+import type { ServerInit } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { Operation } from './core/interface/operation.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { nodeCodeOf } from './core/model/flows/node-code.ts';
-import type { Settings } from './core/model/settings.ts';
+import { defaultSettings, type Settings } from './core/model/settings.ts';
 import { imageCapability, interpreterCapability } from './core/model/type-capability.ts';
 import { Node } from './core/node.ts';
 import { ClusterState } from './core/state-machine/cluster-state.ts';
+import type { Profile } from './core/wire/message.ts';
 import { claimDataDirectory, DataDirectoryDamaged, DataDirectoryError } from './data-directory.ts';
 import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
@@ -77,13 +78,20 @@ import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { sitePortRefused } from './site-settings.ts';
+import type { Loader } from './start/loader.ts';
 import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
 import { loadStrategies } from './strategy-modules.ts';
 import { WaitLog } from './wait-log.ts';
 import { readWebhookKeys } from './webhook-settings.ts';
 
+/** A parameter of the function that the build puts around this program. */
+declare const loader: Loader;
+
 const loadSampleMs = 1_000;
+const starvedMs = 50;
 const admissionPollMs = 200;
+/** By this time after its admission, a node has run most of the code that the next one needs to start and to join. */
+const compiledAfterMs = 500;
 /** Time for the drain after a stop request. A container is killed after 10 s, so the node ends a little earlier. */
 const leaveWithinMs = 8_300;
 const endWithinMs = 900;
@@ -115,7 +123,7 @@ let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
 let links: LinksOnDemand;
 let discovery: Discovery | undefined;
-let server: Awaited<ReturnType<typeof createServer>>;
+let api: ApiListener;
 let tracing: Tracing | undefined;
 let backups: BackupsOnDemand;
 let blobs: BlobStore;
@@ -170,9 +178,7 @@ async function redeemInvitation(environment: Environment, log: Logger): Promise<
 }
 /** Loads the bundle with the library for certificates, which a node needs only to make one. */
 const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
-  const bundle: { makeSelfSigned: typeof makeSelfSigned } = await import(
-    new URL('./self-signed.mjs', import.meta.url).href
-  );
+  const bundle: { makeSelfSigned: typeof makeSelfSigned } = await loader.importModule('./self-signed.mjs');
   return bundle.makeSelfSigned(...request);
 };
 
@@ -184,7 +190,8 @@ async function openParts(environment: Environment) {
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
-  if (environment.strategiesDirectory !== undefined) await loadStrategies(environment.strategiesDirectory);
+  if (environment.strategiesDirectory !== undefined)
+    await loadStrategies(environment.strategiesDirectory, loader.importModule);
   await claimDataDirectory(dataDirectory, originOf(keyFiles.networkKey));
   const keys = await KeyStore.open(dataDirectory, keyFiles);
   const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
@@ -234,14 +241,14 @@ type Parts = Awaited<ReturnType<typeof openParts>>;
 async function loadTracing(environment: Environment, id: string, log: Logger): Promise<Tracing | undefined> {
   const { tracingVariables: variables, name, site } = environment;
   if (variables === undefined) return undefined;
-  const bundle: { startTracing: typeof startTracing } = await import(new URL('./tracing.mjs', import.meta.url).href);
+  const bundle: { startTracing: typeof startTracing } = await loader.importModule('./tracing.mjs');
   return bundle.startTracing({ variables, node: { id, name, site }, log: (level, text) => log[level](text) });
 }
 
 /** Loads the bundle with the API of the earlier system, if it is switched on. */
 async function loadEarlierApi(environment: Environment): Promise<Extension | undefined> {
   if (!environment.earlierApi) return undefined;
-  const bundle: { earlierApi: typeof earlierApi } = await import(new URL('./earlier.mjs', import.meta.url).href);
+  const bundle: { earlierApi: typeof earlierApi } = await loader.importModule('./earlier.mjs');
   return bundle.earlierApi;
 }
 
@@ -340,6 +347,24 @@ function capabilitiesOf(environment: Environment): string[] {
   return [...environment.capabilities, ...programs, ...images, ...places];
 }
 
+function profileOf(environment: Environment, transport: Transport): Profile {
+  const { name, announce, site, machine, adminUrl: admin, agentsMax, offer, siteLinks } = environment;
+  const reachable = announce.length > 0 ? announce : transport.addresses();
+  return {
+    name,
+    addresses: reachable.slice(0, 8),
+    site,
+    machine,
+    capabilities: capabilitiesOf(environment),
+    admin,
+    agentsMax,
+    offer,
+    program: ownProgram(),
+    ...(environment.isPlainExposed && { plainApi: true }),
+    ...(siteLinks.announce.length > 0 && { sitePort: { addresses: siteLinks.announce } }),
+  };
+}
+
 const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> => ({
   votersMax: environment.voters,
   leaseReads: environment.leaseReads,
@@ -357,8 +382,7 @@ function createHost(
   { exit, reportEvent }: { exit: Exit; reportEvent: ReportEvent },
 ): LiveHost {
   const { transport, store, keys, records, rejoin } = parts;
-  const { name, announce, site, machine, adminUrl: admin, agentsMax, join: addresses, expect } = environment;
-  const { offer, siteLinks } = environment;
+  const { join: addresses, expect, growsTo } = environment;
   const host: LiveHost = new LiveHost({
     transport,
     store,
@@ -372,29 +396,17 @@ function createHost(
       return runner;
     },
     createNode: (at) => {
-      const reachable = announce.length > 0 ? announce : transport.addresses();
       return new Node({
         id: transport.self,
         start: randomUUID(),
         builtinTypes: parts.builtinTypes,
-        profile: {
-          name,
-          addresses: reachable.slice(0, 8),
-          site,
-          machine,
-          capabilities: capabilitiesOf(environment),
-          admin,
-          agentsMax,
-          offer,
-          program: ownProgram(),
-          ...(environment.isPlainExposed && { plainApi: true }),
-          ...(siteLinks.announce.length > 0 && { sitePort: { addresses: siteLinks.announce } }),
-        },
+        profile: profileOf(environment, transport),
         records,
         batch: store.batch,
         join: addresses,
         // A node that lost its store does not remember its promises to a cluster, so it must not found a second one.
         expect: rejoin === undefined ? expect : 0,
+        growsTo,
         random: () => randomInt(2 ** 47) / 2 ** 47,
         keys: keys.forNode,
         at,
@@ -409,7 +421,7 @@ function createHost(
       logReport(report, log);
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
-    serveCall: (call, ttlMs) => serveCall(server, call, ttlMs),
+    serveCall: (call, ttlMs) => serveCall(api.routes(), call, ttlMs),
     runLinkEffect: (effect) => links.run(effect),
     spans: tracing?.spans,
     onExit: exit,
@@ -434,7 +446,7 @@ function createRegistrantCalls(environment: Environment, { transport }: Parts, h
 
 function createLinks({ siteLinks, dnsServers }: Environment, host: () => LiveHost, log: Logger): LinksOnDemand {
   return new LinksOnDemand({
-    load: () => import(new URL('./links.mjs', import.meta.url).href),
+    load: () => loader.importModule('./links.mjs'),
     host,
     proxyVariables: siteLinks.proxyVariables,
     isInContainer: siteLinks.isInContainer,
@@ -445,8 +457,8 @@ function createLinks({ siteLinks, dnsServers }: Environment, host: () => LiveHos
 
 /** Listens on the port of the API, and on that for sites. */
 async function listen({ adminHost, adminPort, siteLinks }: Environment): Promise<void> {
-  links.shareWith(server.server);
-  await server.listen({ host: adminHost, port: adminPort });
+  links.shareWith(api.server);
+  await api.listen(adminHost, adminPort);
   if (siteLinks.listen === undefined) return;
   await links.listen(siteLinks.listen).catch((error: Error) => Promise.reject(sitePortRefused(error)));
 }
@@ -459,7 +471,7 @@ function createDiscovery({ discovery: settings }: Environment, host: LiveHost): 
 
 function createBackups(environment: Environment, { keys }: Parts, host: LiveHost, log: Logger) {
   return new BackupsOnDemand({
-    load: () => import(new URL('./backup.mjs', import.meta.url).href),
+    load: () => loader.importModule('./backup.mjs'),
     scheduleOfLeader: () => host.node?.backupsToTake(),
     ask: (operation) => host.ask(operation),
     keyFiles: () => keys.currentKeys(),
@@ -471,7 +483,7 @@ function createBackups(environment: Environment, { keys }: Parts, host: LiveHost
 
 function createGateway({ siteLinks }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
   return new GatewayOnDemand({
-    load: () => import(new URL('./gateway.mjs', import.meta.url).href),
+    load: () => loader.importModule('./gateway.mjs'),
     self: parts.transport.self,
     identity: parts.identity.raw,
     state: () => host().node?.stateForGateway() ?? new ClusterState(),
@@ -493,7 +505,7 @@ function createFlows(
   report: ReportEvent,
 ) {
   return new FlowsOnDemand({
-    load: () => import(new URL('./flows.mjs', import.meta.url).href),
+    load: () => loader.importModule('./flows.mjs'),
     executorProgram: fileURLToPath(new URL('./executor.mjs', import.meta.url)),
     directory: join(dataDirectory, 'flows'),
     interpreters,
@@ -548,7 +560,8 @@ function watchLoad(host: LiveHost): void {
   setInterval(() => {
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
-    memory.sample(probe.ownCpu);
+    // A node that waits for the processor uses little of it, and yet has none to spare.
+    memory.sample(loopDelayMs > starvedMs ? 1 : probe.ownCpu);
     void links.follow();
     flows.follow();
     gateway.follow();
@@ -578,15 +591,15 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
   return { ready, reason: ready || rejoin === undefined ? reason : `${reason}. ${rejoin.text}` };
 }
 
-/** Creates the HTTP server of the node. */
-function openServer(
+/** What the HTTP API needs of the node. */
+function servicesForApi(
   { name, corsOrigins }: Environment,
   { transport, rejoin, keys, builtinTypes, certificate, extension }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
-): ReturnType<typeof createServer> {
-  return createServer({
+): ServerInit {
+  return {
     ask: (operation, ...more) =>
       operation.type === 'register'
         ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
@@ -595,11 +608,11 @@ function openServer(
     backups: backups.service,
     sealSecret: gateway.sealSecret,
     protocols: {
-      a2a: () => import(new URL('./a2a.mjs', import.meta.url).href),
-      mcp: () => import(new URL('./mcp.mjs', import.meta.url).href),
+      a2a: () => loader.importModule('./a2a.mjs'),
+      mcp: () => loader.importModule('./mcp.mjs'),
     },
     blobs,
-    schedules: () => import(new URL('./schedules.mjs', import.meta.url).href),
+    schedules: () => loader.importModule('./schedules.mjs'),
     discovery,
     siteTransport: links,
     callContainer: (url, call) => registrantCalls.client.request(url, call),
@@ -623,20 +636,31 @@ function openServer(
     extension,
     pageDirectory: new URL('./web/', import.meta.url),
     log: (text, details) => log.info(details, text),
+  };
+}
+
+/** Creates the HTTP server. A node that starts among many loads its routes with the first request for one. */
+async function createApi({ join: addresses, growsTo }: Environment, init: ServerInit): Promise<ApiListener> {
+  const listener = new ApiListener({
+    ...init,
+    load: async (server) => (await import('./api/server.ts')).createServer(init, server),
+    onFailure: (error) => fail(error, log),
   });
+  if (Math.max(addresses.length, growsTo) <= defaultSettings.fullMeshMax) await listener.routes();
+  return listener;
 }
 
 /** A node that is drained already leaves at once, so it first answers the requests that it has passed on to others. */
 function dispatchStop(host: LiveHost): void {
   const stop = (): void => host.dispatch({ type: 'stop' });
-  if (host.node?.isDrained() !== true || !server.server.listening) return stop();
-  void answerLastRequests(server.server, () => host.openRequestCount).then(stop);
+  if (host.node?.isDrained() !== true || !api.server.listening) return stop();
+  void answerLastRequests(api.server, () => host.openRequestCount).then(stop);
 }
 
 function undoStop({ adminPort, adminHost }: Environment): void {
   clearTimeout(lastMoment);
   goneByMs = undefined;
-  if (!server.server.listening) server.server.listen(adminPort, adminHost);
+  if (!api.server.listening) api.server.listen(adminPort, adminHost);
 }
 
 async function run(environment: Environment, log: Logger): Promise<void> {
@@ -670,7 +694,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     setTimeout(() => {
       void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
     }, endWithinMs).unref();
-    const over = [host.stop(), server.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
+    const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
     void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(code));
   };
@@ -691,7 +715,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     await delay(lastMessagesMs);
   };
   if (rejoin !== undefined) reportEvent('storeDamaged', rejoin.text, { reason: rejoin.reason, aside: rejoin.aside });
-  server = await openServer(environment, parts, host, reports, log);
+  api = await createApi(environment, servicesForApi(environment, parts, host, reports, log));
   leave = () => {
     goneByMs ??= performance.now() + goneWithinMs + extraStopMs(environment.stopTimeoutS);
     dispatchStop(host);
@@ -713,8 +737,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
 function onAdmitted({ dataDirectory }: Environment, { admission, rejoin }: Parts, reportEvent: ReportEvent): void {
   admission.resolve();
   discovery?.start();
-  // Node.js itself stores it only when a process ends in order. The other nodes of this machine start faster with it.
-  flushCompileCache();
+  setTimeout(loader.keepCompiledCode, compiledAfterMs).unref();
   const returned = (): void => reportEvent('rejoined', 'it is a member again, as a new node', {});
   Promise.all([removeRefusal(dataDirectory), rejoin?.done().then(returned)]).catch((error) => fail(error, log));
 }
@@ -780,11 +803,10 @@ process.on('exit', () => lines.flushSync());
 const log = pino({ base: null }, lines);
 const waitLog = new WaitLog((text) => log.warn(text));
 process.on('unhandledRejection', (error) => fail(error, log));
-try {
-  await holdAfterFailure(process.env, log);
-  const environment = readEnvironment(process.env);
-  log.level = environment.logLevel;
-  await run(environment, log);
-} catch (error) {
-  fail(error, log);
-}
+holdAfterFailure(process.env, log)
+  .then(() => {
+    const environment = readEnvironment(process.env);
+    log.level = environment.logLevel;
+    return run(environment, log);
+  })
+  .catch((error) => fail(error, log));

@@ -19,12 +19,15 @@ async function filesIn(directory: string): Promise<string[]> {
 }
 
 /** Loads the operator's own strategies, one from each `.mjs` file of a directory. Throws `EnvironmentError`. */
-export async function loadStrategies(directory: string): Promise<void> {
+export async function loadStrategies(
+  directory: string,
+  importModule: (url: string) => Promise<unknown> = (url) => import(url),
+): Promise<void> {
   const files = await filesIn(directory);
   if (files.length > modulesMax) throw wrong(`has ${files.length} modules, at most ${modulesMax} are taken`);
   for (const file of files) {
     const path = resolve(join(directory, file));
-    const { default: exported } = (await import(pathToFileURL(path).href).catch((error: unknown) => {
+    const { default: exported } = (await importModule(pathToFileURL(path).href).catch((error: unknown) => {
       throw wrong(`has ${file}, which cannot be loaded (${String(error)})`);
     })) as { default?: unknown };
     const problem = whatIsWrongWithStrategy(exported);

@@ -96,6 +96,14 @@ const shared = {
   absWorkingDir: root,
 };
 
+/** Makes a bundle the function that node/start/loader.ts calls. */
+const forLoader = {
+  format: 'cjs',
+  banner: { js: '(function (loader, require, __dirname, $url) { "use strict";' },
+  footer: { js: '})' },
+  define: { 'import.meta.url': '$url' },
+};
+
 /** Every bundle whose source exists. */
 function bundles() {
   const program = { ...shared, banner: { js: commonJs } };
@@ -110,10 +118,11 @@ function bundles() {
   }));
   return [
     {
-      ...program,
+      ...shared,
+      ...forLoader,
       entryPoints: ['node/main.ts'],
-      outfile: 'dist/node.mjs',
-      plugins: [nativeLevel, lightHttp],
+      outfile: 'dist/node-program.js',
+      plugins: [nativeLevel],
       // A node keeps its source in memory, so it is minified; names stay for stack traces.
       minifyWhitespace: true,
       minifySyntax: true,
@@ -158,6 +167,8 @@ function bundles() {
       outfile: `dist/${name}.mjs`,
       minifyWhitespace: true,
     })),
+    { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
+    { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },

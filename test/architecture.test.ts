@@ -70,6 +70,7 @@ const imports: Import[] = [
   { from: 'node/main.ts', to: 'node/runtime/store/store.ts' },
   { from: 'node/main.ts', to: 'node/cli/commands/up.ts', forbiddenBy: 'main-stays-inside' },
   { from: 'node/d1.ts', to: 'node/runtime/store/store.ts', forbiddenBy: 'only-main-wires' },
+  { from: 'node/start/d2.ts', to: 'node/core/node.ts', forbiddenBy: 'start-stands-alone' },
   // outside of the node
   { from: 'docker/e1.ts', to: 'node/core/node.ts', how: 'type' },
   { from: 'docker/e2.ts', to: 'node/core/node.ts', forbiddenBy: 'outside-takes-types-only' },

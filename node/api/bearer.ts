@@ -1,8 +1,8 @@
-import { createPublicKey, type KeyObject } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
-import { signingKeysMax } from '../core/model/access/keys.ts';
 import { roles } from '../core/model/access/listed-token.ts';
 import { errors } from '../core/model/errors.ts';
+import { tokenKeysOf } from './public-keys.ts';
 import type { Caller } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
@@ -28,22 +28,7 @@ interface Keyring {
   good: Map<string, Caller>;
 }
 
-function keyringOf(pem: string): Keyring {
-  const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => block.trim() !== '');
-  // Node would also take a private key, and derive the public one from it.
-  const keys = blocks
-    .filter((block) => block.startsWith('-----BEGIN PUBLIC KEY'))
-    .map((block) => createPublicKey(block));
-  if (keys.length < blocks.length || keys.some((key) => key.asymmetricKeyType !== 'ed25519'))
-    throw new TypeError('Every key must be a public key for Ed25519.');
-  return { pem, keys, good: new Map() };
-}
-
-/** Throws unless a file has one public key, or a few while one replaces another. */
-export function checkPublicKeys(pem: string): void {
-  const { length } = keyringOf(pem).keys;
-  if (length === 0 || length > signingKeysMax) throw new RangeError(`There must be 1 to ${signingKeysMax} keys.`);
-}
+const keyringOf = (pem: string): Keyring => ({ pem, keys: tokenKeysOf(pem), good: new Map() });
 
 /** Checks the bearer tokens of the HTTP API against the public keys of the cluster. */
 export class BearerCheck {

@@ -1,6 +1,7 @@
 import { maxHeaderSize, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { errors } from '../core/model/errors.ts';
+import { jsonType } from './common-headers.ts';
 import { problemOf } from './json/problem.ts';
 
 /** The error that fastify passes to `clientErrorHandler`. */
@@ -37,7 +38,7 @@ export function answerClientError(
   const all = {
     ...headers,
     ...problem.headers,
-    'content-type': 'application/json; charset=utf-8',
+    'content-type': jsonType,
     'content-length': String(Buffer.byteLength(body)),
     connection: 'close',
   };

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import type { Server } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { LeaderView } from '../core/interface/operation.ts';
 import { errors } from '../core/model/errors.ts';
@@ -7,9 +8,11 @@ import { FlowService } from '../flows/service/flow-service.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
+import { commonHeaders, jsonType } from './common-headers.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
 import type { Extension } from './earlier/extension.ts';
 import { guard } from './guard.ts';
+import { type Credentials, createHttpServer, receiveTimeoutMs } from './http-server.ts';
 import { contentHash } from './json/content-hash.ts';
 import { mayBeLeftOut, readJsonBodies } from './json/json-body.ts';
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
@@ -28,7 +31,6 @@ import { EventStream, type EventStreamLimits, eventStreamLimits } from './stream
 import { EventTickets } from './streams/event-tickets.ts';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from './streams/run-stream.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
-import { type Credentials, followRenewals, tlsOptions } from './tls.ts';
 
 export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
   /** Id of this node, which every response names. */
@@ -67,23 +69,18 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
   runStreams?: Partial<RunStreamLimits>;
 }
 
-/** Receiving a request takes no longer than this; its handling has a deadline of its own. */
-const receiveTimeoutMs = 30_000;
-const json = 'application/json; charset=utf-8';
-
 /**
- * Creates the HTTP server of one node. It opens a socket when `listen` is called; `inject` works without one. Throws if
- * the public key is invalid.
+ * Creates the routes of one node. `httpServer`: a server whose owner passes its requests to `routing`. Without it, `listen` opens a
+ * socket; `inject` works without one. Throws if the public key is invalid.
  */
-export async function createServer(init: ServerInit): Promise<FastifyInstance> {
+export async function createServer(init: ServerInit, httpServer?: Server): Promise<FastifyInstance> {
   const bearer = new BearerCheck(() => init.keys.tokenKeysPem());
   const api = servicesOf(init);
   const { events, taskStreams, headers } = api;
   const server = Fastify({
-    ...tlsOptions(init.credentials),
+    serverFactory: (handler) => httpServer ?? createHttpServer(init.credentials).on('request', handler),
     logger: false,
     bodyLimit: bodyBytesMax,
-    requestTimeout: receiveTimeoutMs,
     forceCloseConnections: true,
     exposeHeadRoutes: true,
     clientErrorHandler: (error, socket) => answerClientError(error, socket, headers(), receiveTimeoutMs),
@@ -97,7 +94,6 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
       send(reply.headers(headers()) as unknown as FastifyReply, problemOf(error));
     },
   });
-  if (init.credentials !== undefined) followRenewals(server, init.credentials);
   server.decorateRequest('contentHash', 0);
   server.decorateRequest('caller', null);
   server.removeContentTypeParser('text/plain');
@@ -139,15 +135,7 @@ export async function createServer(init: ServerInit): Promise<FastifyInstance> {
 
 function servicesOf(init: ServerInit): Api {
   const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, discovery = noDiscovery } = init;
-  const headers = (): Record<string, string> => {
-    const leader = init.leader();
-    return {
-      'x-conclave-node': init.self,
-      ...(leader === undefined ? {} : { 'x-conclave-leader': leader.id }),
-      'x-content-type-options': 'nosniff',
-      'cache-control': 'no-store',
-    };
-  };
+  const headers = (): Record<string, string> => commonHeaders(init.self, init.leader());
   const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
   const tickets = new EventTickets(() => init.keys.ticketKeys());
@@ -262,7 +250,7 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
       reply.code(route.status ?? 200);
       const answer = await route.handle(apiFor(api, request, reply), request, reply);
       if (reply.sent) return reply;
-      if (!reply.hasHeader('content-type')) reply.type(json);
+      if (!reply.hasHeader('content-type')) reply.type(jsonType);
       return reply.send(answer);
     },
   });
@@ -273,7 +261,7 @@ function send(reply: FastifyReply, problem: Problem): void {
   const isDetails = reply.request?.headers.accept?.toLowerCase().includes('application/problem+json') === true;
   reply.code(status).headers(headers);
   if (isDetails) void reply.type('application/problem+json').send(problemDetails(problem));
-  else void reply.type(json).send(body);
+  else void reply.type(jsonType).send(body);
 }
 
 /** Removes a trailing slash, which many clients add. Keys and proxied paths keep theirs: `a/` must not mean `a`. */

@@ -490,8 +490,12 @@ export class FakeNode {
   /** The progress that every task reports, as JSON; undefined values are lost. */
   says: (string | undefined)[] = [];
 
-  serve({ tokenPublicKeyPem = publicKeyPem, ...changes }: ServeOptions = {}) {
-    return createServer({
+  serve(options: ServeOptions = {}) {
+    return createServer(this.services(options));
+  }
+
+  services({ tokenPublicKeyPem = publicKeyPem, ...changes }: ServeOptions = {}): ServerInit {
+    return {
       nodeName: 'node-1',
       ask: (operation, progress, _trace, requester) => {
         this.requesters.push(requester);
@@ -532,7 +536,7 @@ export class FakeNode {
       builtinTypes: new Map([['counter', 'export default { builtin: true };']]),
       log: (text, details) => void this.logged.push(JSON.stringify({ text, ...details })),
       ...changes,
-    });
+    };
   }
 
   async #answer(operation: Operation): Promise<Outcome> {

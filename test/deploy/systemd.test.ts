@@ -34,6 +34,9 @@ describe('the unit for systemd', () => {
   it('Node gets the same flags as in the image', () => {
     const [, entrypoint = ''] = /^ENTRYPOINT (.*)$/m.exec(read('docker/Dockerfile')) ?? [];
     expect(settingOf('ExecStart').split(' ').slice(1, -1)).toEqual(JSON.parse(entrypoint).slice(1, -1));
+    // V8 rejects code that was compiled with other flags.
+    const [, warmUp = ''] = /^RUN (.*)$/m.exec(read('docker/Dockerfile')) ?? [];
+    expect(JSON.parse(warmUp).slice(0, -1)).toEqual(JSON.parse(entrypoint).slice(0, -1));
   });
 
   it.skipIf(spawnSync('systemd-analyze', ['--version']).status !== 0)(

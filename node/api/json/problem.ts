@@ -2,8 +2,8 @@ import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
 import { ConclaveError, type ErrorBody, errors, statusOf, toErrorBody } from '../../core/model/errors.ts';
 import type { ProblemAnswer } from './answers.ts';
+import { snakeKeys } from './report-json.ts';
 import { patternWords } from './schemas.ts';
-import { snakeKeys } from './views.ts';
 
 /** Largest request body, bytes. */
 export const bodyBytesMax = 1024 * 1024;

@@ -1,7 +1,6 @@
 import type { Static } from 'typebox';
 import { countsText } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { Report } from '../../core/interface/effect.ts';
 import type {
   AgentView,
   AutonomyView,
@@ -15,7 +14,6 @@ import type { AgentLoss } from '../../core/model/agent-loss.ts';
 import type { BranchEntry } from '../../core/model/branch.ts';
 import type { CrashLoop } from '../../core/model/crash-loop.ts';
 import type { DrainView } from '../../core/model/drain.ts';
-import { levelOf } from '../../core/model/event-codes.ts';
 import type { ExitReason } from '../../core/model/exit-reason.ts';
 import type { HealthView } from '../../core/model/health-score.ts';
 import type { FailuresView, FenceView, StuckView } from '../../core/model/holder-views.ts';
@@ -27,7 +25,6 @@ import type {
   BranchAnswer,
   DecisionAnswer,
   DrainAnswer,
-  EventAnswer,
   LeaderAnswer,
   LossAnswer,
   MigrationAnswer,
@@ -336,11 +333,6 @@ export function statusJson({
   };
 }
 
-/** Converts a report to JSON. `at_ms` is `null` in logs of earlier versions, which did not store the time. */
-export function reportJson({ index, atMs, kind, text, details }: Report): Static<typeof EventAnswer> {
-  return { index, at_ms: atMs > 0 ? atMs : null, level: levelOf(kind), kind, text, details: snakeKeys(details) };
-}
-
 /**
  * Returns the response to a task as JSON text. The agent's result is copied as text, so its numbers keep all digits.
  */
@@ -432,13 +424,6 @@ export function jsonOrBase64(bytes: Uint8Array): { encoding: 'json' | 'base64'; 
 
 const toBase64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
-
-/** Converts the top-level keys of an object to snake_case. Nested keys stay. */
-export function snakeKeys(details: Record<string, unknown>): Record<string, unknown> {
-  return Object.fromEntries(
-    Object.entries(details).map(([key, value]) => [key.replaceAll(/[A-Z]/g, (c) => `_${c.toLowerCase()}`), value]),
-  );
-}
 
 /**
  * Encodes a value as JSON without ever throwing for a number: large integers become strings, `NaN` and infinities

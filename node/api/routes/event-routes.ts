@@ -2,8 +2,8 @@ import { Type } from 'typebox';
 import { isAtLeast } from '../../core/model/event-codes.ts';
 import { EventAnswer } from '../json/answers.ts';
 import { list, number, text } from '../json/fields.ts';
+import { reportJson } from '../json/report-json.ts';
 import { EventsQuery } from '../json/schemas.ts';
-import { reportJson } from '../json/views.ts';
 import { streamHeaders } from '../streams/stream-headers.ts';
 import { base, type Route, rawHeaders } from './route.ts';
 

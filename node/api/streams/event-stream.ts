@@ -2,7 +2,8 @@ import type { ServerResponse } from 'node:http';
 import type { Report } from '../../core/interface/effect.ts';
 import { errors } from '../../core/model/errors.ts';
 import { type EventLevel, isAtLeast } from '../../core/model/event-codes.ts';
-import { reportJson, toSafeJson } from '../json/views.ts';
+import { reportJson } from '../json/report-json.ts';
+import { toSafeJson } from '../json/views.ts';
 import type { ReportSource } from './report-log.ts';
 import { streamHeaders } from './stream-headers.ts';
 

@@ -1,4 +1,4 @@
-import type { reportJson } from '../../api/json/views.ts';
+import type { reportJson } from '../../api/json/report-json.ts';
 import type { EventLevel } from '../../core/model/event-codes.ts';
 import type { Client } from '../client/client.ts';
 import { readServerEvents } from '../local-cluster/http-request.ts';

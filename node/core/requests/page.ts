@@ -2,12 +2,15 @@ import type { Page } from '../interface/operation.ts';
 
 /**
  * Sorts names as people do: node-2 before node-10. Shared, since a new collator for each comparison would cost more
- * than everything else here.
+ * than everything else here, and made on first use: it takes 5 ms and loads its tables.
  */
-const collator = new Intl.Collator('en', { numeric: true });
+let collator: Intl.Collator | undefined;
 
 /** Order of ids in lists. Ids that a person would sort alike, such as a-1 and a-01, have an order, too. */
-const inOrder = (a: string, b: string): number => collator.compare(a, b) || (a < b ? -1 : Number(a > b));
+function inOrder(a: string, b: string): number {
+  collator ??= new Intl.Collator('en', { numeric: true });
+  return collator.compare(a, b) || (a < b ? -1 : Number(a > b));
+}
 
 /** The place of a node in lists: by name, and by id where several nodes have the same name. */
 export const nodeKey = ({ name, id }: { name: string; id: string }): string => `${name}/${id}`;

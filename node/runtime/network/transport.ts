@@ -157,6 +157,8 @@ function create(
         emitSelf: false,
         allowPublishToZeroTopicPeers: true,
         fallbackToFloodsub: false,
+        // The tags only guide the pruning of connections, and each is a write to the store of peers.
+        tagMeshPeers: false,
         // A message goes to a few peers, which forward it, and not to all at once: each copy costs its receiver
         // processor time.
         floodPublish: false,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { encodeConfiguration } from '../../../consensus/configuration.ts';
 import { entryKinds } from '../../../consensus/raft.ts';
-import { reportJson } from '../../../node/api/json/views.ts';
+import { reportJson } from '../../../node/api/json/report-json.ts';
 import type { Report } from '../../../node/core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../../../node/core/log/records.ts';
 import type { Settings } from '../../../node/core/model/settings.ts';

@@ -16,8 +16,9 @@ export function headersIn(headers: Record<string, unknown>, names: RegExp): Reco
   return Object.fromEntries(kept.map(([name, value]) => [name, String(value)]));
 }
 
-async function answerOf(server: FastifyInstance, call: CallRequest): Promise<CallAnswer> {
+async function answerOf(routes: FastifyInstance | Promise<FastifyInstance>, call: CallRequest): Promise<CallAnswer> {
   const { method, url, headers, body, address } = call;
+  const server = await routes;
   const response = await server.inject({
     method,
     url,
@@ -55,7 +56,7 @@ export const tooLarge = () =>
  * itself checks the caller's token. Never rejects.
  */
 export async function serveCall(
-  server: FastifyInstance,
+  routes: FastifyInstance | Promise<FastifyInstance>,
   call: CallRequest,
   ttlMs: number,
 ): Promise<Outcome<'nodeCall'>> {
@@ -65,7 +66,7 @@ export async function serveCall(
     late.reject(errors.proxyRefused({ reason: `the answer takes longer than ${withinMs} ms` }));
   }, withinMs);
   try {
-    return { ok: true, result: await Promise.race([answerOf(server, call), late.promise]) };
+    return { ok: true, result: await Promise.race([answerOf(routes, call), late.promise]) };
   } catch (error) {
     return refusal(error);
   } finally {
