@@ -7,6 +7,7 @@ import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
 import { agentVariablesName, backupSecretsName, webhookSecretName } from './node-settings.ts';
 import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
+import { growthVariables } from './start-in-turn.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {
@@ -53,6 +54,8 @@ export interface NodePlan {
   image: string;
   /** Number of founding members; 0 for a node that only joins. */
   expect: number;
+  /** Number of nodes that the cluster has when all new ones have joined. */
+  growsTo?: number | undefined;
   portFirst: number;
   address: AdminAddress;
   hostSettings?: HostSettings;
@@ -155,6 +158,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
     CONCLAVE_JOIN: joinedBy(plan).join(','),
     CONCLAVE_EXPECT: String(expect),
+    ...growthVariables(expect, plan.growsTo),
     CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
     CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,

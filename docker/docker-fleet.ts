@@ -57,7 +57,7 @@ import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
 import { readNodes } from './restart-policy.ts';
 import { checkSitePorts } from './site-port.ts';
-import { type Starts, startInTurn } from './start-in-turn.ts';
+import { fitTimeouts, type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
 
@@ -122,6 +122,7 @@ interface CreatePlan {
   /** The environment variables that are passed on. */
   settings: Readonly<Record<string, string>>;
   count: number;
+  growsTo?: number;
   portFirst: number;
   address: AdminAddress;
   secrets: NodeSecrets;
@@ -171,7 +172,7 @@ class ContainerFleet implements DockerFleet {
     const refused = present.filter((node) => needsNewContainer(node, hostSettings));
     const kept = present.filter((node) => !refused.includes(node));
     const known = new Set(kept.map((node) => node.number));
-    const { share } = this.#options;
+    const { share, programs = {} } = this.#options;
     const wanted = share?.numbers ?? Array.from({ length: count }, (_, index) => index + 1);
     const missing = wanted.filter((number) => !known.has(number));
     const hasNodes = present.length > 0 || share?.hadNodes === true;
@@ -185,10 +186,10 @@ class ContainerFleet implements DockerFleet {
       await checkSitePorts(this.#options.programs?.siteAddress, missing, address);
       const peerBind = await findPeerBind(hostSettings, missing, address);
       const keptText = await this.#describeKept(kept, missing.length + (share?.added ?? 0));
-      const turns = { founders: foundersMax, cores: await this.#cores(), signal };
+      const hasSettled = (admin: string): Promise<boolean> => isHealthy(admin, 'live');
+      const turns = { founders: foundersMax, cores: await this.#cores(), hasSettled, signal };
       let start: Starts<number>['start'] = async () => {};
       if (missing.length > 0) {
-        const { programs = {} } = this.#options;
         const secrets = await this.#secrets(present, undo);
         // The networks are created after the image is ready: a pull may take minutes, and an `up` that is killed
         // meanwhile leaves nothing behind.
@@ -197,19 +198,20 @@ class ContainerFleet implements DockerFleet {
         await this.#ensureNetworks(networks, undo);
         const expect = founders === 0 ? Math.min(count, foundersMax) : founders;
         const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
-        const settings = given(settingNames);
+        const settings = hasNodes
+          ? given(settingNames)
+          : fitTimeouts(given(settingNames), wanted.length, turns.cores, notices);
         const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
-        start = (number) => this.#create(number, plan, undo);
+        start = (number) => this.#create(number, { ...plan, growsTo: count - kept.filter(isRemoved).length }, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
       // The existing nodes start first, because the new ones cannot join without them.
       const staying = kept.filter((node) => !isRemoved(node));
-      const revived = await this.#revive(staying, turns, isHealthy);
+      const revived = await this.#revive(staying, turns);
       await startInTurn(missing, {
         ...turns,
         start,
         look: (number) => this.#look(number),
-        hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${missing.length} nodes started` }),
       });
       const text = describeUp(wanted.length - kept.filter(isRemoved).length, missing.length, revived) + keptText;
@@ -240,7 +242,8 @@ class ContainerFleet implements DockerFleet {
   }
 
   async #look(number: number): Promise<FleetNode | undefined> {
-    return (await this.list()).find((one) => one.number === number);
+    const infos = await this.#infos(`${labels.node}=${nodeNameOf(number)}`);
+    return (await readNodes(this.engine, infos))[0];
   }
 
   /** Returns access to the engine, only for nodes that run agents in containers or look for containers. */
@@ -453,8 +456,7 @@ class ContainerFleet implements DockerFleet {
 
   async #revive(
     present: readonly FleetNode[],
-    turns: Pick<Starts<FleetNode>, 'founders' | 'cores' | 'signal'>,
-    isHealthy: HealthCheck,
+    turns: Pick<Starts<FleetNode>, 'founders' | 'cores' | 'hasSettled' | 'signal'>,
   ): Promise<string[]> {
     const down = present.filter((node) => node.state !== 'running' || !node.connected);
     const isStarted = ({ state }: FleetNode): boolean => state === 'running' || state === 'paused';
@@ -468,13 +470,12 @@ class ContainerFleet implements DockerFleet {
       if (node.state === 'paused') await this.unpause(node.name);
       else if (node.state !== 'running') await this.start(node.name);
     };
-    const hasSettled = (admin: string): Promise<boolean> => isHealthy(admin, 'live');
-    await startInTurn(down, { ...turns, start, look: ({ number }) => this.#look(number), hasSettled });
+    await startInTurn(down, { ...turns, start, look: ({ number }) => this.#look(number) });
     return down.map((node) => node.name);
   }
 
-  async #infos() {
-    return this.engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${this.name}`] } });
+  async #infos(...more: string[]) {
+    return this.engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${this.name}`, ...more] } });
   }
 
   async whyOutOfReach(): Promise<string | undefined> {

@@ -22,8 +22,14 @@ const pollMsPerNode = 10;
 const pollMsMin = 50;
 /** Number of nodes that are asked for the status at the same time. */
 const askedTogether = 3;
+/** If none of so many nodes answers, the machine is too busy, and the first request to each further node would add to that. */
+const askedMax = 9;
 const fleetPollMs = 400;
+/** A list of the fleet costs a container engine a request for each node. */
+const fleetPollMsPerNode = 80;
 const requestTimeoutMs = 1_000;
+/** After this time without all nodes being ready, the status is read again. */
+const readyWithinMs = 3_000;
 const dismissedWithinMs = 10_000;
 export const timeoutMsDefault = 60_000;
 const logLinesShown = 15;
@@ -63,6 +69,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   const { fleet, home, count, signal } = options;
   const release = await claimHome(home);
   let founded = false;
+  let nodes: FleetNode[] | undefined;
   try {
     founded = (await readNote(fleet, home))?.founded === true;
     await restoreInterrupted(fleet, home);
@@ -78,9 +85,9 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
     notices.push(...(await describeUnmoved(options)));
     const status = await waitForMembers(options);
     founded = true;
-    const nodes = await fleet.list();
+    nodes = await fleet.list();
     checkAllKnown(fleet, nodes);
-    notices.push(...nodes.filter(isRemoved).map(({ name }) => removedText(fleet, name, nodes.length)));
+    for (const { name } of nodes.filter(isRemoved)) notices.push(removedText(fleet, name, nodes.length));
     return {
       nodes: nodes.filter((node) => !isRemoved(node)),
       created,
@@ -89,7 +96,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
       status,
     };
   } finally {
-    const left = await fleet.list().catch(() => []);
+    const left = nodes ?? (await fleet.list().catch(() => []));
     if (left.length > 0) {
       const engine = await fleet.place().catch(() => undefined);
       await home.writeNote({ kind: fleet.kind, name: fleet.name, founded, engine });
@@ -174,11 +181,12 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { 
       (node) => !isRemoved(node) && node.state !== 'unknown' && (options.only ?? node.name) === node.name,
     );
   let nodes = await staying();
-  let checkFleetAt = performance.now() + fleetPollMs;
+  const checkFleetMs = Math.max(fleetPollMs, fleetPollMsPerNode * nodes.length);
+  let checkFleetAt = performance.now() + checkFleetMs;
   let lastText = '';
   for (;;) {
     signal?.throwIfAborted();
-    const status = await askAny(nodes, token);
+    const status = await askAny(nodes.filter(({ state }) => state === 'running').slice(0, askedMax), token);
     const missing = namesMissing(nodes, status);
     if (status?.leader?.name && missing.length === 0 && (await allReady(nodes))) {
       const text = `${nodes.length} ${nodes.length === 1 ? 'member' : 'members'}, ${status.leader.name} leads${drainedText(nodes, status)}`;
@@ -192,7 +200,7 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { 
     if (performance.now() > deadline) throw outOfTime(fleet, nodes, missing, timeoutMs, text);
     if (performance.now() > checkFleetAt) {
       nodes = await staying();
-      checkFleetAt = performance.now() + fleetPollMs;
+      checkFleetAt = performance.now() + checkFleetMs;
       const ended = nodes.find((node) => node.state === 'exited');
       if (ended !== undefined) throw await exitedEarly(fleet, ended);
       const outOfReach = status === undefined ? await fleet.whyOutOfReach() : undefined;
@@ -225,8 +233,16 @@ function drainedText(nodes: readonly FleetNode[], status: Status): string {
 export const isHealthy: HealthCheck = async (admin, check) =>
   (await probe(`${admin}/health/${check}`, requestTimeoutMs).catch(() => 0)) === 200;
 
+/** Waits a moment for each node in turn to be ready. Asking all of them again and again would slow a large cluster down. */
 async function allReady(nodes: readonly FleetNode[]): Promise<boolean> {
-  return (await Promise.all(nodes.map(({ admin }) => isHealthy(admin, 'ready')))).every(Boolean);
+  const untilMs = performance.now() + readyWithinMs;
+  for (const { admin } of nodes) {
+    while (!(await isHealthy(admin, 'ready'))) {
+      if (performance.now() > untilMs) return false;
+      await delay(pollMsMin);
+    }
+  }
+  return true;
 }
 
 /** Returns the status from the first of a few nodes that answers, else from any other node. */

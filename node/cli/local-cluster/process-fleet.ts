@@ -47,7 +47,7 @@ import {
 } from '../../../docker/node-settings.ts';
 import { buildOf, readProgram } from '../../../docker/program.ts';
 import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
-import { startInTurn } from '../../../docker/start-in-turn.ts';
+import { fitTimeouts, growthVariables, startInTurn } from '../../../docker/start-in-turn.ts';
 import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
@@ -199,14 +199,16 @@ class ProcessFleet implements Fleet {
     const hadSecrets = (await home.secrets()) !== undefined;
     if (!hadSecrets && present.length > 0) throw secretsLost(this.name, home.directory);
     const made: ProcessRecord[] = [];
+    const notices = new Set<string>();
     try {
       if (!hadSecrets) await home.makeSecrets();
       if (missing.length > 0) await this.#keep(distDirectory);
       if (missing.length > 0) onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} processes` });
-      made.push(
-        ...(await this.#plan(missing, present, portFirst, founders === 0 ? Math.min(count, foundersMax) : founders)),
-      );
-      const turns = { founders: foundersMax, cores: availableParallelism(), signal };
+      made.push(...(await this.#plan(missing, present, portFirst, founders || Math.min(count, foundersMax))));
+      const cores = availableParallelism();
+      if (present.length === 0)
+        for (const one of made) one.settings = fitTimeouts(settingsNow(), count, cores, notices);
+      const turns = { founders: foundersMax, cores, hasSettled: (admin: string) => isHealthy(admin, 'live'), signal };
       const look = async ({ name }: { name: string }) => this.#look(await this.#record(name));
       // The existing nodes start first, because the new ones cannot join without them.
       const staying = (await this.list()).filter((node) => !isRemoved(node));
@@ -215,13 +217,11 @@ class ProcessFleet implements Fleet {
         ...turns,
         start: (node) => this.#revive(node),
         look,
-        hasSettled: (admin) => isHealthy(admin, 'live'),
       });
       await startInTurn(made, {
         ...turns,
-        start: (record) => this.#spawn(record),
+        start: (record) => this.#spawn(record, staying.length),
         look,
-        hasSettled: (admin) => isHealthy(admin, 'ready'),
         onStarted: (started) => onProgress({ phase: 'nodes', text: `${started} of ${made.length} processes started` }),
       });
       await forgetUnusedPrograms(
@@ -236,7 +236,7 @@ class ProcessFleet implements Fleet {
       const what = staying.length === 1 ? 'process runs' : 'processes run';
       const text = `${staying.length} ${what} (${extra.filter((part) => part !== '').join('; ') || 'already'})${keptText}`;
       onProgress({ phase: 'nodes', text, done: true });
-      return { nodes: await this.list(), created: made.map(nameOf), revived, notices: [] };
+      return { nodes: await this.list(), created: made.map(nameOf), revived, notices: [...notices] };
     } catch (error) {
       if (signal?.aborted) throw error;
       // A new node that has run in an existing cluster may already be a voter or have replicas of states, so it stays.
@@ -346,7 +346,8 @@ class ProcessFleet implements Fleet {
     return planned;
   }
 
-  async #spawn(record: ProcessRecord): Promise<void> {
+  /** `growsTo`: the number of nodes when all new ones have joined, if this is one of them. */
+  async #spawn(record: ProcessRecord, growsTo?: number): Promise<void> {
     const directory = this.#records.directoryOf(record.name);
     // A node keeps the settings that it was created with until others are given, whichever command restarts it.
     const { programs, settings, before } = record;
@@ -357,7 +358,7 @@ class ProcessFleet implements Fleet {
     record.settings = kept.settings;
     record.settings = { ...(await engineSettings(record)), ...record.settings, ...settingsNow() };
     if (!record.isPinned) record.build = await this.#keep(this.#options.distDirectory);
-    await this.#launch(record);
+    await this.#launch(record, growthVariables(record.expect, growsTo));
   }
 
   /**
@@ -368,14 +369,19 @@ class ProcessFleet implements Fleet {
     return isPinned && build !== undefined ? this.#kept.directoryOf(build) : this.#options.distDirectory;
   }
 
-  async #launch(record: ProcessRecord): Promise<void> {
+  async #launch(record: ProcessRecord, more: NodeJS.ProcessEnv = {}): Promise<void> {
     const { home } = this.#options;
     const directory = this.#records.directoryOf(record.name);
     await mkdir(join(directory, 'data'), { recursive: true, mode: 0o700 });
     record.hostSettings = await home.hostSettings();
     const { listen, announce } = await addressesOf(record);
     const addresses = { CONCLAVE_LISTEN: listen, CONCLAVE_ANNOUNCE: announce.join(',') };
-    const variables = { ...this.#environment(record, directory), ...addresses, ...(await this.#meeting(record)) };
+    const variables = {
+      ...this.#environment(record, directory),
+      ...addresses,
+      ...(await this.#meeting(record)),
+      ...more,
+    };
     const log = await open(join(directory, 'node.log'), 'a', 0o600);
     try {
       const child = spawn(process.execPath, [...nodeFlags, join(this.#programOf(record), 'node.mjs')], {
