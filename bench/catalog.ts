@@ -13,7 +13,7 @@ import { gatewayOverhead } from './figures/flows/gateway_overhead_ms.ts';
 import { sleepingRuns } from './figures/flows/sleeping_agents_per_gb.ts';
 import { stepRate, stepTime } from './figures/flows/steps.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
-import { idleCpu, idleGrowth, join40 } from './figures/idle.ts';
+import { idleCpu, idleGrowth } from './figures/idle.ts';
 import { idleRss } from './figures/idle_rss_mb.ts';
 import { install } from './figures/install_mb.ts';
 import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
@@ -33,7 +33,7 @@ import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim
 import { siteJoin, siteJoinContainer } from './figures/sites/site_join_s.ts';
 import { snapshotStall } from './figures/snapshots/snapshot_stall_ms.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
-import { up5 } from './figures/up5_ms.ts';
+import { join40, up5 } from './figures/up.ts';
 import { upgrade5, upgradeRefused } from './figures/upgrade/upgrade_5_s.ts';
 
 /** All figures, in the order in which they run when none is named. */

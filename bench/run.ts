@@ -1,5 +1,6 @@
 // `npm run bench -- NAME…` measures the named figures, or all, and prints a line of JSON for each.
 import { cp } from 'node:fs/promises';
+import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { figures } from './catalog.ts';
@@ -73,6 +74,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => interruption.abort(new Error(`ended by ${signal}`)));
 }
 const scratch = await Scratch.open();
+// As under `conclave up`, the first nodes leave their compiled code for the later ones.
+enableCompileCache(join(scratch.directory, 'compiled'));
 let exitCode = 0;
 try {
   const bench: Bench = {

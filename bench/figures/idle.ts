@@ -80,10 +80,3 @@ export const idleGrowth: Figure = {
     return { values: [(await cost(many)) / (await cost(few))], extra };
   }),
 };
-
-/** Time until 40 local processes are one cluster and all are ready. */
-export const join40: Figure = {
-  name: 'join_40_s',
-  unit: 's',
-  measure: async (bench) => ({ values: [(await idle(bench, many)).upMs / 1_000] }),
-};

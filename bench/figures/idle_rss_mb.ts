@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { residentMb } from '../resident.ts';
-import { median } from '../sample.ts';
+import { median, rounded } from '../sample.ts';
 
 const nodes = 5;
 const clusters = 2;
@@ -21,16 +21,21 @@ export const idleRss: Figure = {
       return { values: [] };
     }
     const floor = await bareNodeMb(bench);
+    // The first nodes of a build compile the program. Those in containers never do, since the image has the compiled code.
+    const first = await idleNodesMb(bench);
     const values: number[] = [];
-    for (let i = 0; i < clusters; i++) {
-      const cluster = await Cluster.open(bench, nodes);
-      await delay(idleMs, undefined, { signal: bench.signal });
-      for (const { handle } of await cluster.fleet.list()) values.push(await residentMb(Number(handle)));
-      await cluster.close();
-    }
-    return { values, floor };
+    for (let i = 0; i < clusters; i++) values.push(...(await idleNodesMb(bench)));
+    return { values, floor, extra: { first_cluster: rounded(median(first)) } };
   },
 };
+
+async function idleNodesMb(bench: Bench): Promise<number[]> {
+  const cluster = await Cluster.open(bench, nodes);
+  await delay(idleMs, undefined, { signal: bench.signal });
+  const values = await Promise.all((await cluster.fleet.list()).map(({ handle }) => residentMb(Number(handle))));
+  await cluster.close();
+  return values;
+}
 
 /** Resident memory of an idle Node.js process. */
 async function bareNodeMb(bench: Bench): Promise<number> {

@@ -6,30 +6,35 @@ import { openBenchFleet, removeFleet } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { median } from '../sample.ts';
 
-const nodes = 5;
-const repetitions = 10;
+const upTimeoutMs = 180_000;
 
-/** Time from `up 5` in containers, with the image already built, until there are five ready members and a leader. */
-export const up5: Figure = {
-  name: 'up5_ms',
-  unit: 'ms',
-  async measure(bench) {
-    const image = await findImage(bench);
-    if (image === undefined) return { values: [] };
-    const floors: number[] = [];
-    const values: number[] = [];
-    for (let i = 0; i < repetitions; i++) {
-      const floor = await startBare(bench, image, i);
-      const ms = await startCluster(bench);
-      bench.say(`${i + 1} of ${repetitions}: ${ms.toFixed(0)} ms, bare containers ${floor.toFixed(0)} ms`);
-      floors.push(floor);
-      values.push(ms);
-    }
-    return { values, floor: median(floors) as number };
-  },
-};
+/** Time from `up` in containers, with the image already built, until all nodes are ready members and there is a leader. */
+function upFigure(name: string, unit: 'ms' | 's', nodes: number, repetitions: number): Figure {
+  const inUnit = (ms: number): number => (unit === 's' ? ms / 1_000 : ms);
+  return {
+    name,
+    unit,
+    async measure(bench) {
+      const floors: number[] = [];
+      const values: number[] = [];
+      for (let i = 0; i < repetitions; i++) {
+        const image = await findImage(bench);
+        if (image === undefined) return { values: [] };
+        const floor = await startBare(bench, image, nodes, i);
+        const ms = await startCluster(bench, nodes);
+        bench.say(`${i + 1} of ${repetitions}: ${ms.toFixed(0)} ms, bare containers ${floor.toFixed(0)} ms`);
+        floors.push(inUnit(floor));
+        values.push(inUnit(ms));
+      }
+      return { values, floor: median(floors) as number };
+    },
+  };
+}
 
-async function openDockerFleet(bench: Bench) {
+export const up5 = upFigure('up5_ms', 'ms', 5, 10);
+export const join40 = upFigure('join_40_s', 's', 40, 3);
+
+async function openDockerFleet(bench: Bench, nodes = 1) {
   const { fleet, home } = await openBenchFleet(bench, 'docker', nodes);
   return { fleet: fleet as DockerFleet, home };
 }
@@ -46,18 +51,18 @@ async function findImage(bench: Bench): Promise<string | undefined> {
   }
 }
 
-async function startCluster(bench: Bench): Promise<number> {
-  const { fleet, home } = await openDockerFleet(bench);
+async function startCluster(bench: Bench, nodes: number): Promise<number> {
+  const { fleet, home } = await openDockerFleet(bench, nodes);
   const close = bench.scratch.defer(() => removeFleet(fleet));
   const start = performance.now();
-  await bringUp({ fleet, home, count: nodes, signal: bench.signal });
+  await bringUp({ fleet, home, count: nodes, signal: bench.signal, timeoutMs: upTimeoutMs });
   const ms = performance.now() - start;
   await close();
   return ms;
 }
 
 /** Starts as many containers of the same image at once, on a network, with a program that does nothing. */
-async function startBare(bench: Bench, image: string, i: number): Promise<number> {
+async function startBare(bench: Bench, image: string, nodes: number, i: number): Promise<number> {
   const { engine } = (await openDockerFleet(bench)).fleet;
   const name = `conclave-bench-${process.pid}-${i}`;
   const network = await engine.createNetwork({ Name: name, Internal: true });
