@@ -28,8 +28,8 @@ const fleetPollMs = 400;
 /** A list of the fleet costs a container engine a request for each node. */
 const fleetPollMsPerNode = 80;
 const requestTimeoutMs = 1_000;
-/** After this time without all nodes being ready, the status is read again. */
-const readyWithinMs = 3_000;
+/** After this time without all nodes being ready, the status is read again, ms per node. */
+const readyWithinMsPerNode = 75;
 const dismissedWithinMs = 10_000;
 export const timeoutMsDefault = 60_000;
 const logLinesShown = 15;
@@ -235,7 +235,7 @@ export const isHealthy: HealthCheck = async (admin, check) =>
 
 /** Waits a moment for each node in turn to be ready. Asking all of them again and again would slow a large cluster down. */
 async function allReady(nodes: readonly FleetNode[]): Promise<boolean> {
-  const untilMs = performance.now() + readyWithinMs;
+  const untilMs = performance.now() + readyWithinMsPerNode * nodes.length;
   for (const { admin } of nodes) {
     while (!(await isHealthy(admin, 'ready'))) {
       if (performance.now() > untilMs) return false;

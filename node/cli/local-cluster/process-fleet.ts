@@ -206,8 +206,8 @@ class ProcessFleet implements Fleet {
       if (missing.length > 0) onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} processes` });
       made.push(...(await this.#plan(missing, present, portFirst, founders || Math.min(count, foundersMax))));
       const cores = availableParallelism();
-      if (present.length === 0)
-        for (const one of made) one.settings = fitTimeouts(settingsNow(), count, cores, notices);
+      if (present.length === 0 && !('CONCLAVE_TIMEOUTS' in settingsNow()))
+        for (const one of made) one.settings = fitTimeouts({}, count, cores, notices);
       const turns = { founders: foundersMax, cores, hasSettled: (admin: string) => isHealthy(admin, 'live'), signal };
       const look = async ({ name }: { name: string }) => this.#look(await this.#record(name));
       // The existing nodes start first, because the new ones cannot join without them.

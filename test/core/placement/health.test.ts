@@ -35,7 +35,8 @@ class Stage {
     for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) this.join(node, 1);
     const progress = () =>
       new Map([...this.members.keys()].map((node) => [node, { lastAckMs: this.context.nowMs - this.#late(node) }]));
-    const decisions = { state: this.state, isReady: () => true, raft: { progress } } as unknown as Decisions;
+    const raft = { progress, configuration: () => ({ voters: [] }), learnerReplyDelayMs: 0 };
+    const decisions = { state: this.state, isReady: () => true, raft } as unknown as Decisions;
     const { loadFloorMs: floorMs } = defaultSettings;
     const loads = { of: (node: string) => this.loads.get(node), ageMs: () => 0, floorMs } as unknown as LoadBoard;
     this.health = new Health(this.context, decisions, loads);

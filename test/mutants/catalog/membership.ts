@@ -100,12 +100,12 @@ export const membership: readonly Mutant[] = [
     file: 'node/core/membership/peers.ts',
     edits: [
       {
-        from: 'if (nowMs - this.#joinTriedMs < (hasFew ? joinPauseMs : this.#searchIntervalMs())) return;',
+        from: 'if (nowMs - this.#joinTriedMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;',
         to: 'if (nowMs - this.#joinTriedMs < settings.rejoinIntervalMs) return;',
       },
       {
         from: `.filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
-      .slice(0, hasFew ? joinDialsMax : 1)
+      .slice(0, hasFew && !waits ? joinDialsMax : 1)
       .filter(() => this.#mayDial());`,
         to: '.slice();',
       },
