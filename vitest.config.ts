@@ -49,8 +49,8 @@ const services = {
 const computing = {
   env,
   exclude,
-  testTimeout: 5 * minuteMs,
-  hookTimeout: 5 * minuteMs,
+  testTimeout: 10 * minuteMs,
+  hookTimeout: 10 * minuteMs,
   // One for each core: every further worker would compile the same code again.
   maxWorkers: 2,
   sequence: { groupOrder: 2 },

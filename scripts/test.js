@@ -14,15 +14,16 @@ const computing = ['pure', 'simulator'];
 const clusters = ['cluster'];
 
 /**
- * Runs everything in two rounds, each with work in the background. Most tests leave much processor time unused,
- * which the computing tests use. The clusters leave little, so only the lint runs beside them: it has no time limit.
+ * Runs the tests that wait in two rounds, the clusters last. The computing tests use the processor time that both leave,
+ * and so does the lint beside the clusters.
  */
 async function checkAll() {
   const projects = config.test.projects.map(({ test }) => test.name);
   const others = projects.filter((name) => ![...computing, ...clusters].includes(name));
-  const first = await Promise.all([runTests({ projects: others }), inBackground('tests', computing)]);
-  const second = await Promise.all([runTests({ projects: clusters }), inBackground('lint')]);
-  return [...first, ...second];
+  const computed = inBackground('tests', computing);
+  const first = await runTests({ projects: others });
+  const second = await Promise.all([runTests({ projects: clusters }), inBackground('lint'), computed]);
+  return [first, ...second];
 }
 
 try {

@@ -23,7 +23,7 @@ function deployedSlowly(): { cluster: Cluster; termBefore: number; kinds: Set<st
   return { cluster, termBefore, kinds };
 }
 
-describe(`a cluster of ${nodes} slow nodes`, { timeout: 120_000 }, () => {
+describe(`a cluster of ${nodes} slow nodes`, () => {
   test('a leader that is late because of a deployment stays, and is replaced all the same when it falls silent', () => {
     const { cluster, termBefore, kinds } = deployedSlowly();
     expect(cluster.term).toBe(termBefore);

@@ -6,7 +6,7 @@ import { Cluster } from '../../cluster.ts';
 
 const count = 60;
 
-test('an idle node costs the same in a cluster of 5, 25 and 100', { timeout: 120_000 }, () => {
+test('an idle node costs the same in a cluster of 5, 25 and 100', () => {
   const small = idleCostOf(5);
   for (const nodes of [25, 100]) expectNoGrowth(small, idleCostOf(nodes));
 });
@@ -32,7 +32,7 @@ test('all nodes of 40 learn of a death at once if the connections close, and soo
   expect(Math.max(...deathsKnownMs(40, 5, 'silent'))).toBeLessThan(5_000);
 });
 
-describe(`a cluster of ${count}`, { timeout: 120_000 }, () => {
+describe(`a cluster of ${count}`, () => {
   // A client waits 3 s at each node that is cut off. With few of them, their progress would be a matter of luck.
   const cluster = new Cluster('size', { nodes: count, startSpreadMs: 3_000 }, { clients: 6 });
   const { world, simulation } = cluster;
