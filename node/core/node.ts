@@ -100,11 +100,8 @@ export interface NodeInit {
 }
 
 const settleRoundsMax = 100;
-/**
- * Number of ticks between two timers while no request and no probe is pending. In a large cluster it is more than between
- * two heartbeats, so that the timer of a follower seldom fires.
- */
-const quietTicks = { small: 2, large: 2.5 };
+/** Number of ticks between two timers while no request and no probe is pending. */
+const quietTicks = 2;
 
 /** A handler for each type of event. */
 type EventHandlers = { [K in EventType]: (event: EventOf<K>) => void };
@@ -504,7 +501,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
-    const ticks = isQuiet ? quietTicks[this.#peers.overlay.isLarge ? 'large' : 'small'] : 1;
+    const ticks = isQuiet ? quietTicks : 1;
     const tickAtMs = this.#tickMs + ticks * this.#context.settings.tickMs;
     const atMs = Math.min(tickAtMs, this.#decisions.deadlineMs());
     if (atMs === this.#wakeAtMs) return;
