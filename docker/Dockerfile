@@ -19,7 +19,7 @@ ENV NODE_ENV=production \
     CONCLAVE_TYPES=/opt/conclave/agents
 # Compiled code fits only the Node that made it, with the same flags, so it is made here.
 USER 0:0
-RUN ["/usr/local/bin/node", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/warm-up.mjs"]
+RUN ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/warm-up.mjs"]
 USER 1000:1000
 WORKDIR /opt/conclave
 EXPOSE 7000 8000
@@ -32,5 +32,6 @@ require(env.CONCLAVE_HTTPS === 'on' || env.CONCLAVE_TLS_CERT_FILE ? 'https' : 'h
 { host: env.CONCLAVE_ADMIN_HOST, port: env.CONCLAVE_ADMIN_PORT, path: '/health/live', rejectUnauthorized: false }, \
 ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
 # The young generation of the heap is small and collected by one thread: pauses are half as long as with 16 MB, it does
-# not grow while a node is idle, and on few cores the collector does not wait for helper threads.
-ENTRYPOINT ["/usr/local/bin/node", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/node.mjs"]
+# not grow while a node is idle, and on few cores the collector does not wait for helper threads. The memory of
+# the start goes back to the system after 2 s of calm, not after 8.
+ENTRYPOINT ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/node.mjs"]
