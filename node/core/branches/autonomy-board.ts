@@ -25,8 +25,6 @@ export class AutonomyBoard {
   readonly #connectedCount: () => number;
   readonly #reports = new Map<NodeId, NodeReport>();
   #runners: { atMs: number; byAgent: ReadonlyMap<string, BranchThere> } | undefined;
-  /** Factor for the time between two reports, for a machine that is too busy. */
-  slowdown = 1;
 
   /** `connected` returns the number of nodes to which this one is connected. */
   constructor(context: Context, own: () => MessageOf<'autonomy'>, connected: () => number) {
@@ -37,9 +35,7 @@ export class AutonomyBoard {
 
   /** Time between two reports of this node, in ms. */
   get reportEveryMs(): number {
-    return (
-      this.#context.settings.autonomyReportMs * Math.max(1, this.#connectedCount() / fullRateNodes) * this.slowdown
-    );
+    return this.#context.settings.autonomyReportMs * Math.max(1, this.#connectedCount() / fullRateNodes);
   }
 
   /**

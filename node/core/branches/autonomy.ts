@@ -175,11 +175,7 @@ export class Autonomy {
     const isWanted = this.#since !== undefined || this.#hasOpen();
     if (!isWanted || nowMs - this.#reportedMs < this.board.reportEveryMs) return;
     this.#reportedMs = nowMs;
-    const own = this.#own();
-    // A large cluster may hear no majority only because its machine is too busy, and these reports would keep it so.
-    const patience = this.#decisions.raft.sharedPatience;
-    this.board.slowdown = own.states.length + own.branches.length > 0 ? patience : patience ** 2;
-    const body = { ...own, everyMs: Math.ceil(this.board.reportEveryMs) };
+    const body = this.#own();
     const { peers } = this.#init;
     const { leader } = this.#decisions;
     const isLeaderFar = leader !== '' && leader !== self && !peers.isConnected(leader);
