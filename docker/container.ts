@@ -5,9 +5,8 @@ import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } f
 import type { Share } from './engines/layout.ts';
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
-import { agentVariablesName, backupSecretsName, webhookSecretName } from './node-settings.ts';
+import { agentVariablesName, backupSecretsName, growthVariables, webhookSecretName } from './node-settings.ts';
 import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
-import { growthVariables } from './start-in-turn.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {

@@ -50,6 +50,7 @@ import {
   givenOtlpHeaders,
   givenProxy,
   settingNames,
+  timeoutsForSize,
   webhookSecretName,
 } from './node-settings.ts';
 import { inParallel } from './parallel.ts';
@@ -57,7 +58,7 @@ import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
 import { readNodes } from './restart-policy.ts';
 import { checkSitePorts } from './site-port.ts';
-import { fitTimeouts, type Starts, startInTurn } from './start-in-turn.ts';
+import { type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
 
@@ -198,9 +199,8 @@ class ContainerFleet implements DockerFleet {
         await this.#ensureNetworks(networks, undo);
         const expect = founders === 0 ? Math.min(count, foundersMax) : founders;
         const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
-        const settings = hasNodes
-          ? given(settingNames)
-          : fitTimeouts(given(settingNames), wanted.length, turns.cores, notices);
+        const timeouts = hasNodes ? {} : timeoutsForSize(wanted.length, turns.cores, notices);
+        const settings = { ...timeouts, ...given(settingNames) };
         const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
         start = (number) => this.#create(number, { ...plan, growsTo: count - kept.filter(isRemoved).length }, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });

@@ -69,3 +69,20 @@ export function givenProxy(): Uint8Array | undefined {
   if (variables.every(([name]) => /^no_/i.test(name))) return undefined;
   return Buffer.from(variables.map(([name, value]) => `${name}=${value}\n`).join(''));
 }
+
+/** Tells a new node that is no founder the target size of its cluster, so that the leader can admit it in a batch. */
+export const growthVariables = (expect: number, growsTo?: number): Record<string, string> =>
+  expect === 0 && growsTo !== undefined ? { CONCLAVE_GROWS_TO: String(growsTo) } : {};
+
+/** With more nodes per core, the leader's heartbeats come too late for the default timeouts. */
+const nodesPerCoreMax = 25;
+
+/** Selects the timeout profile `busy` for a new cluster with too many nodes per core, unless the user has set a profile. */
+export function timeoutsForSize(nodes: number, cores: number, notices: Set<string>): Record<string, string> {
+  if (nodes <= nodesPerCoreMax * cores || process.env['CONCLAVE_TIMEOUTS'] !== undefined) return {};
+  notices.add(
+    `${nodes} nodes share ${cores} ${cores === 1 ? 'core' : 'cores'}, so the cluster uses the timeout profile "busy": it takes ` +
+      'longer to detect a node that stops answering. "conclave timeouts" shows and changes the profile.',
+  );
+  return { CONCLAVE_TIMEOUTS: 'busy' };
+}

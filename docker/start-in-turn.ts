@@ -8,26 +8,6 @@ const lookEveryMs = 1_000;
 /** A node that takes longer to settle most likely waits for something else than the processor. */
 const settlesWithinMs = 15_000;
 
-/** Up to this size, a cluster takes each node at once. */
-const smallClusterMax = 8;
-
-/** Tells a new node that is no founder how large its cluster becomes, so that the leader admits it with the others. */
-export const growthVariables = (expect: number, growsTo = 0): Record<string, string> =>
-  expect === 0 && growsTo > smallClusterMax ? { CONCLAVE_GROWS_TO: String(growsTo) } : {};
-
-/** With more nodes on each core, the default timeouts do not hold. */
-const nodesPerCoreMax = 25;
-
-/** Returns the settings of a new cluster, with longer timeouts if it is very large for its machine and they name none. */
-export function fitTimeouts(settings: Record<string, string>, nodes: number, cores: number, notices: Set<string>) {
-  if (nodes <= nodesPerCoreMax * cores || 'CONCLAVE_TIMEOUTS' in settings) return settings;
-  notices.add(
-    `${nodes} nodes share ${cores} ${cores === 1 ? 'core' : 'cores'}, so the cluster has the timeout profile "busy", and ` +
-      'notices a silent node later. "conclave timeouts" shows and changes it.',
-  );
-  return { ...settings, CONCLAVE_TIMEOUTS: 'busy' };
-}
-
 export interface Starts<T> {
   /** Number of nodes that start at once before all others: the founders of a cluster need each other. */
   founders: number;

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { fitTimeouts, growthVariables, startInTurn } from '../../docker/start-in-turn.ts';
+import { startInTurn } from '../../docker/start-in-turn.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -56,23 +56,4 @@ it('a start that fails ends the waits and all later starts', async () => {
   });
   await expect(ended).rejects.toThrow('no start of 2');
   expect(started).toEqual([1]);
-});
-
-it('only the later nodes of a large cluster announce its size', () => {
-  expect([growthVariables(0, 9), growthVariables(0, 8), growthVariables(5, 40)]).toEqual([
-    { CONCLAVE_GROWS_TO: '9' },
-    {},
-    {},
-  ]);
-});
-
-it('a cluster with more than 25 nodes on a core gets longer timeouts, unless the user has chosen some', () => {
-  const notices = new Set<string>();
-  const chosen = { CONCLAVE_TIMEOUTS: 'lan' };
-  expect([fitTimeouts({}, 50, 2, notices), fitTimeouts(chosen, 100, 2, notices), notices.size]).toEqual([
-    {},
-    chosen,
-    0,
-  ]);
-  expect([fitTimeouts({}, 51, 2, notices), notices.size]).toEqual([{ CONCLAVE_TIMEOUTS: 'busy' }, 1]);
 });

@@ -39,15 +39,17 @@ import {
   agentVariablesName,
   backupSecretsName,
   given,
+  growthVariables,
   otlpFileNames,
   otlpHeadersNames,
   proxyNames,
   settingNames,
+  timeoutsForSize,
   webhookSecretName,
 } from '../../../docker/node-settings.ts';
 import { buildOf, readProgram } from '../../../docker/program.ts';
 import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
-import { fitTimeouts, growthVariables, startInTurn } from '../../../docker/start-in-turn.ts';
+import { startInTurn } from '../../../docker/start-in-turn.ts';
 import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
@@ -206,8 +208,7 @@ class ProcessFleet implements Fleet {
       if (missing.length > 0) onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} processes` });
       made.push(...(await this.#plan(missing, present, portFirst, founders || Math.min(count, foundersMax))));
       const cores = availableParallelism();
-      if (present.length === 0 && !('CONCLAVE_TIMEOUTS' in settingsNow()))
-        for (const one of made) one.settings = fitTimeouts({}, count, cores, notices);
+      if (present.length === 0) for (const one of made) one.settings = timeoutsForSize(count, cores, notices);
       const turns = { founders: foundersMax, cores, hasSettled: (admin: string) => isHealthy(admin, 'live'), signal };
       const look = async ({ name }: { name: string }) => this.#look(await this.#record(name));
       // The existing nodes start first, because the new ones cannot join without them.
