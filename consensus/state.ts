@@ -9,7 +9,7 @@ import type { HardState, Persist } from './persist.ts';
 import { checksumOf, type LogBase, noBase, type Snapshot } from './snapshot.ts';
 import { Writes } from './writes.ts';
 
-/** A learner knows from its own replies how recent its log is, and behind a relay their delays add up. */
+/** Bounds the staleness of a learner's log, which it measures by its replies; behind a relay this delay counts twice. */
 const unansweredHeartbeatsMax = 2;
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
@@ -176,8 +176,8 @@ export class State {
   }
 
   /**
-   * For this long after a heartbeat that learners replied to, the next ones ask for no reply, as far as longer timeouts
-   * allow that. These replies decide nothing, and are a large part of the work of a machine that is too busy.
+   * Time between heartbeats in which learners are not asked to reply; 0 unless the timeouts are at least doubled. Their
+   * replies count for no quorum, and are a third of the messages of an idle node.
    */
   get learnerReplyDelayMs(): number {
     const slack = this.isLarge ? Math.floor(this.sharedPatience * this.timeoutScale) : 1;

@@ -560,7 +560,7 @@ function watchLoad(host: LiveHost): void {
   setInterval(() => {
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
-    // A node that waits for the processor uses little of it, and yet has none to spare.
+    // A node that is starved of processor time also shows little use of it, but must not count as idle.
     memory.sample(loopDelayMs > starvedMs ? 1 : probe.ownCpu);
     void links.follow();
     flows.follow();

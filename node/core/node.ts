@@ -440,7 +440,7 @@ export class Node {
     this.#peers.overlay.voters = this.#decisions.raft.configuration().voters;
     this.#peers.overlay.isCutOff = this.#autonomy.isAutonomous;
     this.#peers.patience = this.#decisions.raft.sharedPatience;
-    this.#loads.isThrifty = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
+    this.#loads.skipsGossip = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
     this.#peers.tick();
     this.#connections.tick();
     this.#disks.tick();

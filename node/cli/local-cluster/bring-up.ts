@@ -22,7 +22,7 @@ const pollMsPerNode = 10;
 const pollMsMin = 50;
 /** Number of nodes that are asked for the status at the same time. */
 const askedTogether = 3;
-/** If none of so many nodes answers, the machine is too busy, and the first request to each further node would add to that. */
+/** Number of nodes that are asked for the status. Further ones would load their routes, on a machine that is already busy. */
 const askedMax = 9;
 const fleetPollMs = 400;
 /** A list of the fleet costs a container engine a request for each node. */

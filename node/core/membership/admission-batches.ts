@@ -5,10 +5,10 @@ import type { MessageOf, NodeId } from '../wire/message.ts';
 /** Pause between two batches, ms per member, and its limit. */
 const pauseMsPerMember = 50;
 const pauseMsMax = 2_000;
-/** Requests wait for the nodes that they announce at most this long, and this long after the latest of them, ms. */
+/** Longest wait of a batch for its target size (`growsTo`): since its first request, and since its last one, ms. */
 export const heldMsMax = 40_000;
 const heldAfterLastMs = 4_000;
-/** No more nodes wait for each other. On a machine that they share, more would keep the leader from its heartbeats. */
+/** A batch of this size no longer waits. On a shared machine, a larger one would delay the leader's heartbeats. */
 const heldNodesMax = 36;
 
 type Join = MessageOf<'join'>;

@@ -55,10 +55,10 @@ export class LoadBoard {
   #tasks = 0;
   #tasksSinceMs: number;
   /**
-   * Whether processor time is short. A large cluster then spreads reports by digests alone. That takes up to half a minute,
+   * Set while processor time is short. A large cluster then spreads reports by digests alone. That takes up to half a minute,
    * but one message carries many reports, and no signature.
    */
-  isThrifty = false;
+  skipsGossip = false;
 
   constructor(context: Context) {
     this.#context = context;
@@ -145,7 +145,7 @@ export class LoadBoard {
   #tell(load: Load): void {
     const { self, out, settings } = this.#context;
     const message = { type: 'load', body: load } as const;
-    if (this.#members.size > settings.fullMeshMax) return this.isThrifty ? undefined : out.publish('load', message);
+    if (this.#members.size > settings.fullMeshMax) return this.skipsGossip ? undefined : out.publish('load', message);
     for (const node of this.#members.keys()) if (node !== self) out.sendUrgent(node, message);
   }
 

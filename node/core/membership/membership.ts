@@ -242,7 +242,7 @@ export class Membership {
     if (this.#decisions.hearsQuorum()) return this.isMember() ? undefined : 'the leader to admit it';
     const { growsTo } = this.#peers;
     if (growsTo > 0)
-      return `the leader to admit it, together with the other new nodes of ${growsTo} (CONCLAVE_GROWS_TO)`;
+      return `the leader to admit it in one batch with the other new nodes (CONCLAVE_GROWS_TO is ${growsTo})`;
     const { state, raft } = this.#decisions;
     const isAway = (node: NodeId): boolean => node !== this.#context.self && !this.#peers.isConnected(node);
     const away = raft.configuration().voters.filter(isAway);

@@ -21,7 +21,7 @@ const peersEnough = 3;
  */
 const joinDialsMax = 2;
 const joinPauseMs = 200;
-/** A node that joins with many others makes do with one connection for at most this long before its admission, ms. */
+/** Longest time for which a node that waits for a batch keeps only one connection, ms. */
 const singlePeerMs = heldMsMax + 3_000;
 /** Pause between two dials of neighbours in a large cluster, ms per member: all nodes together make 20 a second. */
 const linkPauseMs = 50;
@@ -133,7 +133,7 @@ export class Peers {
   isMember = false;
   /** Factor for the pause between two dials of neighbours: above 1 while the leader of a large cluster is late. */
   patience = 1;
-  /** Until when a node that joins with many others makes do with one connection, ms; undefined before it has met them. */
+  /** Until when this node keeps only one connection, ms; undefined before a member has answered it. */
   #singlePeerUntilMs: number | undefined;
 
   /** `joinsOnly`: this node founds no cluster. `growsTo`: see `NodeInit`. */

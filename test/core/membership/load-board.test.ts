@@ -8,11 +8,11 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
  * What a node sends in a minute if its load changes every second: the number of messages by gossip, or to each other
  * node. `n0` is the node itself; in a cluster of no size it is no member.
  */
-function reportedInAMinute(size: number, isThrifty = false): { gossip: number; direct: Record<string, number> } {
+function reportedInAMinute(size: number, skipsGossip = false): { gossip: number; direct: Record<string, number> } {
   const out = new Outbox();
   const context = { random: () => 0.5, self: 'n0', boot: 1, nowMs: 0, wallMs: 0, settings: defaultSettings, out };
   const board = new LoadBoard(context as unknown as Context);
-  board.isThrifty = isThrifty;
+  board.skipsGossip = skipsGossip;
   board.keep(new Map(Array.from({ length: size }, (_, at) => [`n${at}`, undefined])));
   for (let second = 0; second < 60; second++) {
     context.nowMs = second * 1_000;
