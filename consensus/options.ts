@@ -12,7 +12,8 @@ export interface RaftOptions {
   electionTimeoutMsMax: number;
   /**
    * On a node that runs late, the time until it campaigns or steps down, and `diskStallMsMax`, grow to at most this many
-   * times their value; 1 keeps them fixed. Without new delays they are back after `patienceFadeMs`.
+   * times their value, in a large cluster to the square of that; 1 keeps them fixed. Without new delays they are back after
+   * `patienceFadeMs`.
    */
   patienceMax: number;
   patienceFadeMs: number;

@@ -10,29 +10,36 @@ const margin = 5;
  * Only delays that a process measured itself count: late heartbeats may as well come from a faulty network. The leader of
  * a large cluster passes its patience on to the others. It has far more to do than they have, so it is late where they are
  * not, and its successor would be as late.
+ *
+ * A single delay raises the factor to `patienceMax` at most. In a large cluster each further delay may double it, up to the
+ * square of that limit: nodes that share an overloaded machine stand still for seconds, and every false alarm adds load.
  */
 export class Patience {
   readonly #options: RaftOptions;
+  readonly #isLarge: () => boolean;
   #peak = 1;
   #peakMs = Number.NEGATIVE_INFINITY;
   /** The shortest round trip since a time, ms. */
   #roundTrips = { shortestMs: 0, sinceMs: Number.NEGATIVE_INFINITY };
 
-  constructor(options: RaftOptions) {
+  constructor(options: RaftOptions, isLarge: () => boolean) {
     this.#options = options;
+    this.#isLarge = isLarge;
   }
 
-  /** The factor for the timeouts: from 1 to `patienceMax`, and back to 1 within `patienceFadeMs` without delays. */
+  /** The factor for the timeouts: from 1 to its limit, and back to 1 within `patienceFadeMs` without delays. */
   at(nowMs: number): number {
     if (this.#peak === 1) return 1;
     const { patienceMax, patienceFadeMs } = this.#options;
-    const fadedBy = (Math.max(0, nowMs - this.#peakMs) / patienceFadeMs) * (patienceMax - 1);
+    const fadedBy = (Math.max(0, nowMs - this.#peakMs) / patienceFadeMs) * (Math.max(patienceMax, this.#peak) - 1);
     return Math.max(1, this.#peak - fadedBy);
   }
 
   /** Records that this process ran late by this much. */
   ranLate(lateMs: number, nowMs: number): void {
-    this.raiseTo((lateMs * margin) / this.#options.electionTimeoutMsMin, nowMs);
+    const { electionTimeoutMsMin, patienceMax } = this.#options;
+    const factor = (lateMs * margin) / electionTimeoutMsMin;
+    this.raiseTo(factor <= patienceMax ? factor : Math.min(factor, Math.max(patienceMax, 2 * this.at(nowMs))), nowMs);
   }
 
   /**
@@ -52,7 +59,8 @@ export class Patience {
 
   /** Raises the factor, within this node's own limit. */
   raiseTo(factor: number, nowMs: number): void {
-    const wanted = Math.min(this.#options.patienceMax, factor);
+    const { patienceMax } = this.#options;
+    const wanted = Math.min(this.#isLarge() ? patienceMax ** 2 : patienceMax, factor);
     if (wanted <= this.at(nowMs)) return;
     this.#peak = wanted;
     this.#peakMs = nowMs;

@@ -440,10 +440,13 @@ export class Raft {
     return this.#state.patience.at(this.#state.nowMs);
   }
 
-  /** Tells the leader of a large cluster that a burst of work begins. Its first delay could already cause an election. */
-  expectLoad(nowMs: number): void {
+  /**
+   * Tells the leader of a large cluster that it may soon run late, since its first delay could already cause an election.
+   * `factor`: the patience that it needs, up to `patienceMax`.
+   */
+  expectLoad(nowMs: number, factor = Number.POSITIVE_INFINITY): void {
     const { isLarge, role, patience, options } = this.#state;
-    if (isLarge && role === 'leader') patience.raiseTo(options.patienceMax, nowMs);
+    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor, options.patienceMax), nowMs);
   }
 
   /** The leader's view of the other members; empty on other nodes. */

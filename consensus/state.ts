@@ -100,7 +100,7 @@ export class State {
     this.givenOptions = { ...this.options };
     this.random = () => drawn(init.random());
     this.wallMs = init.wallMs;
-    this.patience = new Patience(this.options);
+    this.patience = new Patience(this.options, () => this.isLarge);
     this.nowMs = init.nowMs;
     this.#startedMs = init.nowMs;
     this.#hardState = { term, vote };

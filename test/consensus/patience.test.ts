@@ -125,6 +125,23 @@ describe('patience in a large cluster', () => {
     expect((body?.patiencePercent ?? 100) / 100).toBeCloseTo(factor, 1);
   });
 
+  it.each([
+    ['large', 2, [4, 8, 16, 16]],
+    ['small', 3, [4, 4, 4, 4]],
+  ])(
+    'repeated delays double the factor only in a large cluster, and it fades as fast: a %s one',
+    (_, above, factors) => {
+      const voter = single('c', logOf(abc, []), 1, { largeClusterAbove: above });
+      const factorAt = (nowMs: number, lateMs: number): number => {
+        voter.ranLate(lateMs, nowMs);
+        voter.tick(nowMs);
+        return voter.patience;
+      };
+      expect(factors.map(() => factorAt(10_000, 10_000))).toEqual(factors);
+      expect(factorAt(10_000 + patienceFadeMs, 0)).toBe(1);
+    },
+  );
+
   it('a voter waits no longer than its own limit, whatever the leader asks for', () => {
     const voter = single('c', logOf(abc, []));
     const heartbeat = append(2, last, []);
@@ -172,7 +189,7 @@ describe('patience in a large cluster', () => {
 
   /** The factor after these round trips, each with the time at which it ended. */
   function factorAfter(...roundTrips: [endMs: number, ms: number][]): number {
-    const patience = new Patience(defaultOptions);
+    const patience = new Patience(defaultOptions, () => true);
     for (const [endMs, ms] of roundTrips) patience.answeredAfter(ms, endMs);
     return patience.at(roundTrips.at(-1)?.[0] ?? 0);
   }

@@ -14,7 +14,9 @@ const TimeoutsAnswer = Type.Object(
     probe_timeout_ms: number(),
     host_silent_ms: number('a host that does not answer the leader for this long loses its agents'),
     autonomy_after_ms: number('a node that hears no majority for this long becomes autonomous'),
-    patience: number('from 1 to 4: the factor by which a leader that runs late lengthens its election timeouts'),
+    patience: number(
+      'from 1 to 4, or to 16 with more than 8 members: the factor by which a leader that runs late lengthens its election timeouts',
+    ),
   },
   { title: 'Timeouts' },
 );

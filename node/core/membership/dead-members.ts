@@ -96,10 +96,12 @@ export class DeadMembers {
 
   /**
    * Whether a member does not answer this leader, even if others reach it: its link may be cut. Such a host knows of no
-   * majority and acknowledges nothing, so its agents go on elsewhere.
+   * majority and acknowledges nothing, so its agents go on elsewhere. A very late leader waits longer: its own delay may be
+   * the cause, and each move adds load.
    */
   isSilent(node: NodeId): boolean {
-    return this.silentForMs(node) >= this.#context.settings.hostSilentMs;
+    const factor = Math.max(1, this.#decisions.raft.sharedPatience / 2);
+    return this.silentForMs(node) >= this.#context.settings.hostSilentMs * factor;
   }
 
   /** For how long a member has not answered this leader, ms. */

@@ -24,6 +24,8 @@ const reportIntervalMs = 500;
 const joinAskedMax = 3;
 /** Interval between the join requests of one node among many, ms. They may wait for a batch. */
 const askAmongManyMs = 1_000;
+/** With more nodes for each core of its machine, a leader can be late in any burst of work, without a warning. */
+const calmNodesPerCore = 4;
 
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
@@ -54,6 +56,8 @@ export class Membership {
   /** The living members, each with its boot number, and their ids in order. */
   readonly #boots = new Map<NodeId, number>();
   #ring: Ring = [];
+  /** The living members on this node's machine. */
+  readonly #onMachine = new Set<NodeId>();
   readonly #goneMembers: GoneMembers;
   readonly #batches: AdmissionBatches;
   readonly #turnedAway = new Set<NodeId>();
@@ -97,6 +101,8 @@ export class Membership {
     if (this.#leavingSinceMs !== undefined) this.#goOnLeaving();
     else if (!this.isMember() && nowMs - this.#askedMs >= askMs) this.#askToJoin();
     this.#admitBatch();
+    if (settings.machineCores !== undefined)
+      this.#decisions.raft.expectLoad(nowMs, this.#onMachine.size / settings.machineCores / calmNodesPerCore);
     if (nowMs - this.#lookMs < lookIntervalMs) return;
     this.#lookMs = nowMs;
     this.#goneMembers.look();
@@ -379,6 +385,7 @@ export class Membership {
     // Once this node is a member, it forgets all that left.
     if (isFirst || node === undefined || node === this.#context.self) {
       this.#boots.clear();
+      this.#onMachine.clear();
       for (const member of members.values()) this.#follow(member);
       this.#ring = [...this.#boots.keys()].sort();
       loads.keep(members);
@@ -394,6 +401,9 @@ export class Membership {
   #follow({ node, boot, profile, membership }: Member): void {
     if (membership === 'alive') this.#boots.set(node, boot);
     else this.#boots.delete(node);
+    if (membership === 'alive' && profile.machine && profile.machine === this.#context.profile.machine)
+      this.#onMachine.add(node);
+    else this.#onMachine.delete(node);
     if (membership !== 'left') return this.#peers.learn(node, profile.addresses, boot);
     // Before this start is admitted, its log may be outdated, and the nodes that left by that log may be the only ones
     // to ask.

@@ -3,11 +3,13 @@ import type { EventLevel } from './event-codes.ts';
 
 /**
  * Settings that determine a node's behaviour. Times are in ms, sizes in bytes. All nodes of a cluster must have the
- * same values.
+ * same values, except the first two.
  */
 export interface Settings {
   /** Makes the node act as an earlier program, which knows the log only up to this version. For the simulator. */
   logVersionMax?: number | undefined;
+  /** Number of processors of the whole machine, whatever this node may use of them; omitted when it is unknown. */
+  machineCores?: number | undefined;
   /** Interval of the timer that drives everything except consensus. */
   tickMs: number;
   /** A watched node that was silent for this long is probed. */
