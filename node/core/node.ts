@@ -259,7 +259,7 @@ export class Node {
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
 
-    this.#membership = new Membership(context, decisions, peers, hosting, this.#ownStatus);
+    this.#membership = new Membership(context, decisions, peers, hosting, manager.logUpgrade, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);

@@ -8,6 +8,7 @@ import { keys } from '../core/log/records.ts';
 import { isBranch } from '../core/model/branch.ts';
 import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Restored, restore } from '../core/replication/restored.ts';
+import { commandsOf } from '../core/state-machine/appliers/join-apply.ts';
 import { applyOnce } from '../core/state-machine/apply-once.ts';
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { decodeCommand, joinsIn } from '../core/state-machine/command.ts';
@@ -149,7 +150,8 @@ export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState
   if (snapshot !== undefined) loadState(state, snapshot.data);
   for (const { index, kind, data } of entries.filter((entry) => entry.index > state.raftIndex)) {
     state.raftIndex = index;
-    if (kind === entryKinds.command) applyOnce(state, decodeCommand(data), state.index);
+    if (kind === entryKinds.command)
+      for (const command of commandsOf(state, decodeCommand(data))) applyOnce(state, command, state.index);
     if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], state.index);
   }
   return state;

@@ -74,11 +74,11 @@ export function checkersOf(judged: Judged): Checker[] {
     new OneCluster(),
     new OlderDisk({
       isOlder,
-      startIn: (index) => {
+      startIn: (index, joiner) => {
         const found = world.nodes
           .map((node) => read(node, keys.entry(ledger.raftIndexOf(index))))
           .find((entry) => entry !== undefined);
-        return found && joinsIn([entryOf(found)])[0]?.start;
+        return found && joinsIn([entryOf(found)]).find(({ node }) => node === joiner)?.start;
       },
     }),
     new SoundKeys(world.keys),

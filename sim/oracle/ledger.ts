@@ -75,7 +75,7 @@ export class Ledger implements Observer {
   #index = 0;
   #reporter: NodeId | undefined;
 
-  /** Raft's index of the entry that reports name by this index, which is higher once a restore has skipped some. */
+  /** Raft's index of the entry that reports name by this index, which is higher once some are skipped. */
   raftIndexOf(index: number): number {
     return index - Math.max(0, ...this.#skipped.entries().map(([at, skipped]) => (at < index ? skipped : 0)));
   }
@@ -119,7 +119,9 @@ export class Ledger implements Observer {
 
   reported(node: NodeId, report: Report): void {
     const { index, kind } = report;
-    if (typeof report.details['skipped'] === 'number') this.#skipped.set(index, report.details['skipped']);
+    const { skipped } = report.details;
+    // The index of a node in a batch is itself a skipped one.
+    if (typeof skipped === 'number') this.#skipped.set(kind === 'memberJoined' ? index - 1 : index, skipped);
     if (index === 0 || (index === this.#index && node !== this.#reporter)) return;
     if (index < this.#index) {
       // The first node that applied the entry may have lost power before its report, or may have received a snapshot

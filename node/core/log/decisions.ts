@@ -11,6 +11,7 @@ import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import { fromBytes } from '../primitives/text.ts';
 import type { Applied, Result } from '../state-machine/applied.ts';
+import { commandsOf } from '../state-machine/appliers/join-apply.ts';
 import { applyOnce } from '../state-machine/apply-once.ts';
 import { ClusterState } from '../state-machine/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
@@ -205,6 +206,15 @@ export class Decisions {
     });
   }
 
+  /** Proposes one command for several names, each of which then counts as proposed. */
+  proposeForAll(topic: string, all: readonly string[], draft: Draft): void {
+    const names = this.#namesOf(topic);
+    for (const name of all) names.add(name);
+    this.propose(draft, () => {
+      for (const name of all) names.delete(name);
+    });
+  }
+
   isProposed(topic: string, name: string): boolean {
     return this.#namesOf(topic).has(name);
   }
@@ -326,7 +336,7 @@ export class Decisions {
     this.state.raftIndex = entry.index;
     const { index } = this.state;
     this.#compaction.onApplied(entry.data.byteLength);
-    if (entry.kind === entryKinds.command) this.#applyCommand(entry, index);
+    if (entry.kind === entryKinds.command) this.#applyEntry(entry);
     else this.decidedIndex = entry.index;
     if (entry.kind === entryKinds.noop) {
       const leader = fromBytes(entry.data);
@@ -350,9 +360,19 @@ export class Decisions {
     if (proposed.term !== entry.term) proposed.done?.(refusal(errors.leaderUnknown({})));
   }
 
-  /** `index`: that of the entry as the state counts it. */
-  #applyCommand(entry: Entry, index: number): void {
-    const command = decodeCommand(entry.data);
+  #applyEntry(entry: Entry): void {
+    let result: Result | undefined;
+    for (const command of commandsOf(this.state, decodeCommand(entry.data)))
+      result = this.#applyCommand(entry, command);
+    const proposed = this.#proposals.get(entry.index);
+    if (proposed === undefined || proposed.term !== entry.term) return;
+    this.#proposals.delete(entry.index);
+    this.counter.onCommitted(this.#context.nowMs - proposed.atMs);
+    proposed.done?.(result ?? refusal(errors.commandInvalid({ reason: 'no node of the batch is admitted' })));
+  }
+
+  #applyCommand(entry: Entry, command: Command): Result {
+    const { index } = this.state;
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyOnce(this.state, command, index);
@@ -367,11 +387,7 @@ export class Decisions {
       this.#events.applied(news);
       if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
     }
-    const proposed = this.#proposals.get(entry.index);
-    if (proposed === undefined || proposed.term !== entry.term) return;
-    this.#proposals.delete(entry.index);
-    this.counter.onCommitted(this.#context.nowMs - proposed.atMs);
-    proposed.done?.(result);
+    return result;
   }
 
   #addToTrail(index: number, requester: RequesterLine | undefined, atMs: number, change: Change | undefined): void {

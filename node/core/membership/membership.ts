@@ -2,11 +2,11 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
+import { defaultSettings, limits, logVersionFor, logVersionOf } from '../model/settings.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
-import { joinsIn } from '../state-machine/command.ts';
+import { type Joiner, joinsIn } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
@@ -14,6 +14,7 @@ import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
+import type { LogUpgrade } from './log-upgrade.ts';
 import type { Peers } from './peers.ts';
 import { type Ring, ringWith } from './ring.ts';
 
@@ -24,8 +25,12 @@ const reportIntervalMs = 500;
 const joinAskedMax = 3;
 /** Interval between the join requests of one node among many, ms. They may wait for a batch. */
 const askAmongManyMs = 1_000;
+/** Keeps an entry far below its largest size. */
+const joinersPerEntryMax = 64;
 /** With more nodes for each core of its machine, a leader can be late in any burst of work, without a warning. */
 const calmNodesPerCore = 4;
+
+const nameOfStart = ({ node, start }: Pick<Joiner, 'node' | 'start'>): string => `${node}/${start}`;
 
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
@@ -41,6 +46,7 @@ export class Membership {
   readonly #decisions: Decisions;
   readonly #peers: Peers;
   readonly #hosting: Hosting;
+  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
@@ -70,6 +76,7 @@ export class Membership {
     decisions: Decisions,
     peers: Peers,
     hosting: Hosting,
+    logUpgrade: Pick<LogUpgrade, 'raise'>,
     of: { cluster: () => string; waitsFor: () => readonly string[]; foundBatch: () => number | undefined },
   ) {
     this.#context = context;
@@ -78,6 +85,7 @@ export class Membership {
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
     this.#hosting = hosting;
+    this.#logUpgrade = logUpgrade;
     this.#cluster = of.cluster;
     this.#waitsFor = of.waitsFor;
     this.#foundBatch = of.foundBatch;
@@ -186,33 +194,62 @@ export class Membership {
     if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit(join);
     // A node repeats its request until it has read its admission.
     const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
-    if (isAdmitted || this.#decisions.isProposed('memberJoin', `${node}/${start}`)) return;
+    if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfStart(join))) return;
     this.#batches.add(join);
     this.#admitBatch();
   }
 
   #admitBatch(): void {
     const batch = this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin'));
-    if (this.#decisions.isReady()) for (const join of batch) this.#admit(join);
+    if (batch.length === 0 || !this.#decisions.isReady()) return;
+    const joiners = batch.flatMap((join) => this.#checked(join) ?? []);
+    if (joiners.length < 2 || !this.#mayShareEntry(batch)) {
+      for (const joiner of joiners) this.#propose(joiner);
+      return;
+    }
+    for (let at = 0; at < joiners.length; at += joinersPerEntryMax) {
+      const some = joiners.slice(at, at + joinersPerEntryMax);
+      this.#decisions.proposeForAll('memberJoin', some.map(nameOfStart), { kind: 'membersJoin', joiners: some });
+    }
   }
 
-  #admit({ node, boot, start, profile, keyGeneration = 1 }: MessageOf<'join'>): void {
+  /**
+   * Whether one entry may admit a batch. The log version for that shuts older programs out, so only nodes that announce a
+   * mass join raise it: members that restart together after an upgrade keep their way back.
+   */
+  #mayShareEntry(batch: readonly MessageOf<'join'>[]): boolean {
+    const needed = logVersionFor.admissionBatches;
+    if (this.#decisions.state.logVersion >= needed) return true;
+    const isAnnounced = batch.every(({ growsTo, profile }) => growsTo && (profile?.logVersion ?? 1) >= needed);
+    return isAnnounced && this.#logUpgrade.raise('admissionBatches') === undefined;
+  }
+
+  #admit(join: MessageOf<'join'>): void {
+    const joiner = this.#checked(join);
+    if (joiner !== undefined) this.#propose(joiner);
+  }
+
+  #propose(joiner: Joiner): void {
+    this.#decisions.proposeOnce('memberJoin', nameOfStart(joiner), { kind: 'memberJoin', ...joiner });
+  }
+
+  /** The node of a request, unless it is a member already or may not become one. */
+  #checked({ node, boot, start, profile, keyGeneration = 1 }: MessageOf<'join'>): Joiner | undefined {
     const { state } = this.#decisions;
-    if (profile === undefined || start === '' || start.length > startLengthMax) return;
+    if (profile === undefined || start === '' || start.length > startLengthMax) return undefined;
     if (state.isOutdated(node, boot, start)) return this.#turnAway(node, profile.name, boot, whyOutdated(profile.name));
-    if (state.sessionOf(node, start) !== undefined) return;
+    if (state.sessionOf(node, start) !== undefined) return undefined;
     // The node asks again, and is admitted once it has come with the newest key.
-    if (!hasNetworkKey(state, node, keyGeneration)) return;
+    if (!hasNetworkKey(state, node, keyGeneration)) return undefined;
     const refused = whyNoMember(state, profile, !state.members.has(node));
-    if (refused !== undefined) return this.#turnAway(node, profile.name, boot, refused);
-    this.#decisions.proposeOnce('memberJoin', `${node}/${start}`, { kind: 'memberJoin', node, boot, start, profile });
+    return refused === undefined ? { node, boot, start, profile } : this.#turnAway(node, profile.name, boot, refused);
   }
 
   /**
    * Reports once that a node is not admitted. An older copy of its disk, for one, lacks what the node has promised since,
    * so it must not come back as the same node.
    */
-  #turnAway(node: NodeId, name: string, boot: number, why: string): void {
+  #turnAway(node: NodeId, name: string, boot: number, why: string): undefined {
     if (this.#turnedAway.has(node)) return;
     if (this.#turnedAway.size < limits.contactsMax) this.#turnedAway.add(node);
     const text = `${name} is not admitted: ${why}`;

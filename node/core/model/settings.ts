@@ -354,6 +354,7 @@ export const logVersionFor = {
   sites: 4,
   timeouts: 4,
   flows: 5,
+  admissionBatches: 6,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

@@ -22,8 +22,8 @@ import {
 } from '../model/type-capability.ts';
 import type { TypeCode } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
-import { admitProfile, invitationAppliers } from './access/invitation-apply.ts';
-import { isKeyHolder, keyAppliers } from './access/key-apply.ts';
+import { invitationAppliers } from './access/invitation-apply.ts';
+import { keyAppliers } from './access/key-apply.ts';
 import { removalAppliers } from './access/removal-apply.ts';
 import { type Applied, accepted, refuse, unreported } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
@@ -31,11 +31,12 @@ import { accountAppliers } from './appliers/account-apply.ts';
 import { backupAppliers } from './appliers/backup-apply.ts';
 import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
-import { drainAppliers, drainOfNextStart } from './appliers/drain-apply.ts';
+import { drainAppliers } from './appliers/drain-apply.ts';
 import { exitReasonAppliers } from './appliers/exit-reason-apply.ts';
 import { gatewayAppliers } from './appliers/gateway-apply.ts';
 import { goneMembersAppliers } from './appliers/gone-members-apply.ts';
 import { forgetGroup, groupAppliers, setGroup, whyNotGroup, whyNotGrow, whyNotShrink } from './appliers/group-apply.ts';
+import { applyJoin } from './appliers/join-apply.ts';
 import { kvAppliers } from './appliers/kv-apply.ts';
 import { migrationAfterPlacement, migrationAppliers, needsAfterPlacement } from './appliers/migration-apply.ts';
 import { notePlans, planAppliers, whyOutdated } from './appliers/plan-apply.ts';
@@ -47,7 +48,7 @@ import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
-import { limitsOf, roomForAgents, whyNoMember } from './cluster-limits.ts';
+import { limitsOf, roomForAgents } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
@@ -107,24 +108,8 @@ const appliers: Appliers = {
   ...homeAppliers(apply),
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
-
-  memberJoin(state, { node, boot, start, profile }, index) {
-    const known = state.members.get(node);
-    if (state.admissions.removals.has(node)) return refuse(`node ${profile.name} was removed`);
-    if (state.isOutdated(node, boot, start)) return refuse(`node ${profile.name} asked to join from an older disk`);
-    const refused = whyNoMember(state, profile, known === undefined);
-    if (refused !== undefined) return refuse(refused);
-    if (state.keys.due?.isExposed && !isKeyHolder(state, node)) return refuse('the network key is being replaced');
-    if (known?.start === start && known.membership === 'alive')
-      return refuse(`node ${profile.name} is a member already`);
-    if (known !== undefined) state.changeMembership(known, 'alive', index);
-    const drain = drainOfNextStart(known, index);
-    const admitted = admitProfile(state, node, profile);
-    state.members.set(node, { node, boot, start, profile: admitted, membership: 'alive', since: index, drain });
-    state.sessions.open(String(index), index);
-    const text = `${profile.name} joined${drain === undefined ? '' : ', and is drained as before'}`;
-    return accepted('memberJoined', text, { node, boot, name: profile.name, draining: drain !== undefined });
-  },
+  memberJoin: applyJoin,
+  membersJoin: () => refuse('a batch is applied node by node'),
 
   memberDead(state, { node, boot, accusers }, index) {
     const member = state.members.get(node);

@@ -96,7 +96,10 @@ export interface Voter {
 export class ClusterState {
   /** Last log index that was applied. */
   index = 0;
-  /** The indexes that restores have skipped. The state, reports and users see Raft's indexes plus this (ADR 66). */
+  /**
+   * The indexes that restores and batches of admissions have skipped. The state, reports and users see Raft's indexes plus
+   * this (ADR 66, 81).
+   */
   skipped = 0;
   restore: ClusterRestore | undefined;
   /** The lowest log version that a node needs to apply all entries so far as the others do. */

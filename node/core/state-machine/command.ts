@@ -44,12 +44,25 @@ export interface PreemptedAgent {
   readonly epoch: number;
 }
 
+/** The start of a node that is to become a member. */
+export interface Joiner {
+  node: NodeId;
+  boot: number;
+  start: string;
+  profile: Profile;
+}
+
 /**
  * A decision, as an entry of the replicated log carries it. `atMs`: wall clock of the leader, ms since 1970. `by`:
  * session and serial number of the command that led to the decision, so that it takes effect once.
  */
-export type Command = { atMs: number; by?: Attributed } & (
-  | { kind: 'memberJoin'; node: NodeId; boot: number; start: string; profile: Profile }
+export type Command = {
+  atMs: number;
+  by?: Attributed;
+} /** `skipped`: only for a node of a batch whose index Raft skips: the number of all such indexes so far. */ & (
+  | ({ kind: 'memberJoin'; skipped?: number } & Joiner)
+  /** Admits several nodes. It is applied as one `memberJoin` for each; see `commandsOf`. */
+  | { kind: 'membersJoin'; joiners: Joiner[] }
   | { kind: 'memberDead'; node: NodeId; boot: number; accusers: NodeId[] }
   | { kind: 'memberLeft'; node: NodeId; boot: number }
   | MembersForgetCommand
@@ -187,14 +200,11 @@ export function decodeCommand(bytes: Uint8Array): Command {
   }
 }
 
-/**
- * The `memberJoin` commands in log entries. A node that restarts takes the addresses in them as hints, not as
- * decisions.
- */
-export function joinsIn(entries: readonly Entry[]): CommandOf<'memberJoin'>[] {
+/** The nodes that log entries admit. A node that restarts takes their addresses as hints, not as decisions. */
+export function joinsIn(entries: readonly Entry[]): Joiner[] {
   return entries.flatMap(({ kind, data }) => {
     if (kind !== entryKinds.command || isKvCommand(data)) return [];
     const command = decodeCommand(data);
-    return command.kind === 'memberJoin' ? [command] : [];
+    return command.kind === 'membersJoin' ? command.joiners : command.kind === 'memberJoin' ? [command] : [];
   });
 }

@@ -6,8 +6,8 @@ import { type Checker, Violation } from '../../engine/checker.ts';
 export interface DiskAges {
   /** Whether an older copy has replaced a node's disk. */
   isOlder(node: NodeId): boolean;
-  /** Name of the start that a `memberJoin` entry admits, as far as a disk still has the entry. */
-  startIn(index: number): string | undefined;
+  /** Name of the start of a node that an entry admits, as far as a disk still has the entry. */
+  startIn(index: number, node: NodeId): string | undefined;
 }
 
 const exitCodeOutdated = 65;
@@ -42,7 +42,7 @@ export class OlderDisk implements Checker {
     if (index <= this.#index) return;
     this.#index = index;
     // The request of an earlier start of the node may be granted late.
-    if (kind === 'memberJoined' && this.#older.has(this.#ages.startIn(index) ?? 'unknown'))
+    if (kind === 'memberJoined' && this.#older.has(this.#ages.startIn(index, node) ?? 'unknown'))
       throw new Violation(this.name, `entry ${index} admits ${node} with an older copy of its disk`);
   }
 }

@@ -104,11 +104,26 @@ const features: Record<number, () => Promise<void> | void> = {
   },
 };
 
-try {
-  for (let brought = 2; brought <= version; brought++) await features[brought]?.();
-  // So much makes the node compact its log into a snapshot. The last key stands in the log behind it.
+/** Leaves an entry that admits several nodes in the log. They are removed again, before agents could have replicas on them. */
+function joinTogether(): void {
+  conclave(['up', '9', '--processes']);
+  const others = Array.from({ length: 8 }, (_, at) => `node-${9 - at}`);
+  for (const node of others) conclave(['nodes', 'remove', node]);
+  for (const node of others) rmSync(join(home, name, 'nodes', node), { recursive: true, force: true });
+}
+
+/** So much makes the node compact its log into a snapshot. */
+async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
     await ask('PUT', '/../kv/page', 'x'.repeat(60_000));
+}
+
+try {
+  // Version 6 brought only a new entry, which has to stand behind the snapshot, like the last key.
+  if (version === 6) await compact();
+  if (version >= 6) joinTogether();
+  for (let brought = 2; brought <= version; brought++) await features[brought]?.();
+  if (version !== 6) await compact();
   await ask('PUT', '/../kv/last', version);
   const told: Told = {};
   for (const { path, since, pick } of views) if (since <= version) told[path] = pick(await ask('GET', path));

@@ -27,18 +27,18 @@ async function expectRunGoesOn(testbed: Testbed): Promise<void> {
   expect(body).toMatchObject({ status: 'succeeded', result: ['Answer to: hello', 7, 'good morning'] });
 }
 
-test.each(versions)('a directory of log version %i opens whole, and goes on to the newest version', async (version) => {
+test.each(versions)('a directory of log version %i opens whole, and goes on to a newer version', async (version) => {
   const story = async (testbed: Testbed): Promise<void> => {
     const told = JSON.parse(await readFile(join(testbed.home.directory, 'told.json'), 'utf8')) as Told;
     await testbed.up(1);
     await expectWhole(testbed, told);
-    if (version >= logVersionFor.flows) await expectRunGoesOn(testbed);
-    if (version === logVersion) return;
+    // Flows are the newest feature that a single node can use.
+    if (version >= logVersionFor.flows) return expectRunGoesOn(testbed);
     await testbed.ask('PUT', '/../providers/mock', { url: 'http://127.0.0.1:1/v1' });
     await testbed.fleet.kill('node-1');
     await testbed.up(1);
     const events = await testbed.call(testbed.nodes[0]?.admin ?? '', '/events?follow=false');
-    const raised = { kind: 'logVersionRaised', details: { version: logVersion } };
+    const raised = { kind: 'logVersionRaised', details: { version: logVersionFor.flows } };
     expect(events.body).toContainEqual(expect.objectContaining(raised));
     await expectWhole(testbed, told);
   };

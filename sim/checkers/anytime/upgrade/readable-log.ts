@@ -26,6 +26,7 @@ const releasedCommands = [
    homeJoin homeLeave homeLine homeRemoved indexRaise intentAccept intentSettle intentsRenumber restoreBegin restoreEnd
    restoreRecords restoreTies siteCut siteEvent siteEventsLost siteInvite siteLeft siteLink siteMoveAbort siteMoveBegin
    siteMoveCommit siteMoveCopy siteMoveEnd siteMoveSeal siteRedeem siteRemove siteStatus timeoutsSet`,
+  'providerDelete providerSet runNote secretDelete secretKeyShare secretPut shareLend usageReport',
 ];
 const versionOf = new Map(releasedCommands.flatMap((kinds, at) => kinds.split(/\s+/).map((kind) => [kind, at + 1])));
 

@@ -18,14 +18,21 @@ function growing(seed: string, count: number, everyMs: number, growsTo?: number)
   return { cluster, world, later, configurations, isAlive, awaitMembers };
 }
 
-test('nodes that announce each other are admitted when the last one asks, with one configuration', () => {
+test('nodes that announce each other are admitted when the last one asks, with one entry and one configuration', () => {
   const { cluster, world, later, configurations, isAlive, awaitMembers } = growing('together', 15, 1_000, 20);
   const before = cluster.simulation.ledger.index;
+  const joinedAt = new Map<unknown, number>();
+  world.watch({
+    reported: (_, { kind, index, details }) => void (kind === 'memberJoined' && joinedAt.set(details['node'], index)),
+  });
   world.runFor(13_900);
   expect(later.filter(isAlive)).toEqual([]);
   awaitMembers(later, 1_000);
   cluster.settle();
   expect([...configurations].filter((index) => index > before)).toHaveLength(1);
+  const indexes = later.map((node) => joinedAt.get(node) ?? 0);
+  expect(new Set(indexes).size).toBe(later.length);
+  expect(new Set(indexes.map((index) => cluster.simulation.ledger.raftIndexOf(index))).size).toBe(1);
   cluster.finish();
 });
 
@@ -68,6 +75,7 @@ test('a large cluster admits nodes that announce nothing in batches, and a singl
   awaitMembers(later, 8_000);
   cluster.settle();
   expect(configurations.size).toBeLessThan(later.length / 2);
+  expect(cluster.simulation.ledger.raftIndexOf(cluster.simulation.ledger.index)).toBe(cluster.simulation.ledger.index);
   world.runFor(3_000);
   awaitMembers([world.addNode()], 800);
 });
