@@ -6,7 +6,8 @@ const exclude = [...configDefaults.exclude, 'dist/**'];
 const pure = ['test/{consensus,core,strategies,sim}/**/*.test.ts'];
 /** Tests that run the simulator and look at their whole process: its heap, or its functions that tell the time. */
 const simulator = ['test/sim/run/{determinism,short-lived-agents}.test.ts', 'test/cli/commands/sim.test.ts'];
-const browser = ['test/sim/report/report-browser.test.ts'];
+/** Tests of the simulator that start a browser or threads. These have limits in real time. */
+const withServices = ['test/sim/report/report-browser.test.ts', 'test/sim/agents/agent-contract.test.ts'];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
 const mocking = ['test/docker/engine-choice.test.ts'];
 /** They give the code of an agent 100 ms of real time, which a process of low priority may spend waiting for a core. */
@@ -78,7 +79,7 @@ export default defineConfig({
         test: {
           ...services,
           name: 'fast',
-          include: ['test/!(consensus|core|strategies|sim)/**/*.test.ts', 'test/*.test.ts', ...browser],
+          include: ['test/!(consensus|core|strategies|sim)/**/*.test.ts', 'test/*.test.ts', ...withServices],
           exclude: [...exclude, ...simulator, ...long, ...mocking],
           globalSetup: 'test/runtime/bundled-agents.ts',
           // A worker loads the program once for all files; a new one for each file takes as long as the tests.
@@ -92,7 +93,7 @@ export default defineConfig({
           ...computing,
           name: 'pure',
           include: pure,
-          exclude: [...exclude, ...simulator, ...browser, ...timed],
+          exclude: [...exclude, ...simulator, ...withServices, ...timed],
           execArgv: simulatorHeap,
           isolate: false,
         },

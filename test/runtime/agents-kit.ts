@@ -5,7 +5,8 @@ import { createWorkerProcessRunner, type WorkerProcessRunnerInit } from '../../n
 import { bundlesVariable } from './bundled-agents.ts';
 
 const bundleOf = (name: string): URL => pathToFileURL(join(process.env[bundlesVariable] ?? '', `${name}.mjs`));
-const [program, workerUrl] = [bundleOf('program'), bundleOf('worker')];
+const program = bundleOf('program');
+export const workerUrl = bundleOf('worker');
 
 /** A runner of `worker` agents like that of a node, with its threads in a separate process. */
 export const createAgents = (

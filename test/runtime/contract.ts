@@ -173,24 +173,25 @@ export function contract({ create, code, counter, cents, broken, slow, sharesPro
   });
 
   test.each([
-    ['a client', 't', 700],
-    ['a client that gave it less than every task has', 't', 100],
-    ['another agent', '~m:b:7-1-0-0', 100],
+    ['a client', 't', 2_800],
+    ['a client that gave it less than every task has', 't', 400],
+    ['another agent', '~m:b:7-1-0-0', 400],
     ['the agent itself, by a timer', '~t:b:7-1-0', 60_000],
   ])('a task of %s is asked to give up at the end of its time, with that reason', async (_whose, task, ms) => {
-    begin({ taskTimeoutMs: 300 });
+    // The thread also has to answer a ping within this time, and its process has a low priority.
+    begin({ taskTimeoutMs: 1_200 });
     await start('a');
     runUntil(task, { add: 1, untilCancelled: true }, ms);
     const { ok, value } = await stage.first('ran');
-    const reason = expect.stringMatching(/^given up: the task exceeded its time limit of [3-7]\d\d ms$/);
+    const reason = expect.stringMatching(/^given up: the task exceeded its time limit of (1[2-9]|2[0-8])\d\d ms$/);
     expect([ok, value]).toMatchObject([false, { reason, late: true }]);
     expect(await stage.run('a', 't2', { add: 1 })).toMatchObject({ ok: true, value: 1 });
   });
 
   test('a task that does not give up after its deadline is ended, with the reason', async () => {
-    begin({ taskTimeoutMs: 200, taskGraceMs: 300 });
+    begin({ taskTimeoutMs: 800, taskGraceMs: 300 });
     await start('a');
-    runUntil('t', { wait: true }, 700);
+    runUntil('t', { wait: true }, 2_000);
     const why =
       /^it did not answer task t within \d+ ms, its deadline, nor, when it was asked to give up, within 300 ms$/;
     expect((await stage.failure('a')).reason).toMatch(why);

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Runner, RunnerEvents } from '../../../node/runtime/runner/ports.ts';
 import { createWorkerRunner } from '../../../node/runtime/threads/worker-runner.ts';
 import { agentModule } from '../../../sim/agents/agent-module.ts';
+import { workerUrl } from '../../runtime/agents-kit.ts';
 import { stateAfter } from '../../state-after.ts';
 
 /** What a host reports of an instance: its first state, the answer to each task, and why it was lost. */
@@ -26,7 +27,6 @@ interface Case {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-const workerUrl = new URL('../../../node/runtime/threads/worker.ts', import.meta.url);
 const epoch = 3;
 
 /** A counter whose tasks contain JavaScript with further behaviour. */
