@@ -128,8 +128,9 @@ export class LoadBoard {
     this.#sequence += 1;
     this.#store(load);
     if (!isMember) return;
+    // The first pause is of random length, or nodes that joined together would report together for ever.
+    this.#reportedMs = this.#hasReported || pauseMs === 0 ? nowMs : nowMs - random() * pauseMs;
     this.#hasReported = true;
-    this.#reportedMs = nowMs;
     this.#tell(load);
   }
 
