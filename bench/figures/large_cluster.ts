@@ -1,12 +1,17 @@
-import type { QuietCost } from '../../sim/checkers/eventually-quiet.ts';
+import { expectNoGrowth, type QuietCost } from '../../sim/checkers/eventually-quiet.ts';
 import type { Figure } from '../figure.ts';
 import { rounded } from '../sample.ts';
 import { simulated } from '../simulated.ts';
 
 const sizes = [5, 10, 20, 40, 100, 300, 1_000];
+/** From this size on, a cluster has relays, and its leader is a negligible share of the nodes. */
+const largeFrom = 20;
 const deaths = 10;
 
-/** Messages that an idle node of 1,000 gets in a minute, divided by those of a node of 5; all sizes as extra fields. */
+/**
+ * Messages that an idle node of 1,000 gets in a minute, divided by those of a node of 5; all sizes as extra fields.
+ * Fails if a larger cluster costs a node more than one of 20 does.
+ */
 export const idleMessagesGrowth: Figure = {
   name: 'idle_messages_growth',
   unit: 'x',
@@ -16,7 +21,12 @@ export const idleMessagesGrowth: Figure = {
       sizes.map((nodes) => `largeCluster.idleCostOf(${nodes})`),
     );
     const messages = costs.map((cost) => cost.messages);
-    const bySize = sizes.map((nodes, at) => [`messages_${nodes}`, Math.round(messages[at] ?? 0)]);
+    const bySize = costs.flatMap((cost, at) =>
+      Object.entries(cost).map(([what, value]) => [`${what}_${sizes[at]}`, Math.round(value)]),
+    );
+    bench.say(JSON.stringify(Object.fromEntries(bySize)));
+    const [smallest, ...larger] = costs.slice(sizes.indexOf(largeFrom));
+    for (const cost of larger) expectNoGrowth(smallest as QuietCost, cost);
     return { values: [(messages.at(-1) ?? 0) / (messages[0] ?? 0)], extra: Object.fromEntries(bySize) };
   },
 };

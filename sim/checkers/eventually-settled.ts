@@ -9,6 +9,8 @@ import { partlyReached } from './partly-reached.ts';
 
 const name = 'eventually-settled';
 const pollMs = 200;
+const manyNodes = 100;
+const pollMsPerNode = 5;
 const answersMs = 10;
 const answerWithinMs = 1_000;
 
@@ -55,7 +57,8 @@ function poll(world: World, expected: Settled, withinMs: number): number {
     const wrong = picture.whatIsWrong(requests);
     if (wrong === undefined) return world.nowMs - startMs;
     reason = wrong;
-    world.runFor(pollMs);
+    // The answers of all nodes about all nodes take longer than the simulation of seconds.
+    world.runFor(picture.nodes.length > manyNodes ? picture.nodes.length * pollMsPerNode : pollMs);
   }
   const text = `not settled within ${withinMs} ms: ${reason}`;
   throw world.failure(text, new Violation(name, text));

@@ -8,7 +8,7 @@ import { World } from '../world/world.ts';
 const settleMs = 70_000;
 /** Nodes that join together miss some first load reports of the others. Digests repair that in this time for each, ms. */
 const repairMsPerNode = 180;
-/** In a cluster of 100, each node reports its load at this interval, ms. */
+/** In a cluster of 100, each node reports its load once in this time, ms. */
 const quietMs = 50_000;
 
 /** A cluster of idle nodes that started one after the other. All of them know all members. */

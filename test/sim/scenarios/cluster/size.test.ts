@@ -4,7 +4,8 @@ import { Random } from '../../../../sim/engine/random.ts';
 import { deathsKnownMs, idleCostOf } from '../../../../sim/run/large-cluster.ts';
 import { Cluster } from '../../cluster.ts';
 
-const count = 60;
+/** Larger clusters on demand: 1,000 nodes take many minutes. */
+const count = Number(process.env['SIM_NODES'] ?? 60);
 
 test('an idle node costs the same in a cluster of 5, 25 and 100', () => {
   const small = idleCostOf(5);
@@ -34,7 +35,8 @@ test('all nodes of 40 learn of a death at once if the connections close, and soo
 
 describe(`a cluster of ${count}`, () => {
   // A client waits 3 s at each node that is cut off. With few of them, their progress would be a matter of luck.
-  const cluster = new Cluster('size', { nodes: count, startSpreadMs: 3_000 }, { clients: 6 });
+  const start = count > 100 ? { expect: 5, startSpreadMs: 10 * count } : { startSpreadMs: 3_000 };
+  const cluster = new Cluster('size', { nodes: count, ...start }, { clients: 6 });
   const { world, simulation } = cluster;
   const random = new Random('size');
   const deaths = (): number => [...world.reports.values()].flat().filter(({ kind }) => kind === 'memberDead').length;
