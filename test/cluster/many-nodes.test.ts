@@ -25,12 +25,14 @@ async function eventsOf(testbed: Testbed, { leader }: StatusJson, wanted: string
   return events.filter(({ kind }) => kind === wanted);
 }
 
-/** Sends the same task to every agent; resolves when all have acknowledged it. */
-async function addOne(testbed: Testbed, ids: readonly string[], id: string): Promise<void> {
+/** Sends the same task to every agent; resolves when all have acknowledged it, each with this total. */
+async function addOne(testbed: Testbed, ids: readonly string[], id: string, total: number): Promise<void> {
   const waiting = [...ids];
   const client = async (): Promise<void> => {
-    for (let agent = waiting.pop(); agent !== undefined; agent = waiting.pop())
-      await testbed.ask('POST', `/agents/${agent}/tasks`, { id, payload: { add: 1 } }, 60_000);
+    for (let agent = waiting.pop(); agent !== undefined; agent = waiting.pop()) {
+      const answer = await testbed.ask('POST', `/agents/${agent}/tasks`, { id, payload: { add: 1 } }, 60_000);
+      expect(answer, agent).toMatchObject({ result: total });
+    }
   };
   await Promise.all(Array.from({ length: 10 }, client));
 }
@@ -55,13 +57,13 @@ test(`${nodes} nodes are one cluster, and lose no agent and no leader while othe
       victims.push(name);
       await testbed.fleet.kill(name);
       sinceMs = performance.now();
-      await addOne(testbed, ids, `task-${turn}`);
+      await addOne(testbed, ids, `task-${turn}`, turn);
       say(`all ${agents} agents have answered ${seconds(sinceMs)} after the end of ${name}`);
       await testbed.fleet.start(name);
       await settled(testbed, agents);
     }
     say(`${kills} nodes were killed in ${seconds(firstKillMs)}`);
-    await addOne(testbed, ids, 'last');
+    await addOne(testbed, ids, 'last', kills + 1);
     for (const id of ids.filter((_, at) => at % 10 === 0)) {
       const { body: held } = await testbed.call(testbed.nodes[0]?.admin ?? '', `/agents/${id}/state`);
       expect(held).toMatchObject({ state: { total: kills + 1 } });
