@@ -99,7 +99,7 @@ export class Detector {
   /** Members that this node does not watch and whose connection failed after their last message, each with the time. */
   readonly #closedConnections = new Map<NodeId, number>();
   /** Members that this node watches in place of others; see `standIn`. */
-  #standsInFor: readonly NodeId[] = [];
+  #standsInFor: ReadonlySet<NodeId> = new Set();
 
   constructor(context: Context, peers: Peers, events: DetectorEvents) {
     this.#context = context;
@@ -123,11 +123,13 @@ export class Detector {
    */
   standIn(silent: ReadonlySet<NodeId>): void {
     const unwatched = [...silent].filter((node) => this.watchersOf(node).some((watcher) => silent.has(watcher)));
-    const isSame =
-      unwatched.length === this.#standsInFor.length && unwatched.every((node, at) => node === this.#standsInFor[at]);
-    if (isSame) return;
-    this.#standsInFor = unwatched;
+    const added = unwatched.filter((node) => !this.#standsInFor.has(node));
+    if (added.length === 0 && unwatched.length === this.#standsInFor.size) return;
+    this.#standsInFor = new Set(unwatched);
     this.#chooseWatched();
+    // They have been silent for seconds, and the interval of probes grows with the number of watched nodes.
+    for (const watched of added.flatMap((node) => this.#watchedNodes.get(node) ?? []))
+      if (!isAsked(watched)) this.#probe(watched);
   }
 
   /** The members that watch a node in a large cluster when none of its neighbours is suspected. */
@@ -156,10 +158,11 @@ export class Detector {
       if (known?.boot === boot) continue;
       if (known !== undefined) this.#forget(node);
       const previous = this.#incarnations.get(node);
+      const waits = this.#isLarge && !this.#peers.isConnected(node) && !this.#standsInFor.has(node);
       this.#watchedNodes.set(node, {
         node,
         boot,
-        heardMs: this.#isLarge && !this.#peers.isConnected(node) ? nowMs + this.#connectingMs(unconnected++) : nowMs,
+        heardMs: waits ? nowMs + this.#connectingMs(unconnected++) : nowMs,
         vouchedMs: Number.NEGATIVE_INFINITY,
         probe: undefined,
         indirectDeadlineMs: undefined,

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import type { Context } from '../../../node/core/interface/context.ts';
+import { Outbox } from '../../../node/core/interface/outbox.ts';
+import { Detector } from '../../../node/core/membership/detector.ts';
+import type { Peers } from '../../../node/core/membership/peers.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+
+test('a patient leader suspects hundreds of silent nodes without watchers after two timeouts of a probe', () => {
+  const members = Array.from({ length: 1_000 }, (_, at) => `n${1_000 + at}`);
+  const [self = ''] = members;
+  const silent = members.slice(300, 700);
+  const context = { self, profile: { name: self }, nowMs: 0, random: () => 0, settings: defaultSettings };
+  const peers = { isConnected: () => false, canReach: () => true, nameOf: (node: string) => node };
+  const patience = 4;
+  const events = { accusationsChanged() {}, voters: () => [self], leader: () => self, patience: () => patience };
+  Object.assign(context, { out: new Outbox() });
+  const detector = new Detector(context as unknown as Context, peers as unknown as Peers, events);
+  detector.watch(new Map(members.map((node) => [node, 1])));
+  detector.standIn(new Set(silent));
+  for (const timeouts of [1, 2]) {
+    context.nowMs = timeouts * patience * defaultSettings.probeTimeoutMs;
+    detector.tick();
+  }
+  expect(silent.filter((node) => !detector.isSuspect(node))).toEqual([]);
+});
