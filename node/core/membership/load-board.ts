@@ -15,7 +15,7 @@ const eagerNodesMax = 8;
  * Pause between two load reports of a node in a larger cluster, ms per node: every node receives all reports, checks
  * their signatures and passes them on.
  */
-const pauseMsPerNode = 500;
+const pauseMsPerNode = 750;
 /** The same for reports without a significant change. */
 const floorMsPerNode = 2_000;
 /** Longest delay of the first report of a node that joins a larger cluster, ms. */

@@ -38,7 +38,7 @@ test('a node that is no member reports no load', () => {
 test('a node receives a few load reports a second at most, in a cluster of 20 nodes as in one of 500', () => {
   const heardInAMinute = [20, 100, 500].map((size) => size * reportedInAMinute(size).gossip);
   // The first minute has a node's first report, and the next one after half a pause.
-  expect(heardInAMinute).toEqual([120, 200, 500]);
+  expect(heardInAMinute).toEqual([80, 200, 500]);
 });
 
 test('a large cluster gossips no load while processor time is short, and a small one reports as usual', () => {
