@@ -79,6 +79,9 @@ The variables CONCLAVE_ADMIN, CONCLAVE_TOKEN, CONCLAVE_TLS_FINGERPRINT and
 CONCLAVE_TLS_CA are the defaults of the options with these names.`;
 
 const upExamples = `
+Adding eight or more nodes to the first five, or to a running cluster, raises
+its log to version 6: nodes with an older program cannot join after that.
+
 Examples:
   conclave up 5
   conclave up 3 --join-address host-1.example:7000

@@ -40,7 +40,7 @@ export interface Survivor {
   term: number;
   lastTerm: number;
   lastIndex: number;
-  /** The indexes that restores in this log have skipped: epochs are higher than Raft's indexes by this. */
+  /** The indexes that entries of this log have skipped: epochs are higher than Raft's indexes by this. */
   skipped: number;
   voters: NodeId[];
   learners: NodeId[];

@@ -214,14 +214,15 @@ export class Membership {
   }
 
   /**
-   * Whether one entry may admit a batch. The log version for that shuts older programs out, so only nodes that announce a
-   * mass join raise it: members that restart together after an upgrade keep their way back.
+   * Whether one entry may admit a batch. The log version for that shuts older programs out, so only a large batch of nodes
+   * that announce a mass join raises it: a cluster that restarts or gains a few nodes after an upgrade keeps its way back.
    */
   #mayShareEntry(batch: readonly MessageOf<'join'>[]): boolean {
     const needed = logVersionFor.admissionBatches;
     if (this.#decisions.state.logVersion >= needed) return true;
     const isAnnounced = batch.every(({ growsTo, profile }) => growsTo && (profile?.logVersion ?? 1) >= needed);
-    return isAnnounced && this.#logUpgrade.raise('admissionBatches') === undefined;
+    const isLarge = batch.length >= this.#context.settings.fullMeshMax;
+    return isAnnounced && isLarge && this.#logUpgrade.raise('admissionBatches') === undefined;
   }
 
   #admit(join: MessageOf<'join'>): void {

@@ -50,8 +50,8 @@ export const membership: readonly Mutant[] = [
     file: 'node/core/membership/membership.ts',
     edits: [
       {
-        from: 'if (state.sessionOf(node, start) !== undefined) return;',
-        to: 'if ((state.members.get(node)?.boot ?? 0) >= boot) return;',
+        from: 'if (state.sessionOf(node, start) !== undefined) return undefined;',
+        to: 'if ((state.members.get(node)?.boot ?? 0) >= boot) return undefined;',
       },
     ],
     foundAfter: 3,
