@@ -11,8 +11,8 @@ const margin = 5;
  * a large cluster passes its patience on to the others. It has far more to do than they have, so it is late where they are
  * not, and its successor would be as late.
  *
- * A single delay raises the factor to `patienceMax` at most. In a large cluster each further delay may double it, up to the
- * square of that limit: nodes that share an overloaded machine stand still for seconds, and every false alarm adds load.
+ * A delay raises the factor to `patienceMax` at most. In a large cluster it may double a factor that is high already, up to
+ * the square of that limit: nodes that share an overloaded machine stand still for seconds, and every false alarm adds load.
  */
 export class Patience {
   readonly #options: RaftOptions;

@@ -442,11 +442,11 @@ export class Raft {
 
   /**
    * Tells the leader of a large cluster that it may soon run late, since its first delay could already cause an election.
-   * `factor`: the patience that it needs, up to `patienceMax`.
+   * `factor`: how much longer than unscaled its timeouts should be. The patience rises to `patienceMax` at most.
    */
   expectLoad(nowMs: number, factor = Number.POSITIVE_INFINITY): void {
-    const { isLarge, role, patience, options } = this.#state;
-    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor, options.patienceMax), nowMs);
+    const { isLarge, role, patience, options, timeoutScale } = this.#state;
+    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor / timeoutScale, options.patienceMax), nowMs);
   }
 
   /** The leader's view of the other members; empty on other nodes. */

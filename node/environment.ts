@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { hostname } from 'node:os';
+import { cpus, hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
 import { type DiscoverySettings, placesOf } from './core/interface/discovery.ts';
 import { imagePattern } from './core/model/container-spec.ts';
@@ -69,6 +69,8 @@ export interface Environment extends AdminSettings {
   site: string;
   /** Name of the machine. Nodes of a site with the same name fail together. */
   machine: string;
+  /** Number of processors of that machine; undefined if a user has named it, since the name may be that of a whole rack. */
+  machineCores: number | undefined;
   capabilities: string[];
   /** Labels, taints and resources of the node, and the agent types that it is dedicated to. */
   offer: NonNullable<Profile['offer']>;
@@ -300,6 +302,7 @@ export function readEnvironment(given: Variables): Environment {
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
+    machineCores: text('CONCLAVE_MACHINE', '') === '' ? cpus().length || undefined : undefined,
     ...readCapabilities(variables, text, list),
     offer: readOffer(list),
     agentsMax: whole('CONCLAVE_AGENTS_MAX', 1_000, 1, 100_000),

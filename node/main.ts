@@ -1,6 +1,5 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { access, constants, readdir, readFile } from 'node:fs/promises';
-import { cpus } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -370,7 +369,7 @@ const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> =
   votersMax: environment.voters,
   leaseReads: environment.leaseReads,
   timeoutProfile: environment.timeoutProfile,
-  machineCores: cpus().length || undefined,
+  machineCores: environment.machineCores,
   ...stopSettingsOf(environment.stopTimeoutS),
   inboxSource: parts.inboxSource,
   webhookLevel: environment.webhook?.level,

@@ -26,6 +26,12 @@ const scaled = {
 } as const satisfies Record<keyof (typeof timeoutProfiles)['lan'], readonly (keyof Settings)[]>;
 
 /**
+ * How much longer a leader waits before it replaces a silent host or voter. A very late leader may itself be the cause of the
+ * silence, and each replacement adds load.
+ */
+export const silenceFactor = ({ sharedPatience }: Raft): number => Math.max(1, sharedPatience / 2);
+
+/**
  * Keeps a node's timeouts in line with the cluster's timeout profile. Until the log has one, the node's own setting
  * counts, so that a cluster can be founded in a slow place (ADR 72).
  */
@@ -66,7 +72,7 @@ export class Timeouts {
       electionMsMin: defaultOptions.electionTimeoutMsMin * election,
       electionMsMax: defaultOptions.electionTimeoutMsMax * election,
       probeTimeoutMs,
-      hostSilentMs,
+      hostSilentMs: Math.round((hostSilentMs * silenceFactor(raft)) / 100) * 100,
       autonomyAfterMs,
       patience: Math.round(10 * raft.patience) / 10,
     };

@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { silenceFactor } from '../log/timeouts.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
 
@@ -96,12 +97,10 @@ export class DeadMembers {
 
   /**
    * Whether a member does not answer this leader, even if others reach it: its link may be cut. Such a host knows of no
-   * majority and acknowledges nothing, so its agents go on elsewhere. A very late leader waits longer: its own delay may be
-   * the cause, and each move adds load.
+   * majority and acknowledges nothing, so its agents go on elsewhere.
    */
   isSilent(node: NodeId): boolean {
-    const factor = Math.max(1, this.#decisions.raft.sharedPatience / 2);
-    return this.silentForMs(node) >= this.#context.settings.hostSilentMs * factor;
+    return this.silentForMs(node) >= this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
   }
 
   /** For how long a member has not answered this leader, ms. */

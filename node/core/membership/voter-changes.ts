@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { silenceFactor } from '../log/timeouts.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -189,7 +190,8 @@ export class VoterChanges {
       behind: matched > 0 ? raft.lastIndex - matched : undefined,
       stableMs: stable?.boot === boot ? nowMs - stable.sinceMs : 0,
       deadMs: this.#deadForMs(node),
-      silentMs: membership === 'alive' && node !== self ? this.#silentForMs(progress?.lastAckMs) : 0,
+      silentMs:
+        membership === 'alive' && node !== self ? this.#silentForMs(progress?.lastAckMs) / silenceFactor(raft) : 0,
     };
   }
 

@@ -25,7 +25,7 @@ export interface VoterCandidate {
   stableMs: number;
   /** How long the member has not been alive; 0 when it is. */
   deadMs: number;
-  /** How long the member has been alive without an answer to this leader; 0 when it is not alive. */
+  /** How long the member has been alive without an answer to this leader, ÷ `silenceFactor`; 0 when it is not alive. */
   silentMs: number;
 }
 

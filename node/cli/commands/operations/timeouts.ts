@@ -27,7 +27,11 @@ function textOf(timeouts: TimeoutsJson): string {
     `The timeout profile is "${profile}".`,
     `A silent leader is replaced after ${timeouts.election_min_ms / 1_000} to ${seconds(timeouts.election_max_ms)}, ` +
       `and a silent host loses its agents after ${seconds(timeouts.host_silent_ms)} at the latest.`,
-    ...(patience > 1 ? [`The leader runs late, and waits ${patience} times as long at present.`] : []),
+    ...(patience > 1
+      ? [
+          `The leader runs late or shares its machine with many nodes, so an election waits ${patience} times as long at present.`,
+        ]
+      : []),
   ].join('\n');
 }
 
