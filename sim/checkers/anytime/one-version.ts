@@ -71,6 +71,7 @@ export class OneVersion implements Checker {
       this.#rollouts.set(type, { to: details['to'], isForward: true, placed: new Set(), watched: undefined });
     } else if (kind === 'agentPlaced' && details['version'] !== undefined) this.#onPlaced(details);
     else if (kind === 'agentDeleted') this.#forget(details['agent']);
+    else if (kind === 'agentsRestoring') for (const agent of details['agents'] as string[]) this.#forget(agent);
     else if (going === undefined) return;
     else if (kind === 'rolloutTurned') going.isForward = false;
     else if (kind === 'rolloutSettled') going.watched = undefined;
@@ -78,7 +79,7 @@ export class OneVersion implements Checker {
     else if (kind === 'rolloutEnded') this.#judge(type, going, details);
   }
 
-  /** Forgets a deleted agent, since another one may get its name. */
+  /** Forgets an agent that was deleted, or replaced by a restore: another one has its name then. */
   #forget(agent: unknown): void {
     for (const going of this.#rollouts.values()) if (going.watched === agent) going.watched = undefined;
   }
