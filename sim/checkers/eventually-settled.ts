@@ -57,7 +57,7 @@ function poll(world: World, expected: Settled, withinMs: number): number {
     const wrong = picture.whatIsWrong(requests);
     if (wrong === undefined) return world.nowMs - startMs;
     reason = wrong;
-    // The answers of all nodes about all nodes take longer than the simulation of seconds.
+    // Each poll costs the square of the number of nodes, so a large cluster is polled less often.
     world.runFor(picture.nodes.length > manyNodes ? picture.nodes.length * pollMsPerNode : pollMs);
   }
   const text = `not settled within ${withinMs} ms: ${reason}`;

@@ -56,12 +56,12 @@ export interface Joiner {
  * A decision, as an entry of the replicated log carries it. `atMs`: wall clock of the leader, ms since 1970. `by`:
  * session and serial number of the command that led to the decision, so that it takes effect once.
  */
-export type Command = {
-  atMs: number;
-  by?: Attributed;
-} /** `skipped`: only for a node of a batch whose index Raft skips: the number of all such indexes so far. */ & (
+export type Command = { atMs: number; by?: Attributed } & (
   | ({ kind: 'memberJoin'; skipped?: number } & Joiner)
-  /** Admits several nodes. It is applied as one `memberJoin` for each; see `commandsOf`. */
+  /**
+   * Admits several nodes. It is applied as one `memberJoin` for each (`commandsOf`); from the second on, these have
+   * `ClusterState.skipped` for their events.
+   */
   | { kind: 'membersJoin'; joiners: Joiner[] }
   | { kind: 'memberDead'; node: NodeId; boot: number; accusers: NodeId[] }
   | { kind: 'memberLeft'; node: NodeId; boot: number }

@@ -29,7 +29,7 @@ function textOf(timeouts: TimeoutsJson): string {
       `and a silent host loses its agents after ${seconds(timeouts.host_silent_ms)} at the latest.`,
     ...(patience > 1
       ? [
-          `The leader runs late or shares its machine with many nodes, so an election waits ${patience} times as long at present.`,
+          `The leader runs late or shares its machine with many nodes, so replacing it takes ${patience} times as long at present.`,
         ]
       : []),
   ].join('\n');
