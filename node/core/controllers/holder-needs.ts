@@ -103,13 +103,26 @@ export class HolderNeeds {
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
 
+  /** Whether the agent's placement has lost the majority of its holders for good, and other holders would have one. */
+  areLost(agent: AgentRecord, stateCounts: StateCounts): boolean {
+    const { placement } = agent;
+    if (placement === undefined) return false;
+    const isLost = (node: NodeId): boolean => this.#isLostForGood(node);
+    const isEnough = (nodes: readonly NodeId[]): boolean =>
+      nodes.length - nodes.filter(isLost).length >= majorityOf(nodes.length);
+    return !isEnough(placement.holders) && isEnough(this.steps.last(agent, placement.host, stateCounts));
+  }
+
+  #isLostForGood(node: NodeId): boolean {
+    return !this.#decisions.state.isAlive(node) && this.#events.deadForMs(node) >= this.#context.settings.holderGraceMs;
+  }
+
   #reasonFor(
     agent: AgentRecord,
     holders: readonly NodeId[],
     stateCounts: ReadonlyMap<NodeId, number>,
     turnedAwayBy: readonly NodeId[],
   ): string | undefined {
-    const { settings } = this.#context;
     const { state } = this.#decisions;
     const { silentNodes } = this.steps;
     const isClosed = (node: NodeId): boolean =>
@@ -117,7 +130,7 @@ export class HolderNeeds {
     // Nodes that take no new replicas count where they have this one already.
     const alive = this.#openCount + holders.filter(isClosed).length;
     const lost = holders.filter((node) => !this.#decisions.state.isAlive(node));
-    const lostForGood = lost.filter((node) => this.#events.deadForMs(node) >= settings.holderGraceMs);
+    const lostForGood = lost.filter((node) => this.#isLostForGood(node));
     const living = holders.length - lost.length;
     const isReplaceable = alive > living;
     // When no node can replace a lost holder, the holder is removed only where that makes the majority smaller.

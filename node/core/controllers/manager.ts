@@ -420,6 +420,7 @@ export class Manager {
       lacksEngine: (agent) => lacksEngine(this.#loads, agent),
       isLate: (agent) => this.#timeouts.isLate(agent),
       whyOtherHolders: (agent) => this.#holderNeeds.of(agent, stateCounts),
+      lacksHolders: (agent) => this.#holderNeeds.areLost(agent, stateCounts) && this.holders.stuck(agent) === undefined,
       mayMove: (agent) => this.migrations.mayBegin(agent.id),
     };
   }

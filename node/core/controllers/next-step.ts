@@ -50,6 +50,8 @@ export interface LeaderKnowledge {
   isLate(agent: AgentRecord): boolean;
   /** Why a running agent needs other holders now; undefined when it needs none. */
   whyOtherHolders(agent: AgentRecord): string | undefined;
+  /** Whether too many holders of the present epoch are lost for it to become active, and others can take their place. */
+  lacksHolders(agent: AgentRecord): boolean;
   /** Whether a move of the agent that no operator asked for may begin now. */
   mayMove(agent: AgentRecord): boolean;
 }
@@ -81,6 +83,7 @@ export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep 
   if (leader.lacksEngine(agent))
     return { type: 'place', reason: engineDownText(state, host), keepsRunning: true, leavesMachine: true };
   if (agent.active?.epoch === epoch) return nextOfActive(agent, host, leader);
+  if (leader.lacksHolders(agent)) return { type: 'renew', host, reason: 'a holder was lost' };
   if (!leader.isLate(agent)) return wait('it is about to become active');
   return { type: 'place', reason: 'its recovery did not end in time', isLate: true };
 }

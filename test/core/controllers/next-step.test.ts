@@ -39,6 +39,7 @@ function next({ agent = {}, host = {}, view = {}, planned = false }: Scene) {
     lacksEngine: () => false,
     isLate: () => false,
     whyOtherHolders: () => undefined,
+    lacksHolders: () => false,
     mayMove: () => true,
     ...view,
   });
@@ -97,6 +98,11 @@ describe('the next step of an agent', () => {
       'did not become active in time',
       { agent: { active: undefined }, view: { isLate: () => true } },
       { type: 'place', reason: 'its recovery did not end in time', isLate: true },
+    ],
+    [
+      'lost the majority of its holders before it became active',
+      { agent: { active: undefined }, view: { lacksHolders: () => true } },
+      { type: 'renew', host: 'n1', reason: 'a holder was lost' },
     ],
     [
       'lost a holder',
