@@ -50,8 +50,9 @@ export class LoadBoard {
   /** The members of the cluster, kept up to date by the log. */
   #members: Members = new Map();
   #sequence = 0;
-  #reportedMs = Number.NEGATIVE_INFINITY;
-  #hasReported = false;
+  /** When this node may make its first report as a member, and when it made its last one, ms. */
+  #firstDueMs: number | undefined;
+  #reportedMs: number | undefined;
   #tasks = 0;
   #tasksSinceMs: number;
   /**
@@ -113,25 +114,28 @@ export class LoadBoard {
     };
     this.#tasks = 0;
     this.#tasksSinceMs = nowMs;
-    const last = this.#loads.get(self);
     const isMember = this.#members.has(self);
     const { size } = this.#members;
     const pauseMs = size > eagerNodesMax ? size * pauseMsPerNode : 0;
     // Nodes that join a large cluster together make their first report one after the other. After a restart, the others
     // still have the report of the earlier start.
-    if (isMember && boot === 1 && pauseMs > 0 && this.#reportedMs === Number.NEGATIVE_INFINITY)
-      this.#reportedMs = nowMs - pauseMs + random() * Math.min(pauseMs, firstReportMsMax);
-    const agoMs = nowMs - this.#reportedMs;
-    const isNews = last === undefined || !this.#hasReported || differs(last, load);
-    const matters = (isNews && agoMs >= pauseMs) || agoMs >= this.floorMs;
-    if (!matters) return;
+    if (isMember && boot === 1 && pauseMs > 0)
+      this.#firstDueMs ??= nowMs + random() * Math.min(pauseMs, firstReportMsMax);
+    if (!this.#isDue(load, pauseMs)) return;
     this.#sequence += 1;
     this.#store(load);
     if (!isMember) return;
     // The first pause is of random length, or nodes that joined together would report together for ever.
-    this.#reportedMs = this.#hasReported || pauseMs === 0 ? nowMs : nowMs - random() * pauseMs;
-    this.#hasReported = true;
+    this.#reportedMs = this.#reportedMs !== undefined || pauseMs === 0 ? nowMs : nowMs - random() * pauseMs;
     this.#tell(load);
+  }
+
+  #isDue(load: Load, pauseMs: number): boolean {
+    const { self, nowMs } = this.#context;
+    if (this.#reportedMs === undefined) return nowMs >= (this.#firstDueMs ?? nowMs);
+    const last = this.#loads.get(self);
+    const agoMs = nowMs - this.#reportedMs;
+    return agoMs >= this.floorMs || (agoMs >= pauseMs && (last === undefined || differs(last, load)));
   }
 
   /** An older leader leaves the program out of the entry that admits a node. Only then do the reports carry it. */
