@@ -107,7 +107,10 @@ export class Membership {
     const { nowMs, settings } = this.#context;
     const askMs = this.#peers.isAmongMany ? askAmongManyMs : settings.retryIntervalMs;
     if (this.#leavingSinceMs !== undefined) this.#goOnLeaving();
-    else if (!this.isMember() && nowMs - this.#askedMs >= askMs) this.#askToJoin();
+    else if (nowMs - this.#askedMs >= askMs) {
+      if (!this.isMember()) this.#askToJoin();
+      else if (this.#peers.overlay.isCutOff && this.#peers.overlay.isLarge) this.#askToRejoin();
+    }
     this.#admitBatch();
     if (settings.machineCores !== undefined)
       this.#decisions.raft.expectLoad(nowMs, this.#onMachine.size / settings.machineCores / calmNodesPerCore);
@@ -155,6 +158,15 @@ export class Membership {
     if (this.#decisions.isReady()) this.#admit(join);
     else if (leader !== '' && this.#peers.canReach(leader)) out.send(leader, { type: 'join', body: join });
     else for (const node of this.#somePeers(joinAskedMax)) out.send(node, { type: 'join', body: join });
+  }
+
+  /**
+   * A node that was cut off from a large cluster does not learn of its death from the leader, which calls only living
+   * members. Most of its peers were cut off with it, so it takes several requests to find one that knows the leader.
+   */
+  #askToRejoin(): void {
+    this.#askedMs = this.#context.nowMs;
+    for (const node of this.#somePeers(1)) this.#context.out.send(node, { type: 'join', body: this.#join() });
   }
 
   /** Chooses random peers, others each time. Messages to all peers would be as many as there are pairs of nodes. */

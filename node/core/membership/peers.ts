@@ -471,7 +471,7 @@ export class Peers {
   /** Dials the member without a connection that was tried longest ago, at a rate that suits the size of the cluster. */
   #dialNextMember(): void {
     const { nowMs } = this.#context;
-    if (!this.overlay.isLarge || nowMs - this.#searchedMs < this.#searchIntervalMs()) return;
+    if (!this.overlay.isLarge || nowMs - this.#searchedMs < this.#searchIntervalMs(this.overlay.members.length)) return;
     const triedMs = (node: NodeId): number => this.#knownPeers.get(node)?.triedMs ?? 0;
     const missing = this.overlay.members.filter(
       (node) => this.#knownPeers.has(node) && !this.#connectedNodes.has(node),
@@ -550,8 +550,7 @@ export class Peers {
    * start together look for them, so the pause grows with their number: the handshakes of the whole cluster stay as many
    * a second.
    */
-  #searchIntervalMs(): number {
-    const nodes = Math.max(this.overlay.members.length, this.#recent().length);
+  #searchIntervalMs(nodes = Math.max(this.overlay.members.length, this.#recent().length)): number {
     return Math.max(this.#context.settings.rejoinIntervalMs, nodes * joinPauseMs);
   }
 
