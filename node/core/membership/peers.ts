@@ -25,6 +25,8 @@ const joinPauseMs = 200;
 const singlePeerMs = heldMsMax + 3_000;
 /** Pause between two dials of neighbours in a large cluster, ms per member: all nodes together make 20 a second. */
 const linkPauseMs = 50;
+/** Longest such pause before the dial of a suspected neighbour, ms: only a connection ends the suspicion. */
+const suspectPauseMsMax = 2_500;
 /**
  * Nodes that found a cluster of many connect to this many of them, those with the lowest ids. One of these founds the
  * cluster.
@@ -451,7 +453,12 @@ export class Peers {
       if (self > node && nowMs - lostMs <= helpAfterMs) continue;
       // When many nodes join together, each needs new neighbours, and so many handshakes at once would keep the leader from
       // its heartbeats.
-      if (this.overlay.isLarge && nowMs - this.#linkedMs < this.#linkPauseMs) return;
+      const isSuspected = this.overlay.isMember(node) && this.#facts.isSuspected(node);
+      const pauseMs = Math.min(
+        this.#linkPauseMs,
+        isSuspected ? suspectPauseMsMax * this.patience : Number.POSITIVE_INFINITY,
+      );
+      if (this.overlay.isLarge && nowMs - this.#linkedMs < pauseMs) continue;
       this.#linkedMs = nowMs;
       this.#dial(node);
     }
