@@ -55,6 +55,15 @@ export function isUsable({ voters, learners }: Configuration): boolean {
   return new Set(ids).size === ids.length && ids.every((id) => id.length > 0 && id.length <= idLengthMax);
 }
 
+const learnerSets = new WeakMap<Configuration, ReadonlySet<string>>();
+
+/** Whether a node is a learner. Followers ask at each heartbeat, so the answer does not go through the list. */
+export function isLearner(configuration: Configuration, id: string): boolean {
+  let learners = learnerSets.get(configuration);
+  if (learners === undefined) learnerSets.set(configuration, (learners = new Set(configuration.learners)));
+  return learners.has(id);
+}
+
 /** Number of ids that are a voter in exactly one of the two configurations. */
 export function votersChanged(a: Configuration, b: Configuration): number {
   const onlyIn = (x: Configuration, y: Configuration): number => x.voters.filter((v) => !y.voters.includes(v)).length;

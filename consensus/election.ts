@@ -1,3 +1,4 @@
+import { isLearner } from './configuration.ts';
 import { Failover, failoverRank } from './failover.ts';
 import type { RaftMessage, VoteReply, VoteRequest } from './message.ts';
 import { majorityOf } from './quorum.ts';
@@ -175,7 +176,7 @@ export class Election {
    */
   #isBlockedByLearner({ lastIndex, lastTerm }: VoteRequest): boolean {
     const { id, configuration, log, commitIndex, mayStand } = this.#state;
-    if (mayStand || this.#state.blocksCandidate || !configuration.learners.includes(id)) return false;
+    if (mayStand || this.#state.blocksCandidate || !isLearner(configuration, id)) return false;
     const hasDiverged = lastIndex > commitIndex && log.termAt(lastIndex) !== lastTerm;
     return hasDiverged && !log.isCoveredBy(lastIndex, lastTerm);
   }

@@ -1,4 +1,5 @@
 import { acceptAppend } from './acceptance.ts';
+import { isLearner } from './configuration.ts';
 import type { AppendRequest, SnapshotChunk } from './message.ts';
 import { type Snapshot, SnapshotAssembly } from './snapshot.ts';
 import type { State } from './state.ts';
@@ -56,9 +57,10 @@ export class Following {
     const { term, leader: named, ageMs, patiencePercent } = heartbeat;
     const state = this.#state;
     const leader = named === '' ? from : named;
-    const { voters, learners } = state.configuration;
+    const { configuration } = state;
     const isRelayed = leader !== from;
-    if (isRelayed && (state.isVoter || !(voters.includes(from) || learners.includes(from)))) return false;
+    if (isRelayed && (state.isVoter || !(configuration.voters.includes(from) || isLearner(configuration, from))))
+      return false;
     if (leader === state.id || (term === state.term && state.leader !== '' && state.leader !== leader)) {
       this.#events.rejected();
       return false;

@@ -104,6 +104,8 @@ export interface SnapshotReply {
 export interface Relay {
   term: number;
   children: string[];
+  /** Rises with each change of the list. The same serial again, without a list, names the relay anew. */
+  serial?: number;
 }
 
 /** The state of the learners that a relay serves. */
@@ -111,6 +113,8 @@ export interface RelayReport {
   term: number;
   /** `ageMs`: time since the relay sent the newest request that the learner answered. */
   children: { id: string; matchIndex: number; ageMs: number }[];
+  /** The state of all other learners of the assignment with that serial; missing from earlier versions. */
+  rest?: { serial: number; matchIndex: number; ageMs: number };
 }
 
 /** Maximum number of learners that one relay serves. */
@@ -160,7 +164,7 @@ const checks: { [K in RaftMessageType]: (body: Bodies[K]) => string | undefined 
     flags(body, ['success']),
   snapshotChunk: checkChunk,
   snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flags(body, ['installed']),
-  relay: (body) => counts(body, ['term']) ?? checkIds(body.children),
+  relay: (body) => counts({ serial: 0, ...body }, ['term', 'serial']) ?? checkIds(body.children),
   relayReport: checkReport,
   transferLeadership: (body) => counts(body, ['term']) ?? checkReason(body.reason),
 };
@@ -248,7 +252,9 @@ function checkReport(body: RelayReport): string | undefined {
     const wrong = counts(child, ['matchIndex', 'ageMs']);
     if (wrong !== undefined) return wrong;
   }
-  return undefined;
+  const { rest } = body;
+  if (rest === undefined) return undefined;
+  return typeof rest === 'object' && rest !== null ? counts(rest, ['serial', 'matchIndex', 'ageMs']) : 'no summary';
 }
 
 function counts<B>(body: B, names: readonly (keyof B & string)[]): string | undefined {

@@ -26,6 +26,12 @@ export interface ProgressView {
   readonly lastAckMs: number;
 }
 
+/** The progress that several learners of one relay have in common. */
+export interface SharedProgress {
+  matchIndex: number;
+  lastAckMs: number;
+}
+
 /** Limits of unanswered messages to one follower. */
 export interface FlightLimits {
   messagesInFlightMax: number;
@@ -35,9 +41,10 @@ export interface FlightLimits {
 
 /** A leader's view of one follower's log, and the requests in flight to the follower. */
 export class Progress implements ProgressView {
-  matchIndex = 0;
+  #matchIndex = 0;
+  #lastAckMs: number;
+  #shared: SharedProgress | undefined;
   state: ProgressView['state'] = 'probe';
-  lastAckMs: number;
   nextIndex: number;
   /** Number of the newest request that the follower answered. */
   ackedRound = 0;
@@ -58,8 +65,23 @@ export class Progress implements ProgressView {
 
   constructor(nextIndex: number, lastAckMs: number, limits: FlightLimits) {
     this.nextIndex = nextIndex;
-    this.lastAckMs = lastAckMs;
+    this.#lastAckMs = lastAckMs;
     this.#limits = limits;
+  }
+
+  get matchIndex(): number {
+    return this.#shared === undefined ? this.#matchIndex : Math.max(this.#matchIndex, this.#shared.matchIndex);
+  }
+
+  get lastAckMs(): number {
+    return this.#shared === undefined ? this.#lastAckMs : Math.max(this.#lastAckMs, this.#shared.lastAckMs);
+  }
+
+  /** Makes the progress follow a shared record, or ends that. What is known so far stays. */
+  share(shared: SharedProgress | undefined): void {
+    this.#matchIndex = this.matchIndex;
+    this.#lastAckMs = this.lastAckMs;
+    this.#shared = shared;
   }
 
   /** Whether a request that is not a heartbeat may be sent: one at a time while probing, several while streaming. */
@@ -122,7 +144,7 @@ export class Progress implements ProgressView {
   /** Records that the follower answered the request `round`, sent at `sentMs`. */
   acked(round: number, sentMs: number): void {
     this.ackedRound = Math.max(this.ackedRound, round);
-    this.lastAckMs = Math.max(this.lastAckMs, sentMs);
+    this.#lastAckMs = Math.max(this.#lastAckMs, sentMs);
   }
 
   /**
@@ -130,7 +152,7 @@ export class Progress implements ProgressView {
    * unless the disk is replaced.
    */
   matched(index: number): void {
-    this.matchIndex = Math.max(this.matchIndex, index);
+    this.#matchIndex = Math.max(this.#matchIndex, index);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
   }
 
@@ -156,13 +178,14 @@ export class Progress implements ProgressView {
    * restored.
    */
   forget(nextIndex: number): void {
-    this.matchIndex = 0;
+    this.#matchIndex = 0;
     this.probeFrom(nextIndex);
   }
 
   /** Lets the leader send the log itself again, from the last known match on. */
   serveDirectly(): void {
     this.relay = undefined;
+    this.share(undefined);
     this.probeFrom(this.matchIndex + 1);
   }
 

@@ -454,6 +454,16 @@ export class Raft {
     return this.#leadership?.replication.progress ?? new Map();
   }
 
+  /**
+   * The followers that may not have answered within this time: all that this leader serves itself, and those of which no
+   * relay has said so. A caller that looks for silent followers need not go through the others.
+   */
+  followersInDoubt(withinMs: number, nowMs: number): string[] {
+    const leadership = this.#leadership;
+    if (leadership === undefined) return [];
+    return [...leadership.replication.direct.keys(), ...leadership.relays.inDoubt(nowMs - withinMs)];
+  }
+
   /** Relays a heartbeat at once: the learners that this node serves hear of the leader when it does. */
   #heard(ageMs: number): void {
     this.#election.leaderHeard(ageMs);
@@ -461,10 +471,10 @@ export class Raft {
     this.#relaying?.heard();
   }
 
-  #relayAsked(from: string, { term, children }: RaftBody<'relay'>): void {
-    if (term !== this.term || from !== this.leader || this.role !== 'follower') return;
+  #relayAsked(from: string, assignment: RaftBody<'relay'>): void {
+    if (assignment.term !== this.term || from !== this.leader || this.role !== 'follower') return;
     if (this.#relaying?.stands !== true) this.#relaying = new Relaying(this.#state);
-    this.#relaying.serve(children.filter((id) => id !== this.id));
+    this.#relaying.serve(assignment);
   }
 
   #answered(from: string, term: number, take: (by: Answerable) => boolean): void {

@@ -1,9 +1,11 @@
-import type { AppendReply, SnapshotReply } from './message.ts';
+import type { AppendReply, Relay, RelayReport, SnapshotReply } from './message.ts';
 import { Replication } from './replication.ts';
 import type { State } from './state.ts';
 
 /** Number of maximum election timeouts after which a relay stops, unless the leader names it again. */
 const forgottenAfter = 2;
+/** The age of the last answer of a learner that has given none, ms. */
+const neverMs = 2 ** 32 - 1;
 
 /**
  * The part of a follower that relays the committed log to learners for its leader. It has no timer of its own:
@@ -18,6 +20,8 @@ export class Relaying {
   #passedOnMs = Number.NEGATIVE_INFINITY;
   /** `Replication.acks` at the last report. */
   #reportedAcks = 0;
+  /** Serial of the assignment; undefined under a leader of an earlier version, which needs every learner listed. */
+  #serial: number | undefined;
 
   constructor(state: State) {
     this.#state = state;
@@ -35,14 +39,18 @@ export class Relaying {
     return role === 'follower' && term === this.#term && leader === this.#leader && isNamed;
   }
 
-  serve(children: readonly string[]): void {
-    this.#namedMs = this.#state.nowMs;
-    this.#replication.match(new Set(children), () => Number.NEGATIVE_INFINITY);
+  serve({ children, serial }: Relay): void {
+    const { id, nowMs } = this.#state;
+    this.#namedMs = nowMs;
+    // The leader names a relay again without a list, and an assignment may be overtaken by the next one.
+    if (serial !== undefined && serial <= (this.#serial ?? 0)) return;
+    this.#serial = serial;
+    this.#replication.match(new Set(children.filter((child) => child !== id)), () => Number.NEGATIVE_INFINITY);
   }
 
   /** Relays a heartbeat of the leader and reports to it which learners have answered since. */
   heard(): void {
-    const { term, nowMs, options } = this.#state;
+    const { nowMs, options } = this.#state;
     // A busy leader sends far more messages than the learners need as heartbeats.
     if (!this.stands || nowMs - this.#passedOnMs < options.heartbeatIntervalMs / 2) return;
     this.#passedOnMs = nowMs;
@@ -50,10 +58,24 @@ export class Relaying {
     const { acks } = this.#replication;
     if (acks === this.#reportedAcks) return;
     this.#reportedAcks = acks;
-    const children = [...this.#replication.progress]
-      .filter(([, { lastAckMs }]) => Number.isFinite(lastAckMs))
-      .map(([id, { matchIndex, lastAckMs }]) => ({ id, matchIndex, ageMs: Math.ceil(nowMs - lastAckMs) }));
-    if (children.length > 0) this.#state.sendEarly(this.#leader, { type: 'relayReport', body: { term, children } });
+    const body = this.#report();
+    if (body !== undefined) this.#state.sendEarly(this.#leader, { type: 'relayReport', body });
+  }
+
+  /** Healthy learners answer the same heartbeat and have the same entries, so the freshest one stands for them all. */
+  #report(): RelayReport | undefined {
+    const { term, nowMs } = this.#state;
+    const all = [...this.#replication.progress].map(([id, { matchIndex, lastAckMs }]) => ({
+      id,
+      matchIndex,
+      ageMs: Math.min(neverMs, Math.ceil(nowMs - lastAckMs)),
+    }));
+    const answered = all.filter(({ ageMs }) => ageMs < neverMs);
+    if (answered.length === 0) return undefined;
+    if (this.#serial === undefined) return { term, children: answered };
+    const { matchIndex, ageMs } = answered.reduce((best, child) => (child.ageMs < best.ageMs ? child : best));
+    const children = all.filter((child) => child.matchIndex !== matchIndex || child.ageMs !== ageMs);
+    return { term, children, rest: { serial: this.#serial, matchIndex, ageMs } };
   }
 
   flush(): void {

@@ -1,5 +1,7 @@
+import type { Configuration } from './configuration.ts';
 import type { RelayReport } from './message.ts';
 import type { Progress } from './progress.ts';
+import { RelayGroup } from './relay-group.ts';
 import type { Replication } from './replication.ts';
 import type { State } from './state.ts';
 
@@ -15,7 +17,7 @@ function relayedLearners(learners: number): number {
   return Math.ceil(Math.sqrt(learners));
 }
 
-/** Number of heartbeats after which a relay is told again which learners it serves. */
+/** Number of heartbeats after which a relay is named again. */
 const repeatEvery = 10;
 
 /**
@@ -26,8 +28,9 @@ const repeatEvery = 10;
 export class Relays {
   readonly #state: State;
   readonly #replication: Replication;
-  /** The learners that each relay was last told to serve. */
-  #lastAssignments = new Map<string, readonly string[]>();
+  readonly #groups = new Map<string, RelayGroup>();
+  /** The configuration that the groups follow. */
+  #configuration: Configuration | undefined;
   #heartbeats = 0;
 
   constructor(state: State, replication: Replication) {
@@ -40,50 +43,66 @@ export class Relays {
     this.#heartbeats += 1;
     const { configuration, configurations, options } = this.#state;
     const max = directLearners(configuration.learners.length, options.directLearnersMin);
+    if (configuration !== this.#configuration) this.#follow(configuration);
     this.#takeBack();
-    const served = this.#served();
-    const isRelay = (id: string): boolean => (served.get(id)?.length ?? 0) > 0;
     // An unhealthy learner only gets heartbeats: it counts neither as served nor as a possible relay.
-    const direct = configuration.learners.filter((id) => this.#isDirect(this.#progressOf(id)));
+    const direct = [...this.#replication.direct]
+      .filter(([id, progress]) => this.#isWell(progress) && !configuration.voters.includes(id))
+      .map(([id]) => id)
+      .sort();
     const candidates = direct.slice(0, max);
     let excess = direct.length - max;
     // Learners are moved from the end of the list, so that the first ones stay with the leader and act as relays.
     for (const id of direct.toReversed()) {
       if (excess <= 0) break;
-      const progress = this.#progressOf(id);
+      const progress = this.#replication.progress.get(id);
       // A learner accepts messages from members only, so its log must hold the configuration that names the relay.
-      if (progress === undefined || isRelay(id) || progress.matchIndex < configurations.index) continue;
-      const relay = this.#freeRelay(candidates, served, max, id, progress.failedRelay);
+      if (progress === undefined || this.#loadOf(id) > 0 || progress.matchIndex < configurations.index) continue;
+      const relay = this.#freeRelay(candidates, max, id, progress.failedRelay);
       if (relay === undefined) continue;
-      progress.relay = relay;
-      served.set(relay, [...(served.get(relay) ?? []), id]);
+      this.#replication.serveThrough(id, relay);
+      const group = this.#groups.get(relay) ?? new RelayGroup();
+      this.#groups.set(relay, group);
+      group.add(id, progress);
       excess -= 1;
     }
-    this.#sendAssignments(served);
+    this.#sendAssignments();
   }
 
   /** Handles a relay's report about the learners that it serves. */
-  reported(from: string, { children }: RelayReport): void {
+  reported(from: string, report: RelayReport): void {
     const { nowMs, log } = this.#state;
-    for (const { id, matchIndex, ageMs } of children) {
-      const progress = this.#progressOf(id);
-      if (progress?.relay !== from || matchIndex > log.lastIndex) continue;
-      progress.matched(matchIndex);
-      progress.lastAckMs = Math.max(progress.lastAckMs, nowMs - ageMs);
-    }
+    const isInLog = [...report.children, report.rest].every((one) => (one?.matchIndex ?? 0) <= log.lastIndex);
+    if (isInLog) this.#groups.get(from)?.reported(from, report, nowMs);
   }
 
   /** Takes back the learners of a relay whose connection closed. */
   lost(relay: string): void {
-    for (const progress of this.#replication.progress.values()) if (progress.relay === relay) progress.serveDirectly();
+    const group = this.#groups.get(relay);
+    for (const id of group?.children.keys() ?? []) this.#serveDirectly(id, group);
   }
 
-  #progressOf(id: string): Progress | undefined {
-    return this.#replication.progress.get(id);
+  /** The learners behind relays that may not have answered a request that was sent after this time. */
+  inDoubt(sinceMs: number): string[] {
+    return [...this.#groups.values()].flatMap((group) => [...group.inDoubt(sinceMs)]);
   }
 
-  #isDirect(progress: Progress | undefined): boolean {
-    return progress !== undefined && progress.relay === undefined && this.#isWell(progress);
+  #serveDirectly(id: string, group: RelayGroup | undefined): void {
+    group?.remove(id);
+    this.#replication.serveThrough(id, undefined);
+  }
+
+  #loadOf(relay: string): number {
+    return this.#groups.get(relay)?.children.size ?? 0;
+  }
+
+  /** Drops the learners that were removed or became voters. */
+  #follow(configuration: Configuration): void {
+    this.#configuration = configuration;
+    for (const [relay, group] of this.#groups) {
+      for (const [id, progress] of group.children)
+        if (progress.relay !== relay || this.#replication.progress.get(id) !== progress) group.remove(id);
+    }
   }
 
   #isWell(progress: Progress): boolean {
@@ -94,61 +113,43 @@ export class Relays {
   }
 
   #takeBack(): void {
-    const { nowMs, options, configuration, sharedPatience } = this.#state;
+    const { nowMs, options, sharedPatience } = this.#state;
     // A relay reports, at each heartbeat, the replies to the heartbeat before.
-    const servedWithinMs = (options.electionTimeoutMsMin + options.heartbeatIntervalMs) * sharedPatience;
-    for (const [id, progress] of this.#replication.progress) {
-      if (progress.relay === undefined) continue;
-      const relay = this.#progressOf(progress.relay);
-      const isServed = nowMs - progress.lastAckMs < servedWithinMs;
-      const stands = relay !== undefined && relay.relay === undefined && this.#isWell(relay);
-      // A healthy relay that did not reach this learner would probably fail again.
-      if (stands && !isServed) progress.failedRelay = progress.relay;
-      if (!stands || !isServed || configuration.voters.includes(id)) progress.serveDirectly();
+    const sinceMs = nowMs - (options.electionTimeoutMsMin + options.heartbeatIntervalMs) * sharedPatience;
+    for (const [relay, group] of this.#groups) {
+      const own = this.#replication.direct.get(relay);
+      if (own === undefined || !this.#isWell(own)) this.lost(relay);
+      for (const id of group.inDoubt(sinceMs)) {
+        const progress = group.children.get(id);
+        if (progress === undefined || progress.lastAckMs > sinceMs) continue;
+        // A healthy relay that did not reach this learner would probably fail again.
+        progress.failedRelay = relay;
+        this.#serveDirectly(id, group);
+      }
     }
-  }
-
-  #served(): Map<string, string[]> {
-    const served = new Map<string, string[]>();
-    for (const [id, { relay }] of this.#replication.progress) {
-      if (relay !== undefined) served.set(relay, [...(served.get(relay) ?? []), id]);
-    }
-    return served;
   }
 
   /**
    * The relay for one more learner, which has not failed this one. Few relays serve many learners each, because every
    * relay reports to the leader at each heartbeat.
    */
-  #freeRelay(
-    candidates: readonly string[],
-    served: ReadonlyMap<string, readonly string[]>,
-    max: number,
-    learner: string,
-    failed: string | undefined,
-  ): string | undefined {
-    const load = (id: string): number => served.get(id)?.length ?? 0;
+  #freeRelay(candidates: readonly string[], max: number, learner: string, failed?: string): string | undefined {
     const enough = relayedLearners(this.#state.configuration.learners.length);
-    const preference = (id: string): number => (load(id) < enough ? load(id) : -load(id));
+    const preference = (id: string): number => (this.#loadOf(id) < enough ? this.#loadOf(id) : -this.#loadOf(id));
     let best: string | undefined;
     for (const id of candidates) {
-      const progress = this.#progressOf(id);
-      if (id === learner || id === failed || progress === undefined || load(id) >= max) continue;
+      if (id === learner || id === failed || this.#loadOf(id) >= max) continue;
       if (best === undefined || preference(id) > preference(best)) best = id;
     }
     return best;
   }
 
-  #sendAssignments(served: ReadonlyMap<string, readonly string[]>): void {
+  #sendAssignments(): void {
     const { term } = this.#state;
-    const repeats = this.#heartbeats % repeatEvery === 0;
-    for (const relay of new Set([...served.keys(), ...this.#lastAssignments.keys()])) {
-      const children = served.get(relay) ?? [];
-      const before = this.#lastAssignments.get(relay) ?? [];
-      const isSame = children.length === before.length && children.every((id, place) => id === before[place]);
-      if (isSame && !(repeats && children.length > 0)) continue;
-      this.#state.sendEarly(relay, { type: 'relay', body: { term, children: [...children] } });
+    for (const [relay, group] of this.#groups) {
+      const assignment = group.assignment(this.#heartbeats, this.#heartbeats % repeatEvery === 0);
+      if (assignment !== undefined) this.#state.sendEarly(relay, { type: 'relay', body: { term, ...assignment } });
+      if (group.children.size === 0) this.#groups.delete(relay);
     }
-    this.#lastAssignments = new Map(served);
   }
 }

@@ -11,6 +11,8 @@ export type Answerable = Pick<Replication, 'answered' | 'chunkAnswered'>;
 export class Replication {
   readonly #state: State;
   readonly #progress = new Map<string, Progress>();
+  /** The followers without a relay. */
+  readonly #direct = new Map<string, Progress>();
   readonly #leader: string;
   readonly #asOfMs: () => number;
   /** Number of changes to the members, and to the times of the last replies that came without a relay. */
@@ -40,6 +42,23 @@ export class Replication {
     return this.#progress;
   }
 
+  get direct(): ReadonlyMap<string, Progress> {
+    return this.#direct;
+  }
+
+  /** Leaves a follower to a relay, or takes it back if `relay` is undefined. */
+  serveThrough(id: string, relay: string | undefined): void {
+    const progress = this.#progress.get(id);
+    if (progress === undefined || progress.relay === relay) return;
+    if (relay === undefined) {
+      progress.serveDirectly();
+      this.#direct.set(id, progress);
+    } else {
+      progress.relay = relay;
+      this.#direct.delete(id);
+    }
+  }
+
   /** Number of the last request that was sent. */
   get round(): number {
     return this.#state.round;
@@ -48,7 +67,7 @@ export class Replication {
   /** The lowest index at which a snapshot in transfer ends: its follower needs the entries after it next. */
   get neededFrom(): number {
     let index = Number.POSITIVE_INFINITY;
-    for (const { transfer } of this.#progress.values()) index = Math.min(index, transfer?.snapshot.index ?? index);
+    for (const { transfer } of this.#direct.values()) index = Math.min(index, transfer?.snapshot.index ?? index);
     return index;
   }
 
@@ -61,17 +80,18 @@ export class Replication {
     const members = new Set([...configuration.voters, ...configuration.learners]);
     members.delete(id);
     this.match(members, lastAckMs);
-    for (const voter of configuration.voters) {
-      const progress = this.#progress.get(voter);
-      if (progress?.relay !== undefined) progress.serveDirectly();
-    }
+    for (const voter of configuration.voters) this.serveThrough(voter, undefined);
   }
 
   /** Replicates to these members and no others. */
   match(members: ReadonlySet<string>, lastAckMs: (member: string) => number): void {
     const { options } = this.#state;
     this.acks += 1;
-    for (const known of this.#progress.keys()) if (!members.has(known)) this.#progress.delete(known);
+    for (const known of this.#progress.keys()) {
+      if (members.has(known)) continue;
+      this.#progress.delete(known);
+      this.#direct.delete(known);
+    }
     // Heartbeats beyond this number are older than the maximum election timeout: a leader that runs on time has stepped
     // down before the reply.
     const heartbeatsInFlightMax = Math.ceil(options.electionTimeoutMsMax / options.heartbeatIntervalMs) + 1;
@@ -79,7 +99,9 @@ export class Replication {
     const limits: FlightLimits = { messagesInFlightMax, bytesInFlightMax, heartbeatsInFlightMax };
     for (const member of members) {
       if (this.#progress.has(member)) continue;
-      this.#progress.set(member, new Progress(this.#lastIndex + 1, lastAckMs(member), limits));
+      const progress = new Progress(this.#lastIndex + 1, lastAckMs(member), limits);
+      this.#progress.set(member, progress);
+      this.#direct.set(member, progress);
     }
   }
 
@@ -90,8 +112,7 @@ export class Replication {
     // Entries carry the commit index as well, so it may wait for them. A relay has no timer and does not wait.
     const isDue = nowMs >= this.#commitDueMs || this.#leader !== '' || options.commitDelayMsMax === 0;
     let isCommitDelayed = false;
-    for (const [to, progress] of this.#progress) {
-      if (progress.relay !== undefined) continue;
+    for (const [to, progress] of this.#direct) {
       this.#noticeLack(progress);
       if (progress.transfer !== undefined) {
         this.#sendChunks(to, progress.transfer);
@@ -152,8 +173,7 @@ export class Replication {
     const { nowMs, options, learnerReplyDelayMs: delayMs } = this.#state;
     const asksAll = delayMs === 0 || nowMs - this.#learnersAskedMs >= delayMs + options.heartbeatIntervalMs / 2;
     if (asksAll) this.#learnersAskedMs = nowMs;
-    for (const [to, progress] of this.#progress) {
-      if (progress.relay !== undefined) continue;
+    for (const [to, progress] of this.#direct) {
       this.#noticeLack(progress);
       if (!asksAll && this.#isQuietLearner(to, progress)) this.#sendCommitIndex(to, progress);
       else if (progress.state !== 'probe') this.#heartbeat(to, progress);

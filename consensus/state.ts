@@ -1,4 +1,4 @@
-import { type Configuration, ConfigurationHistory } from './configuration.ts';
+import { type Configuration, ConfigurationHistory, isLearner } from './configuration.ts';
 import type { Entry, EntryName } from './entry.ts';
 import { checkMoment, copyOf, copyOfEntry } from './input.ts';
 import { Log } from './log.ts';
@@ -213,7 +213,7 @@ export class State {
   }
 
   get #isMember(): boolean {
-    return this.isVoter || this.configuration.learners.includes(this.id);
+    return this.isVoter || isLearner(this.configuration, this.id);
   }
 
   get otherVoters(): readonly string[] {

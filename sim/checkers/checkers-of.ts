@@ -39,6 +39,7 @@ import { SameLog } from './anytime/same-log.ts';
 import { SameState } from './anytime/same-state.ts';
 import { SealedHolder } from './anytime/sealed-holder.ts';
 import { SoundPlacement } from './anytime/sound-placement.ts';
+import { SoundRelay } from './anytime/sound-relay.ts';
 import { Startable } from './anytime/startable.ts';
 import { TaskInTime } from './anytime/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
@@ -84,6 +85,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new SoundKeys(world.keys),
     new SameLog(),
     new CommittedByMajority(),
+    new SoundRelay(),
     new EnoughVoters(),
     new AsInvited(),
     new ShutOut(),

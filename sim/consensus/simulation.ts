@@ -5,6 +5,7 @@ import { CommittedByMajority } from '../checkers/anytime/committed-by-majority.t
 import { DurableBeforeSaid } from '../checkers/anytime/durable-before-said.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../checkers/anytime/same-log.ts';
+import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
 import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
 import { Operators } from '../clients/operators.ts';
@@ -88,6 +89,7 @@ export class ConsensusSimulation {
       this.leaders,
       new SameLog(),
       new CommittedByMajority(),
+      new SoundRelay(),
       new SoundSnapshot(indexOfState),
       new DurableBeforeSaid(disk),
       commands,

@@ -1,7 +1,9 @@
 import { describe, expect, it, test } from 'vitest';
 import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { defaultOptions } from '../../consensus/options.ts';
+import { Progress } from '../../consensus/progress.ts';
 import { entryKinds, type RaftMessage } from '../../consensus/raft.ts';
+import { RelayGroup } from '../../consensus/relay-group.ts';
 import { directLearners } from '../../consensus/relays.ts';
 import { Cluster } from './cluster.ts';
 import { append, logOf, saidTo, settle, single, success } from './single.ts';
@@ -110,6 +112,38 @@ describe('200 learners behind 5 voters', () => {
     const next = cluster.leader();
     expect(next).not.toBe(leader);
     cluster.commit('the next leader reaches them as well', next, learners);
+  });
+
+  it('neither the leader nor its relays name a healthy learner while nothing changes', () => {
+    const { cluster, leader } = large(2, 60);
+    cluster.run(1_000);
+    cluster.takeSent();
+    cluster.run(3_000);
+    const lists = cluster
+      .takeSent()
+      .flatMap(({ message: { type, body } }) => (type === 'relay' || type === 'relayReport' ? [body.children] : []));
+    expect(lists.length).toBeGreaterThan(100);
+    expect(lists.flat()).toEqual([]);
+    const served = voters.length - 1 + directLearners(60, defaultOptions.directLearnersMin);
+    expect(cluster.node(leader).followersInDoubt(1_000, cluster.nowMs)).toHaveLength(served);
+  });
+
+  it.each([1, 2, 3])('a dead learner never counts as answering, though messages get lost and overtake (%i)', (seed) => {
+    const { cluster, learners, leader } = large(seed, 30);
+    cluster.faults = { ...cluster.faults, loss: 0.03, duplication: 0.2, delayMsMax: 60 };
+    const crashedMs = new Map<string, number>();
+    for (const victim of learners.filter((_, at) => at % 3 === seed % 3)) {
+      cluster.crash(victim);
+      crashedMs.set(victim, cluster.nowMs);
+      cluster.run(330);
+      const raft = cluster.node(leader);
+      const inDoubt = raft.followersInDoubt(300, cluster.nowMs);
+      for (const [id, atMs] of crashedMs) {
+        // The age in a report leaves out the report's own way.
+        expect(raft.progress().get(id)?.lastAckMs, id).toBeLessThanOrEqual(atMs + 60);
+        if (id !== victim) expect(inDoubt).toContain(id);
+      }
+    }
   });
 
   it('learners keep their relays although replies take 120 ms, as between sites', () => {
@@ -261,11 +295,58 @@ describe('messages of a relay', () => {
     expect(saidTo(settle(raft), 'y', 'appendRequest')).toEqual([]);
   });
 
+  test('a relay lists every learner for a leader of an earlier version, which sends no serial', () => {
+    const reportFor = (serial: { serial?: number }) => {
+      const raft = single('x', log);
+      raft.receive('a', append(2, log.at(-1), [], 2), 1);
+      raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], ...serial } }, 1);
+      raft.receive('y', success(settle(raft), 'y', 2), 2);
+      raft.receive('a', append(2, log.at(-1), [], 2), 201);
+      return saidTo(settle(raft), 'a', 'relayReport');
+    };
+    const progress = { matchIndex: 2, ageMs: 200 };
+    expect(reportFor({})).toEqual([{ term: 2, children: [{ id: 'y', ...progress }] }]);
+    expect(reportFor({ serial: 4 })).toEqual([{ term: 2, children: [], rest: { serial: 4, ...progress } }]);
+  });
+
   test('only the leader assigns relays', () => {
     const raft = single('x', log);
     raft.receive('a', append(2, log.at(-1), [], 2), 1);
     raft.receive('b', { type: 'relay', body: { term: 2, children: ['y'] } }, 1);
     raft.receive('a', append(2, log.at(-1), [], 2), 100);
     expect(saidTo(settle(raft), 'y', 'appendRequest')).toEqual([]);
+  });
+});
+
+describe("the leader's record of a relay's learners", () => {
+  const limits = { messagesInFlightMax: 1, bytesInFlightMax: 1, heartbeatsInFlightMax: 1 };
+  const addTo = (group: RelayGroup, id: string): Progress => {
+    const progress = Object.assign(new Progress(1, 0, limits), { relay: 'r' });
+    group.add(id, progress);
+    return progress;
+  };
+  const summary = (serial: number) => ({ term: 1, children: [], rest: { serial, matchIndex: 1, ageMs: 0 } });
+
+  test('a summary counts only for the learners of its assignment, also when it is late', () => {
+    const group = new RelayGroup();
+    const x = addTo(group, 'x');
+    group.assignment(1, false);
+    const y = addTo(group, 'y');
+    group.assignment(2, false);
+    group.reported('r', summary(1), 100);
+    expect([x.lastAckMs, y.lastAckMs]).toEqual([100, 0]);
+    group.reported('r', summary(2), 200);
+    group.reported('r', summary(1), 300);
+    expect([x.lastAckMs, y.lastAckMs]).toEqual([200, 200]);
+    expect(group.assignment(3, true)).toEqual({ serial: 2, children: [] });
+  });
+
+  test('a relay of an earlier version is always sent its list', () => {
+    const group = new RelayGroup();
+    const x = addTo(group, 'x');
+    group.assignment(1, false);
+    group.reported('r', { term: 1, children: [{ id: 'x', matchIndex: 1, ageMs: 10 }] }, 100);
+    expect([x.matchIndex, x.lastAckMs]).toEqual([1, 90]);
+    expect(group.assignment(2, true)).toEqual({ serial: 1, children: ['x'] });
   });
 });
