@@ -71,7 +71,7 @@ export class LeaderAlone {
       profile: profileOf(self),
       queuedBytes: queuedBytes(),
       pastStates: pastStates(),
-      settings: { ...defaultSettings, rebalanceEveryMs: 0 },
+      settings: { ...defaultSettings, rebalanceEveryMs: 0, votersMax: 1 },
       out: new Outbox(),
       random: () => 0.5,
       nowMs: 0,
@@ -83,8 +83,11 @@ export class LeaderAlone {
       snapshotInstalled: () => {},
       leadershipChanged: () => {},
     });
-    // As learners, the other members would have to answer heartbeats.
-    decisions.changeConfiguration = () => false;
+    // As learners, the other members would have to answer heartbeats. So only the control loops get to know of them.
+    decisions.changeConfiguration = (configuration) => {
+      decisions.raft.configuration = () => configuration;
+      return true;
+    };
     this.#context = context;
     this.#decisions = decisions;
     this.state = decisions.state;

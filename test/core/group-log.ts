@@ -2,7 +2,6 @@ import { GroupController } from '../../node/core/controllers/group-controller.ts
 import { MigrationController } from '../../node/core/controllers/migration-controller.ts';
 import type { Context } from '../../node/core/interface/context.ts';
 import type { Decisions } from '../../node/core/log/decisions.ts';
-import type { LoadBoard } from '../../node/core/membership/load-board.ts';
 import type { GroupCondition, GroupSpec } from '../../node/core/model/group.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { Placer } from '../../node/core/placement/placer.ts';
@@ -10,10 +9,10 @@ import { groupView } from '../../node/core/requests/group-views.ts';
 import { apply } from '../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../node/core/state-machine/command.ts';
+import { noLoads as loads } from './no-loads.ts';
 import { proposals } from './proposals.ts';
 
 export const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
 
 /** A log with two nodes, one of which has a disk and a GPU, and leaders that read it one after the other. */
 export class GroupLog {
@@ -56,7 +55,7 @@ export class GroupLog {
       }),
     } as unknown as Decisions;
     const isDegraded = (node: string): boolean => this.degraded.has(node);
-    const placer = new Placer(this.state, loads, () => false, isDegraded);
+    const placer = new Placer(this.state, loads, { isSilent: () => false, isDegraded, nodes: () => this.degraded });
     const view = {
       isSilent: () => false,
       taskBefore: () => undefined,

@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import { Backoff } from '../primitives/backoff.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import { LogAges } from '../primitives/log-ages.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -29,6 +30,7 @@ export class ClusterStability {
   readonly #flapBackoff: Backoff;
   /** The log index since which each member has its present membership, and whether the member drains. */
   readonly #lastMemberships = new Map<NodeId, { since: number; drains: boolean }>();
+  readonly #changes: Changes;
   #activeRegistrants: ReadonlySet<string> = new Set();
   /** Log index up to which the members were followed. */
   #index = 0;
@@ -41,6 +43,7 @@ export class ClusterStability {
     this.#context = context;
     this.#state = state;
     this.#observations = observations;
+    this.#changes = state.members.watch();
     const { rebalanceCoolDownMs: coolDownMs, rebalanceEveryMs: everyMs, rebalanceCalmMs: calmMs } = context.settings;
     this.#ages = new LogAges(Math.max(coolDownMs, everyMs, calmMs));
     // After a single death the pause is over by the time that the node's return counts as settled, so the node gets its
@@ -54,8 +57,11 @@ export class ClusterStability {
     this.#ages.note(index, this.#context.nowMs);
     if (index === this.#index) return;
     this.#index = index;
-    for (const member of members.values()) this.#follow(member);
-    for (const node of this.#lastMemberships.keys()) if (!members.has(node)) this.#lastMemberships.delete(node);
+    for (const node of this.#changes.take(this.#lastMemberships)) {
+      const member = members.get(node);
+      if (member === undefined) this.#lastMemberships.delete(node);
+      else this.#follow(member);
+    }
     if (this.#state.registrants.size + this.#activeRegistrants.size > 0) this.#followRegistrants();
   }
 

@@ -49,7 +49,7 @@ export class DegradedNodeEvacuation {
   tick(isBusy: (agent: string) => boolean, isHeldUp: (agent: AgentRecord) => boolean): void {
     const { nowMs, settings } = this.#context;
     if (nowMs < this.#nextMs) return;
-    const emptied = [...this.#state.members.keys()].filter((node) => this.#health.isEmptied(node));
+    const emptied = [...this.#health.avoided].filter((node) => this.#health.isEmptied(node));
     if (!emptied.some((node) => this.#state.isAlive(node))) return;
     this.#nextMs = nowMs + settings.emptyPauseMs;
     const there = this.#state.agents

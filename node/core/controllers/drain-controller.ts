@@ -21,8 +21,6 @@ export class DrainController {
    * When this node first saw each drain. Every node notes it, so that a new leader does not start the deadline again.
    */
   readonly #drainStarts = new Map<NodeId, { since: number; atMs: number }>();
-  /** Log index up to which drains were noted. */
-  #observedIndex = -1;
   readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
 
   constructor(
@@ -41,15 +39,11 @@ export class DrainController {
 
   /** Notes which drains there are; runs on every node. */
   observe(): void {
-    const { index, members } = this.#decisions.state;
-    if (index === this.#observedIndex) return;
-    this.#observedIndex = index;
-    for (const { node, drain } of members.values()) {
-      if (drain === undefined) this.#drainStarts.delete(node);
-      else if (this.#drainStarts.get(node)?.since !== drain.since)
+    const { state } = this.#decisions;
+    for (const node of this.#drainStarts.keys()) if (!state.isDraining(node)) this.#drainStarts.delete(node);
+    for (const { node, drain } of state.members.draining())
+      if (drain !== undefined && this.#drainStarts.get(node)?.since !== drain.since)
         this.#drainStarts.set(node, { since: drain.since, atMs: this.#context.nowMs });
-    }
-    for (const node of this.#drainStarts.keys()) if (!members.has(node)) this.#drainStarts.delete(node);
   }
 
   /** Progress of the drains of these nodes, as far as this node knows. */
@@ -68,7 +62,7 @@ export class DrainController {
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */
   tick(): void {
     this.observe();
-    const draining = [...this.#decisions.state.members.values()].filter(({ drain }) => drain !== undefined);
+    const draining = this.#decisions.state.members.draining();
     const open = draining.filter(({ drain }) => drain?.done !== true).map(({ node }) => node);
     const progress = this.progress(open);
     for (const member of draining) this.#decide(member, progress.get(member.node));

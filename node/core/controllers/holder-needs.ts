@@ -2,6 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
+import type { StateCounts } from '../placement/placement.ts';
 import { chooseHolders, drainingKept, type HolderRing } from '../placement/placement.ts';
 import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
@@ -15,12 +16,10 @@ const quietMs = 1_000;
 interface HolderNeedsInit {
   /** For how long this leader has known a node to be dead, ms. */
   deadForMs(node: NodeId): number;
-  /** Whether a node is unreachable, and may be back in a moment. */
-  isUncertain(node: NodeId): boolean;
-  /** Whether a member has not answered this leader for long, though others may reach it. */
-  isSilent(node: NodeId): boolean;
-  /** For how long a member has not answered this leader, ms. */
-  silentForMs(node: NodeId): number;
+  /** The living members that are unreachable, and may be back in a moment. */
+  uncertain(): readonly NodeId[];
+  /** The living members that have not answered this leader for a time, ms; by default, for long. Others may reach them. */
+  silent(forMs?: number): readonly NodeId[];
   board: HoldersTold;
   links: BrokenLinks;
 }
@@ -39,8 +38,8 @@ export class HolderNeeds {
   #isUncertain = false;
   /** Number of living members that are not drained and answer this leader. */
   #openCount = 0;
-  /** Those and the silent ones at the last `look`, in the order of the log. */
-  #openNodes: readonly NodeId[] = [];
+  /** Those and the silent ones. */
+  readonly #open: () => HolderRing;
   /** The numbers of open nodes, sites and machines at the last `look`, as text to compare. */
   #lastCounts = '';
 
@@ -49,6 +48,10 @@ export class HolderNeeds {
     this.#decisions = decisions;
     this.#events = events;
     this.steps = new HolderSteps(context, decisions.state, events.board, events.links);
+    this.#open = decisions.state.members.derive(() => {
+      const nodes = decisions.state.alive().flatMap(({ node, drain }) => (drain === undefined ? node : []));
+      return { nodes: nodes.toSorted(), spread: new Places(decisions.state, nodes).spread };
+    });
   }
 
   /**
@@ -57,30 +60,19 @@ export class HolderNeeds {
    */
   look(): boolean {
     const { state } = this.#decisions;
-    const alive = state.alive();
-    const silent = alive.map(({ node }) => node).filter((node) => this.#events.isSilent(node));
+    const silent = this.#events.silent();
     this.steps.silentNodes = new Set(silent);
-    const isQuiet = ({ node }: { node: NodeId }): boolean => this.#events.silentForMs(node) >= quietMs;
-    this.steps.quietNodes = new Set(alive.filter(isQuiet).map(({ node }) => node));
-    const open = alive.filter(({ drain }) => drain === undefined).map(({ node }) => node);
-    this.#mostSpread = new Places(state, open).spread;
-    this.#lookAtRing(open);
-    this.#isUncertain = alive.some(({ node }) => this.#events.isUncertain(node));
-    this.#openCount = open.filter((node) => !this.steps.silentNodes.has(node)).length;
+    this.steps.quietNodes = new Set(this.#events.silent(quietMs));
+    const open = this.#open();
+    this.#mostSpread = open.spread;
+    this.steps.ring = open.nodes.length > this.#context.settings.fullMeshMax ? open : undefined;
+    this.#isUncertain = this.#events.uncertain().length > 0;
+    this.#openCount = open.nodes.length - silent.filter((node) => !state.isDraining(node)).length;
     const before = this.#lastCounts;
     const counts = [this.#openCount, this.#mostSpread.sites, this.#mostSpread.machines];
     // Numbers above the maximum of holders change no choice, so joins in a large cluster cause no pass over all agents.
     this.#lastCounts = counts.map((count) => Math.min(count, limits.holdersMax)).join();
     return this.#lastCounts !== before;
-  }
-
-  #lookAtRing(open: readonly NodeId[]): void {
-    const before = this.#openNodes;
-    this.#openNodes = open;
-    const isSame = open.length === before.length && open.every((node, at) => node === before[at]);
-    const nodes = (isSame && this.steps.ring?.nodes) || open.toSorted();
-    const isLarge = open.length > this.#context.settings.fullMeshMax;
-    this.steps.ring = isLarge ? { nodes, spread: this.#mostSpread } : undefined;
   }
 
   /**
@@ -97,7 +89,7 @@ export class HolderNeeds {
   }
 
   /** Why the agent needs other holders now; undefined when it needs none. */
-  of(agent: AgentRecord, stateCounts: ReadonlyMap<NodeId, number>): string | undefined {
+  of(agent: AgentRecord, stateCounts: StateCounts): string | undefined {
     const turnedAwayBy = this.#events.board.turnedAwayBy(agent);
     const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, turnedAwayBy);
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
@@ -120,7 +112,7 @@ export class HolderNeeds {
   #reasonFor(
     agent: AgentRecord,
     holders: readonly NodeId[],
-    stateCounts: ReadonlyMap<NodeId, number>,
+    stateCounts: StateCounts,
     turnedAwayBy: readonly NodeId[],
   ): string | undefined {
     const { state } = this.#decisions;
@@ -174,11 +166,7 @@ export class HolderNeeds {
    * Says whether other holders would be on more sites or machines, and so less likely to be lost together. An agent
    * that moves changes its holders with the move.
    */
-  #furtherApart(
-    agent: AgentRecord,
-    host: NodeId,
-    stateCounts: ReadonlyMap<NodeId, number>,
-  ): 'sites' | 'machines' | undefined {
+  #furtherApart(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): 'sites' | 'machines' | undefined {
     const { state } = this.#decisions;
     const holders = agent.placement?.holders ?? [];
     const { spread } = new Places(state, holders);
@@ -191,8 +179,6 @@ export class HolderNeeds {
 
 /** What hosts reported about the holders of their agents. */
 export type HoldersTold = Pick<HolderBoard, 'of' | 'turnedAwayBy' | 'withoutRoom'>;
-
-type StateCounts = ReadonlyMap<NodeId, number>;
 
 /**
  * HolderSteps changes the holders of a running agent step by step. No task begins in a new epoch until a majority of

@@ -22,6 +22,7 @@ import {
   instead,
   isStranded,
   lacksEngine,
+  type StateCounts,
   undecided,
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
@@ -56,21 +57,18 @@ import { Rebalancer } from './rebalancer.ts';
 import { RolloutController } from './rollout-controller.ts';
 import { WorkQueue } from './work-queue.ts';
 
-/**
- * Interval at which a node that does not lead looks through the members, ms. Every node does so, and all that it needs
- * are the approximate times of changes.
- */
+/** Interval at which a node that does not lead follows the members, ms. It needs only the approximate times of changes. */
 const followEveryMs = 1_000;
-/** A pass goes through all members, so in a large cluster it may place one agent for each so many of them. */
+/** A large cluster may have one placement in flight for each so many members. */
 const membersPerPlacement = 8;
-/** Pause between two passes while nothing changes, ms. For the same reason it is longer beyond 1,000 members. */
+/** Pause between two passes while nothing changes, ms. */
 const passEveryMs = 200;
-const passMsPerMember = 0.2;
 
 /** What one pass over the queued agents has counted and decided so far. */
 interface Pass {
-  /** Number of agents whose state each node holds. */
-  stateCounts: Map<NodeId, number>;
+  /** Includes the states that this pass has given to nodes, which are in `addedStates`. */
+  stateCounts: StateCounts;
+  addedStates: Map<NodeId, number>;
   turn: number;
   /** Agents that are leaving draining nodes. */
   moves: number;
@@ -95,6 +93,8 @@ interface Observers {
   /** What the holders of agents have, by the reports of hosts. */
   holders: HolderBoard;
   isSilent(node: NodeId): boolean;
+  /** The living members of which `isSilent` is true. */
+  silent(): NodeId[];
   /** Whether a node is degraded, so that it gets no agents. */
   isAvoided(node: NodeId): boolean;
   /** Whether too few holders are left to recover an agent. */
@@ -117,6 +117,10 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     health,
     holders,
     isSilent: (node) => detector.isSuspect(node) || deadMembers.isSilent(node),
+    silent: () => [
+      ...detector.suspected().filter((node) => detector.isSuspect(node) && state.isAlive(node)),
+      ...deadMembers.silent(),
+    ],
     isAvoided: (node) => health.isAvoided(node),
     isStuck: (agent) => holders.stuck(agent) !== undefined,
   };
@@ -170,7 +174,8 @@ export class Manager {
   constructor(init: ManagerInit) {
     const { context, decisions, detector, loads } = init;
     const { state } = decisions;
-    const { deadMembers, health, holders, isSilent, isAvoided, isStuck } = createObservers(init, () => this.touch());
+    const observers = createObservers(init, () => this.touch());
+    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck } = observers;
     const deadForMs = (node: NodeId): number => deadMembers.deadForMs(node);
     this.#context = context;
     this.#decisions = decisions;
@@ -187,9 +192,8 @@ export class Manager {
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,
-      isUncertain: isSilent,
-      isSilent: (node) => deadMembers.isSilent(node),
-      silentForMs: (node) => deadMembers.silentForMs(node),
+      uncertain: silent,
+      silent: (forMs) => deadMembers.silent(forMs),
       board: holders,
       links: this.#links,
     });
@@ -198,7 +202,8 @@ export class Manager {
 
     // Where agents can start.
     const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
-    const placer = new Placer(state, loads, isSilent, isAvoided, new RegistrantPlacer(state, heard));
+    const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
+    const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard));
     this.#placer = placer;
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
@@ -277,7 +282,7 @@ export class Manager {
     if (!this.#dirty && decidedIndex === this.#index && nowMs < this.#nextMs) return;
     this.#dirty = false;
     this.#index = decidedIndex;
-    this.#nextMs = nowMs + Math.max(passEveryMs, this.#decisions.state.members.size * passMsPerMember);
+    this.#nextMs = nowMs + passEveryMs;
     this.#deadMembers.tick();
     this.voters.tick();
     this.logUpgrade.tick();
@@ -369,8 +374,10 @@ export class Manager {
     this.#timeouts.look();
     for (const agent of this.#relinquishedEpochs.keys())
       if (!state.agents.has(agent)) this.#relinquishedEpochs.delete(agent);
+    const addedStates = new Map<NodeId, number>();
     const pass: Pass = {
-      stateCounts: new Map(state.agents.countsByHolder),
+      stateCounts: { get: (node) => (state.agents.countsByHolder.get(node) ?? 0) + (addedStates.get(node) ?? 0) },
+      addedStates,
       turn: state.placementCount,
       moves: movesUnderWay(state, this.migrations, this.holders),
       inFlight: this.#decisions.countProposed('placement'),
@@ -538,7 +545,7 @@ export class Manager {
     const { state } = this.#decisions;
     const boot = state.members.get(host)?.boot ?? 0;
     const holders = this.#holderNeeds.steps.next(agent, host, pass.stateCounts);
-    for (const node of holders) pass.stateCounts.set(node, (pass.stateCounts.get(node) ?? 0) + 1);
+    for (const node of holders) pass.addedStates.set(node, (pass.addedStates.get(node) ?? 0) + 1);
     pass.inFlight += 1;
     this.#placer.expect(agent, host, registrant);
     const draft: Draft = {
@@ -571,7 +578,7 @@ export class Manager {
   holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[] {
     const { state } = this.#decisions;
     const counts = state.agents.countsByHolder;
-    const silent = new Set(state.members.keys().filter((node) => this.#deadMembers.isSilent(node)));
+    const silent = new Set(this.#deadMembers.silent());
     const open = state.alive().filter(({ node, drain }) => !drain && !silent.has(node) && !unfit.has(node));
     // Placements do not count these states yet, so the first holder is drawn by lot.
     const first = open[Math.floor(this.#context.random() * open.length)]?.node ?? this.#context.self;
@@ -622,7 +629,7 @@ export class Manager {
  * preempted, are in a crash loop, or wait for a node.
  */
 export function movesUnderWay(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
-  if (![...state.members.values()].some(({ drain }) => drain !== undefined)) return 0;
+  if (state.members.draining().length === 0) return 0;
   let count = 0;
   // An agent whose move is only proposed still looks settled.
   for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {

@@ -1,5 +1,6 @@
 import type { DeadMembers } from '../membership/dead-members.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -19,22 +20,28 @@ interface MemberSeen {
  */
 export class WorkQueue {
   readonly #state: ClusterState;
-  readonly #deadMembers: Pick<DeadMembers, 'isSilent'>;
-  readonly #loads: Pick<LoadBoard, 'of'>;
+  readonly #deadMembers: Pick<DeadMembers, 'silent'>;
+  readonly #loads: Pick<LoadBoard, 'of' | 'watch'>;
   readonly #changes: AgentChanges;
+  readonly #memberChanges: Changes;
+  readonly #loadChanges: Changes;
+  #silent: ReadonlySet<NodeId> = new Set();
   readonly #ids = new Set<string>();
   readonly #members = new Map<NodeId, MemberSeen>();
 
-  constructor(state: ClusterState, deadMembers: Pick<DeadMembers, 'isSilent'>, loads: Pick<LoadBoard, 'of'>) {
+  constructor(state: ClusterState, deadMembers: Pick<DeadMembers, 'silent'>, loads: Pick<LoadBoard, 'of' | 'watch'>) {
     this.#state = state;
     this.#deadMembers = deadMembers;
     this.#loads = loads;
     this.#changes = state.agents.watch();
+    this.#memberChanges = state.members.watch();
+    this.#loadChanges = loads.watch();
   }
 
   /** The next `look` adds all agents. */
   reset(): void {
     this.#changes.forget();
+    this.#memberChanges.forget();
     this.#ids.clear();
     this.#members.clear();
   }
@@ -46,9 +53,14 @@ export class WorkQueue {
       if (agents.has(id)) this.#ids.add(id);
       else this.#ids.delete(id);
     }
-    for (const member of members.values()) if (this.#hasChanged(member)) this.add(agents.idsOn(member.node));
-    if (this.#members.size > members.size)
-      for (const node of this.#members.keys()) if (!members.has(node)) this.#members.delete(node);
+    const before = this.#silent;
+    this.#silent = new Set(this.#deadMembers.silent());
+    const changed = [...this.#memberChanges.take(this.#members), ...this.#loadChanges.take(this.#members)];
+    for (const node of [...changed, ...before, ...this.#silent]) {
+      const member = members.get(node);
+      if (member === undefined) this.#members.delete(node);
+      else if (this.#hasChanged(member)) this.add(agents.idsOn(node));
+    }
   }
 
   #allIds(): Iterable<string> {
@@ -59,7 +71,7 @@ export class WorkQueue {
   #hasChanged({ node, since, drain }: Member): boolean {
     const seen = this.#members.get(node);
     const drains = drain !== undefined;
-    const isSilent = this.#deadMembers.isSilent(node);
+    const isSilent = this.#silent.has(node);
     const isEngineDown = this.#loads.of(node)?.engineDown === true;
     const isSame =
       seen?.since === since &&

@@ -7,6 +7,7 @@ import type { NodeId } from '../wire/message.ts';
 /** Spare threads for agents that are started one by one. */
 const singles = 2;
 const lookEveryMs = 1_000;
+const lookMsPerMember = 10;
 /** In a large cluster, the first threads of the nodes boot within this time for each member, ms. */
 const firstMsPerMember = 1_000;
 const firstMsMax = 60_000;
@@ -21,6 +22,8 @@ export class ThreadReserve {
   #requestedThreads: number | undefined;
   #lookMs = Number.NEGATIVE_INFINITY;
   #hasWaited = false;
+  /** The log index at which the number of threads was last computed. */
+  #index = -1;
 
   constructor(context: Context, state: ClusterState) {
     this.#context = context;
@@ -29,13 +32,15 @@ export class ThreadReserve {
 
   tick(): void {
     const { nowMs, out } = this.#context;
-    if (nowMs < this.#lookMs) return;
+    if (nowMs < this.#lookMs || this.#index === this.#state.index) return;
     const threads = this.#wanted();
     // Without agents that run in threads, every tick checks again: a node that has just started may learn of them at
     // any time.
     if (threads === undefined) return;
     if (!this.#hasWaited && this.#waitForTurn()) return;
-    this.#lookMs = nowMs + lookEveryMs;
+    this.#index = this.#state.index;
+    // The look goes through all members, so a busy log causes it less often in a large cluster.
+    this.#lookMs = nowMs + Math.max(lookEveryMs, this.#state.members.size * lookMsPerMember);
     if (threads === this.#requestedThreads) return;
     this.#requestedThreads = threads;
     out.push({ type: 'keepThreads', threads });

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { silenceFactor } from '../log/timeouts.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
 
@@ -17,6 +18,7 @@ export class DeadMembers {
   readonly #detector: Detector;
   readonly #onDecided: () => void;
   readonly #deadSinceMs = new Map<NodeId, number>();
+  readonly #changes: Changes;
   #ledSinceMs: number | undefined;
 
   /** `onDecided`: called when a proposal to declare a member dead was applied or refused. */
@@ -25,23 +27,23 @@ export class DeadMembers {
     this.#decisions = decisions;
     this.#detector = detector;
     this.#onDecided = onDecided;
+    this.#changes = decisions.state.members.watch();
   }
 
   reset(): void {
     this.#deadSinceMs.clear();
+    this.#changes.forget();
     this.#ledSinceMs = undefined;
     this.#detector.standIn(new Set());
   }
 
   tick(): void {
     this.#ledSinceMs ??= this.#context.nowMs;
-    const silent = this.#decisions.state.alive().filter(({ node }) => this.isSilent(node));
-    this.#detector.standIn(new Set(silent.map(({ node }) => node)));
+    this.#detector.standIn(new Set(this.silent()));
     this.#declareDead();
     const { members } = this.#decisions.state;
-    for (const node of this.#deadSinceMs.keys()) if (!members.has(node)) this.#deadSinceMs.delete(node);
-    for (const { node, membership } of members.values()) {
-      if (membership === 'alive') this.#deadSinceMs.delete(node);
+    for (const node of this.#changes.take(this.#deadSinceMs)) {
+      if ((members.get(node)?.membership ?? 'alive') === 'alive') this.#deadSinceMs.delete(node);
       else if (!this.#deadSinceMs.has(node)) this.#deadSinceMs.set(node, this.#context.nowMs);
     }
   }
@@ -53,10 +55,10 @@ export class DeadMembers {
   #declareDead(): void {
     const { self, settings } = this.#context;
     const { state, raft } = this.#decisions;
-    const alive = state.alive();
     const suspected = new Set(this.#detector.suspected().filter((node) => this.#detector.accusers(node).length > 0));
-    for (const { node, boot } of alive) {
-      if (node === self || !suspected.has(node)) continue;
+    for (const node of suspected) {
+      const { boot = 0, membership } = state.members.get(node) ?? {};
+      if (node === self || membership !== 'alive') continue;
       if (this.#detector.watches(node) && !this.#detector.isSuspect(node)) continue;
       if (this.#answersLeader(node)) continue;
       const answeredMs = raft.progress().get(node)?.lastAckMs;
@@ -100,7 +102,18 @@ export class DeadMembers {
    * majority and acknowledges nothing, so its agents go on elsewhere.
    */
   isSilent(node: NodeId): boolean {
-    return this.silentForMs(node) >= this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
+    return this.silentForMs(node) >= this.#silentAfterMs;
+  }
+
+  get #silentAfterMs(): number {
+    return this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
+  }
+
+  /** The living members that have not answered this leader for a time, ms; by default, those that are silent. */
+  silent(forMs = this.#silentAfterMs): NodeId[] {
+    const { state, raft } = this.#decisions;
+    const inDoubt = raft.followersInDoubt(forMs, this.#context.nowMs);
+    return inDoubt.filter((node) => state.isAlive(node) && this.silentForMs(node) >= forMs);
   }
 
   /** For how long a member has not answered this leader, ms. */

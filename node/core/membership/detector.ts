@@ -252,8 +252,11 @@ export class Detector {
       .map(([accuser]) => accuser);
   }
 
+  /** The nodes that any member suspects, this node included. Suspicions that have expired are dropped. */
   suspected(): NodeId[] {
-    return [...this.#accusers.keys()];
+    for (const node of this.#accusers.keys()) if (this.accusers(node).length === 0) this.#accusers.delete(node);
+    const own = this.#watchedNodes.keys().filter((node) => this.isSuspect(node));
+    return [...new Set([...this.#accusers.keys(), ...own])];
   }
 
   /** Records a message that shows that the node is reachable. */

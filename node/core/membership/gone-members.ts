@@ -33,9 +33,9 @@ export class GoneMembers {
     if (members.length > 0) this.#decisions.proposeOnce('members', 'forget', { kind: 'membersForget', members });
   }
 
-  #observe(): Member[] {
+  #observe(): readonly Member[] {
     const { members } = this.#decisions.state;
-    const gone = [...members.values()].filter(({ membership }) => membership !== 'alive');
+    const gone = members.gone();
     for (const [node, { since }] of this.#goneSince)
       if (members.get(node)?.since !== since) this.#goneSince.delete(node);
     for (const { node, since } of gone)
@@ -43,7 +43,7 @@ export class GoneMembers {
     return gone;
   }
 
-  #toForget(gone: Member[]): Member[] {
+  #toForget(gone: readonly Member[]): Member[] {
     const { state } = this.#decisions;
     const { nowMs, settings } = this.#context;
     const lacking = state.members.size + limits.membersSpare - limitsOf(state).membersMax;

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { LoadSample } from '../interface/event.ts';
 import { limits, logVersionOf } from '../model/settings.ts';
+import { ChangeFeed, Changes } from '../primitives/change-feed.ts';
 import type { Load, MessageOf, NodeId, Profile } from '../wire/message.ts';
 
 const cpuChange = 0.15;
@@ -45,6 +46,7 @@ export class LoadBoard {
   /** The nodes with a report by group, and the hash of each group's reports; undefined after a change. */
   readonly #groups = Array.from({ length: groupsMax }, (): Group => ({ nodes: new Set(), hash: undefined }));
   #answers = 0;
+  readonly #feed = new ChangeFeed();
   readonly #heardMs = new Map<NodeId, number>();
   #latest: LoadSample | undefined;
   /** The members of the cluster, kept up to date by the log. */
@@ -68,6 +70,11 @@ export class LoadBoard {
 
   of(node: NodeId): Load | undefined {
     return this.#loads.get(node);
+  }
+
+  /** Follows which nodes have another report, or none any more. */
+  watch(): Changes {
+    return new Changes(this.#feed, () => this.#loads.keys());
   }
 
   /** The latest measurement of this node, which may not have been worth a report. */
@@ -208,6 +215,7 @@ export class LoadBoard {
   #changedGroupOf(node: NodeId): Group {
     const group = this.#groups[hashOf(node) % groupsMax] as Group;
     group.hash = undefined;
+    this.#feed.add(node);
     return group;
   }
 

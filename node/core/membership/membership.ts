@@ -3,6 +3,7 @@ import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { defaultSettings, limits, logVersionFor, logVersionOf } from '../model/settings.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
@@ -65,6 +66,7 @@ export class Membership {
   /** The living members on this node's machine. */
   readonly #onMachine = new Set<NodeId>();
   readonly #goneMembers: GoneMembers;
+  readonly #changes: Changes;
   readonly #batches: AdmissionBatches;
   readonly #turnedAway = new Set<NodeId>();
   readonly #strangers = new Set<NodeId>();
@@ -82,6 +84,7 @@ export class Membership {
     this.#context = context;
     this.#decisions = decisions;
     this.#goneMembers = new GoneMembers(context, decisions);
+    this.#changes = decisions.state.members.watch();
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
     this.#hosting = hosting;
@@ -473,8 +476,9 @@ export class Membership {
     const { members } = this.#decisions.state;
     // A node that was cut off and forgotten meanwhile no longer receives the log that would say so. It asks to join as
     // if it knew.
-    if (!this.#decisions.hearsQuorum()) out.send(peer, { type: 'join', body: this.#join() });
-    else this.#peers.forgetStrangers((node) => (members.get(node)?.membership ?? 'left') !== 'left');
+    if (!this.#decisions.hearsQuorum()) return out.send(peer, { type: 'join', body: this.#join() });
+    const changed = this.#changes.take({ keys: () => this.#peers.known() });
+    this.#peers.forgetStrangers((node) => (members.get(node)?.membership ?? 'left') !== 'left', changed);
   }
 
   onDigest(from: NodeId, digest: MessageOf<'digest'>): void {

@@ -118,6 +118,8 @@ export class Peers {
   readonly #introducedPeers = new Map<NodeId, Peer>();
   /** When this node last sent a `hello` to each connected node, ms. */
   readonly #introducedMs = new Map<NodeId, number>();
+  /** Known nodes that may be no members. */
+  readonly #strangers = new Set<NodeId>();
   /** Join addresses that were reported as unreachable since this node last had a connection. */
   readonly #outOfReach = new Set<string>();
   /** Join addresses that led to this node itself when they were last tried. */
@@ -388,6 +390,7 @@ export class Peers {
       return;
     }
     this.#missingPeers = undefined;
+    this.#strangers.add(node);
     this.#knownPeers.set(node, {
       name: '',
       addresses: [...addresses],
@@ -403,16 +406,27 @@ export class Peers {
   forget(node: NodeId): void {
     this.#missingPeers = undefined;
     this.#knownPeers.delete(node);
+    this.#strangers.delete(node);
   }
 
   /**
    * Forgets nodes that are not members and have been unreachable for `strangerKeptMs`. The delay is there because a
-   * node may be announced by others before it joins.
+   * node may be announced by others before it joins. `changed`: the nodes whose membership may have changed since the last
+   * call.
    */
-  forgetStrangers(isMember: (node: NodeId) => boolean): void {
+  forgetStrangers(isMember: (node: NodeId) => boolean, changed: Iterable<NodeId> = []): void {
     const { nowMs } = this.#context;
-    for (const [node, { lostMs }] of this.#knownPeers)
-      if (nowMs - lostMs >= strangerKeptMs && !this.#connectedNodes.has(node) && !isMember(node)) this.forget(node);
+    for (const node of changed) if (this.#knownPeers.has(node)) this.#strangers.add(node);
+    for (const node of this.#strangers) {
+      const { lostMs = nowMs } = this.#knownPeers.get(node) ?? {};
+      if (isMember(node)) this.#strangers.delete(node);
+      else if (nowMs - lostMs >= strangerKeptMs && !this.#connectedNodes.has(node)) this.forget(node);
+    }
+  }
+
+  /** All nodes whose addresses this node has. */
+  known(): Iterable<NodeId> {
+    return this.#knownPeers.keys();
   }
 
   /** Sends the dials and introductions that are due. */

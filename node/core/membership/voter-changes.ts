@@ -1,6 +1,8 @@
+import type { Configuration } from '../../../consensus/configuration.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { silenceFactor } from '../log/timeouts.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -38,6 +40,12 @@ export class VoterChanges {
   readonly #deadForMs: (node: NodeId) => number;
   /** Since when each node has been alive and unsuspected, ms, and with which boot number. */
   readonly #stable = new Map<NodeId, { boot: number; sinceMs: number }>();
+  /** Nodes that were suspected at the last pass. */
+  #suspected: readonly NodeId[] = [];
+  readonly #changes: Changes;
+  readonly #eligible: () => VoterPicture['eligible'];
+  /** The members and the configuration of the last time that these agreed. */
+  #agreed: { version: number; configuration: Configuration } | undefined;
   #changedMs: number | undefined;
   #learnersChangedMs = Number.NEGATIVE_INFINITY;
   #lastVoters: readonly NodeId[] = [];
@@ -50,11 +58,18 @@ export class VoterChanges {
     this.#decisions = decisions;
     this.#detector = detector;
     this.#deadForMs = deadForMs;
+    const { members, admissions } = decisions.state;
+    this.#changes = members.watch();
+    this.#eligible = members.derive(() => {
+      const nodes = members.alive().flatMap(({ node }) => (admissions.mayVote(node) ? node : []));
+      return Map.groupBy(nodes, (node) => members.get(node)?.profile.site ?? '');
+    });
   }
 
   /** Forgets what an earlier leadership observed. */
   reset(): void {
     this.#stable.clear();
+    this.#changes.forget();
     this.#changedMs = undefined;
     this.#ledSinceMs = undefined;
   }
@@ -87,7 +102,11 @@ export class VoterChanges {
   #observe(): void {
     const { nowMs } = this.#context;
     const { state, raft } = this.#decisions;
-    for (const { node, boot, membership } of state.members.values()) {
+    this.#ledSinceMs ??= nowMs;
+    const before = this.#suspected;
+    this.#suspected = this.#detector.suspected();
+    for (const node of [...this.#changes.take(this.#stable), ...before, ...this.#suspected]) {
+      const { boot = 0, membership } = state.members.get(node) ?? {};
       if (membership !== 'alive' || this.#isSuspect(node)) this.#stable.delete(node);
       else if (this.#stable.get(node)?.boot !== boot) this.#stable.set(node, { boot, sinceMs: nowMs });
     }
@@ -103,12 +122,18 @@ export class VoterChanges {
   #changeLearners(): boolean {
     const { raft, state } = this.#decisions;
     const { nowMs } = this.#context;
-    const { voters, learners } = raft.configuration();
+    const configuration = raft.configuration();
+    const { voters, learners } = configuration;
+    const { version } = state.members;
+    if (this.#agreed?.version === version && this.#agreed.configuration === configuration) return false;
     if (nowMs - this.#learnersChangedMs < learners.length * pauseMsPerLearner) return false;
     const known = new Set([...voters, ...learners]);
     const unknown = state.alive().filter(({ node }) => !known.has(node));
     const gone = learners.filter((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
-    if (unknown.length === 0 && gone.length === 0) return false;
+    if (unknown.length === 0 && gone.length === 0) {
+      this.#agreed = { version, configuration };
+      return false;
+    }
     this.#learnersChangedMs = nowMs;
     const kept = learners.filter((node) => !gone.includes(node));
     this.#decisions.changeConfiguration({ voters, learners: [...kept, ...unknown.map(({ node }) => node)] });
@@ -137,11 +162,14 @@ export class VoterChanges {
   #picture(): VoterPicture {
     const { raft, state } = this.#decisions;
     const { self, nowMs } = this.#context;
-    const members = new Map<NodeId, VoterCandidate>();
-    for (const member of state.members.values()) members.set(member.node, this.#candidate(member));
     const { voters } = raft.configuration();
-    for (const node of voters) if (!members.has(node)) members.set(node, this.#stranger(node));
-    return { self, voters, members, calmMs: nowMs - (this.#changedMs ?? nowMs) };
+    const get = (node: NodeId): VoterCandidate | undefined => {
+      const member = state.members.get(node);
+      if (member !== undefined) return this.#candidate(member);
+      return voters.includes(node) ? this.#stranger(node) : undefined;
+    };
+    const calmMs = nowMs - (this.#changedMs ?? nowMs);
+    return { self, voters, members: { get }, eligible: this.#eligible(), calmMs };
   }
 
   /**
@@ -198,8 +226,7 @@ export class VoterChanges {
   /** Time since a node last answered this leader, ms; since the beginning of the leadership if it never did. */
   #silentForMs(lastAckMs = Number.NEGATIVE_INFINITY): number {
     const { nowMs } = this.#context;
-    this.#ledSinceMs ??= nowMs;
-    return nowMs - Math.max(lastAckMs, this.#ledSinceMs);
+    return nowMs - Math.max(lastAckMs, this.#ledSinceMs ?? nowMs);
   }
 
   #mayVote(node: NodeId): boolean {

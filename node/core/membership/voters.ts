@@ -34,7 +34,9 @@ export interface VoterPicture {
   /** The leader, which never removes itself. */
   self: NodeId;
   voters: readonly NodeId[];
-  members: ReadonlyMap<NodeId, VoterCandidate>;
+  members: Pick<ReadonlyMap<NodeId, VoterCandidate>, 'get'>;
+  /** The living members that may get a vote, by site. They are looked at only when a voter is wanted. */
+  eligible: ReadonlyMap<string, readonly NodeId[]>;
   /** Time since the voters last changed, ms. */
   calmMs: number;
 }
@@ -182,12 +184,19 @@ function addition(picture: VoterPicture, rules: VoterRules, reason: string): Vot
   return { node: best.node, votes: true, reason };
 }
 
+/** The living members that may vote and do not. */
+function learnersIn({ voters, members, eligible }: VoterPicture): VoterCandidate[] {
+  return [...eligible.values()]
+    .flat()
+    .flatMap((node) => members.get(node) ?? [])
+    .filter(({ node, membership, mayVote }) => !voters.includes(node) && membership === 'alive' && mayVote);
+}
+
 /** The learner of the site with the fewest living voters, then the most stable one, then the one with the lowest id. */
 function bestLearner(picture: VoterPicture, rules: VoterRules): VoterCandidate | undefined {
   const held = votersBySite(picture);
   const of = ({ site }: VoterCandidate): number => held.get(site) ?? 0;
-  return [...picture.members.values()]
-    .filter((member) => !picture.voters.includes(member.node) && member.membership === 'alive' && member.mayVote)
+  return learnersIn(picture)
     .filter((member) => whyUnfit(member, rules) === undefined)
     .sort((a, b) => of(a) - of(b) || a.since - b.since || (a.node < b.node ? -1 : 1))[0];
 }
@@ -213,11 +222,8 @@ function handOver(picture: VoterPicture, rules: VoterRules): VoterChange | undef
 }
 
 /** Whether another member could become a voter, even if not at this moment. */
-const hasSpare = ({ voters, members }: VoterPicture, { voterGraceMs }: VoterRules): boolean =>
-  [...members.values()].some(
-    ({ node, membership, mayVote, draining, suspect, silentMs }) =>
-      !voters.includes(node) && membership === 'alive' && mayVote && !draining && !suspect && silentMs < voterGraceMs,
-  );
+const hasSpare = (picture: VoterPicture, { voterGraceMs }: VoterRules): boolean =>
+  learnersIn(picture).some(({ draining, suspect, silentMs }) => !draining && !suspect && silentMs < voterGraceMs);
 
 /**
  * The change that removes a surplus voter: of the site with the most voters, the least stable one, then the highest id;
@@ -248,11 +254,12 @@ function swap(picture: VoterPicture, rules: VoterRules): VoterChange | undefined
   if (picture.voters.length < rules.votersMax || picture.calmMs < rules.voterSwapPauseMs) return undefined;
   const held = votersBySite(picture);
   const [most] = crowded(picture);
-  const best = bestLearner(picture, rules);
-  if (most === undefined || best === undefined) return undefined;
+  if (most === undefined) return undefined;
   const many = held.get(most.site) ?? 0;
+  const eligible = new Map([...picture.eligible].filter(([site]) => many - (held.get(site) ?? 0) >= 2));
+  const best = bestLearner({ ...picture, eligible }, rules);
+  if (best === undefined) return undefined;
   const few = held.get(best.site) ?? 0;
-  if (many - few < 2) return undefined;
   return addition(picture, rules, `site ${best.site} had ${few} of the voters, site ${most.site} ${many}`);
 }
 

@@ -3,6 +3,7 @@ import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { type HealthView, healthOf, type Score, scoreWithoutLoad } from '../model/health-score.ts';
 import { healthScores, healthSigns } from '../model/settings.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
@@ -36,6 +37,8 @@ interface NodeHealth {
 const newShare = 0.25;
 /** A load report is valid for this many report intervals, so that one more may be lost. */
 const loadFloors = 2.5;
+/** A relay has reported the answers of its healthy learners within this time, ms. */
+const relayedWithinMs = 600;
 const restartsKept = healthSigns.restarts.worst;
 
 /**
@@ -50,11 +53,12 @@ export class Health {
   readonly #breaker: StartBreaker;
   readonly #nodes = new Map<NodeId, NodeHealth>();
   readonly #starts = new Map<NodeId, Starts>();
+  readonly #changes: Record<'starts' | 'members' | 'loads', Changes>;
+  /** Nodes whose health may change with time alone, and those that are degraded. */
+  readonly #unsteadyNodes = new Set<NodeId>();
   #observeMs = 0;
-  /** Log index up to which restarts were counted. */
-  #observedIndex = -1;
   /** Whether all living nodes are on one machine. */
-  #isOneMachine = false;
+  readonly #isOneMachine: () => boolean;
   /** Degraded nodes, which get no agents. Empty when most nodes would be in it. */
   #avoidedNodes: ReadonlySet<NodeId> = new Set();
   #nextMs = 0;
@@ -64,13 +68,28 @@ export class Health {
     this.#decisions = decisions;
     this.#loads = loads;
     this.#breaker = new StartBreaker(context);
+    const { state } = decisions;
+    this.#changes = { starts: state.members.watch(), members: state.members.watch(), loads: loads.watch() };
+    this.#isOneMachine = state.members.derive(() =>
+      areOnOneMachine(
+        state,
+        state.alive().map(({ node }) => node),
+      ),
+    );
   }
 
   reset(): void {
     this.#breaker.reset();
     this.#nodes.clear();
+    this.#changes.members.forget();
+    this.#unsteadyNodes.clear();
     this.#avoidedNodes = new Set();
     this.#nextMs = 0;
+  }
+
+  /** The nodes that are to get no new agents. */
+  get avoided(): ReadonlySet<NodeId> {
+    return this.#avoidedNodes;
   }
 
   /** Whether a node is to get no new agents. */
@@ -128,30 +147,56 @@ export class Health {
   /** Counts the restarts of all members; runs on every node. */
   observe(): void {
     const { nowMs, settings } = this.#context;
-    const { index, members } = this.#decisions.state;
-    if (nowMs < this.#observeMs || index === this.#observedIndex) return;
-    this.#observeMs = nowMs + settings.healthEveryMs;
-    this.#observedIndex = index;
-    for (const { node, boot } of members.values()) {
+    if (nowMs < this.#observeMs) return;
+    const changed = this.#changes.starts.take(this.#starts);
+    if (changed.size > 0) this.#observeMs = nowMs + settings.healthEveryMs;
+    for (const node of changed) {
+      const boot = this.#decisions.state.members.get(node)?.boot;
       const known = this.#starts.get(node);
-      if (known?.boot === boot) continue;
+      if (boot === undefined) this.#starts.delete(node);
+      if (boot === undefined || known?.boot === boot) continue;
       const restartedMs = known === undefined ? [] : [...known.restartedMs, nowMs];
       this.#starts.set(node, { boot, restartedMs: restartedMs.slice(-restartsKept) });
+      if (known !== undefined) this.#unsteadyNodes.add(node);
     }
-    for (const node of this.#starts.keys()) if (!members.has(node)) this.#starts.delete(node);
   }
 
-  /** Rates the living nodes and reports changes; runs on the leader. */
+  /** Rates the living nodes whose health may have changed, and reports changes; runs on the leader. */
   tick(): void {
     const { nowMs, settings } = this.#context;
     const { state } = this.#decisions;
     if (nowMs >= this.#nextMs) {
       this.#nextMs = nowMs + settings.healthEveryMs;
-      for (const member of state.alive()) this.#judge(member);
-      for (const node of this.#nodes.keys()) if (!state.members.has(node)) this.#nodes.delete(node);
+      for (const node of this.#toJudge()) {
+        const member = state.members.get(node);
+        // A degraded node that died is still degraded when it returns.
+        if (member?.membership !== 'dead') this.#unsteadyNodes.delete(node);
+        if (member === undefined) this.#nodes.delete(node);
+        else if (member.membership === 'alive') this.#judge(member);
+      }
     }
     this.#weigh();
-    for (const { node, profile } of state.alive()) this.#report(node, profile.name);
+    for (const { node, profile } of this.#unsteady()) this.#report(node, profile.name);
+  }
+
+  #toJudge(): ReadonlySet<NodeId> {
+    const { self, nowMs } = this.#context;
+    const { raft } = this.#decisions;
+    return new Set([
+      self,
+      ...this.#changes.members.take(this.#nodes),
+      ...this.#changes.loads.take(),
+      ...raft.followersInDoubt(relayedWithinMs + raft.learnerReplyDelayMs, nowMs),
+      ...this.#unsteadyNodes,
+      ...this.#breaker.failing(),
+    ]);
+  }
+
+  /** The living members that may be degraded, or were until now. */
+  #unsteady(): Member[] {
+    for (const node of this.#breaker.failing()) this.#unsteadyNodes.add(node);
+    const members = [...this.#unsteadyNodes].flatMap((node) => this.#decisions.state.members.get(node) ?? []);
+    return members.filter(({ membership }) => membership === 'alive');
   }
 
   #restartsOf(node: NodeId): number {
@@ -181,6 +226,8 @@ export class Health {
     known.isStarved = scoreWithoutLoad(signs) >= healthScores.bad;
     const isOtherwise = known.isBad ? known.now.score >= healthScores.good : known.now.score < healthScores.bad;
     known.otherwiseSinceMs = isOtherwise ? (known.otherwiseSinceMs ?? nowMs) : undefined;
+    const isSteady = areSteady(known.delays, measured) && signs.restarts + signs.failures === 0;
+    if (!isSteady || isOtherwise || known.isBad || known.reportedSinceMs !== undefined) this.#unsteadyNodes.add(node);
     const afterMs = known.isBad ? settings.wellAfterMs : settings.degradedAfterMs;
     if (known.otherwiseSinceMs === undefined || nowMs - known.otherwiseSinceMs < afterMs) return;
     known.isBad = !known.isBad;
@@ -220,11 +267,8 @@ export class Health {
    * before.
    */
   #weigh(): void {
-    const { state } = this.#decisions;
-    const alive = state.alive().map(({ node }) => node);
-    this.#isOneMachine = areOnOneMachine(state, alive);
-    const degraded = alive.filter((node) => this.#isDegraded(node));
-    this.#avoidedNodes = new Set(2 * degraded.length > alive.length ? [] : degraded);
+    const degraded = this.#unsteady().flatMap(({ node }) => (this.#isDegraded(node) ? node : []));
+    this.#avoidedNodes = new Set(2 * degraded.length > this.#decisions.state.alive().length ? [] : degraded);
   }
 
   #isDegraded(node: NodeId): boolean {
@@ -237,7 +281,7 @@ export class Health {
    */
   #hasBadScore(node: NodeId): boolean {
     const { isBad = false, isStarved = false } = this.#nodes.get(node) ?? {};
-    return isBad && !(isStarved && this.#isOneMachine);
+    return isBad && !(isStarved && this.#isOneMachine());
   }
 
   #report(node: NodeId, name: string): void {
@@ -258,6 +302,20 @@ export class Health {
       return `${failures} agents in a row did not start there; one may try in ${Math.ceil(leftMs / 1_000)} s`;
     return now.why === '' && isBad ? 'it was degraded until a moment ago' : now.why;
   }
+}
+
+/**
+ * Whether more measurements like these would leave the score as it is. The age of a healthy node's answer swings with the
+ * heartbeats, so it only must not be above the measurement any more.
+ */
+function areSteady(smoothed: Delays, measured: Delays): boolean {
+  const hasArrived = (sign: 'loop' | 'write'): boolean => {
+    const { calm, worst } = healthSigns[sign];
+    return Math.abs(Math.max(calm, smoothed[sign]) - Math.max(calm, Math.min(worst, measured[sign]))) < 1;
+  };
+  return (
+    hasArrived('loop') && hasArrived('write') && smoothed.answer <= Math.max(healthSigns.answer.calm, measured.answer)
+  );
 }
 
 /** Used share of the node's cores; 0 when their number is unknown. */

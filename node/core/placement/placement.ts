@@ -127,7 +127,7 @@ export function chooseHolders(
   state: ClusterState,
   agent: AgentToPlace,
   host: NodeId,
-  stateCounts: ReadonlyMap<NodeId, number>,
+  stateCounts: StateCounts,
   troubled: TroubledNodes = {},
   ring?: HolderRing,
 ): NodeId[] {
@@ -143,6 +143,9 @@ export function chooseHolders(
   if (isActive || holders.filter(answers).length >= majorityOf(holders.length)) return holders;
   return keeping(before.filter(answers));
 }
+
+/** The number of agents whose state each node holds. */
+export type StateCounts = Pick<ReadonlyMap<NodeId, number>, 'get'>;
 
 interface TroubledNodes {
   unfit?: ReadonlySet<NodeId>;
@@ -160,7 +163,7 @@ interface HolderChoice extends TroubledNodes {
   wanted: number;
   /** The holders so far that may stay. */
   before: ReadonlySet<NodeId>;
-  stateCounts: ReadonlyMap<NodeId, number>;
+  stateCounts: StateCounts;
 }
 
 /** Number of neighbours that are tried first: those to which the host is connected anyway, since it watches them. */
@@ -237,11 +240,7 @@ function takeBestHolder(candidates: HolderCandidate[], places: Places): HolderCa
  * Whether a draining node waits for the agent's next placement: it is the host, or a holder that another node can
  * replace.
  */
-export function holdsUpDrain(
-  state: ClusterState,
-  agent: AgentToPlace,
-  stateCounts: ReadonlyMap<NodeId, number>,
-): boolean {
+export function holdsUpDrain(state: ClusterState, agent: AgentToPlace, stateCounts: StateCounts): boolean {
   const { host, holders = [] } = agent.placement ?? {};
   const draining = holders.filter((node) => state.isDraining(node));
   if (host === undefined || draining.length === 0) return false;

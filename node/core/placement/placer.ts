@@ -6,6 +6,7 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import { needOf } from '../model/constraints.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -17,6 +18,7 @@ import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
 
 /** The age of a load report counts in steps of this length, ms. Each step makes the planner take in the node again. */
 const ageStepMs = 15_000;
+const ageStepsMax = 8;
 
 /** A node as the planner last received it. */
 interface Shown {
@@ -29,6 +31,18 @@ interface Shown {
 }
 
 const shownFields = ['profile', 'drains', 'silent', 'degraded', 'load', 'ageSteps'] as const;
+
+/** The leader's observations of nodes that are not in the log. */
+export interface NodeDoubts {
+  /** Whether this leader does not hear a node at present. */
+  isSilent(node: NodeId): boolean;
+  /** Whether a node is to get no new agents. */
+  isDegraded(node: NodeId): boolean;
+  /** All living nodes of which one of both is true. */
+  nodes(): Iterable<NodeId>;
+}
+
+const noDoubts: NodeDoubts = { isSilent: () => false, isDegraded: () => false, nodes: () => [] };
 
 interface Asked {
   /** Includes the placements that this leader has proposed, so that turns do not repeat. */
@@ -48,9 +62,12 @@ interface Asked {
 export class Placer {
   readonly #state: ClusterState;
   readonly #loads: LoadBoard;
-  readonly #isSilent: (node: NodeId) => boolean;
-  readonly #isDegraded: (node: NodeId) => boolean;
+  readonly #doubts: NodeDoubts;
   readonly #changes: AgentChanges;
+  readonly #memberChanges: Changes;
+  readonly #loadChanges: Changes;
+  /** Nodes that may change with time alone: they are silent or degraded, or their load report still ages. */
+  readonly #unsteadyNodes = new Set<NodeId>();
   readonly registrants: RegistrantPlacer;
   #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
@@ -61,22 +78,18 @@ export class Placer {
   /** Agents whose host or target was decided and is not applied yet. */
   readonly #expectedAgents = new Set<string>();
 
-  /**
-   * `isSilent`: whether this leader does not hear a node at present. `isDegraded`: whether a node is to get no new
-   * agents.
-   */
   constructor(
     state: ClusterState,
     loads: LoadBoard,
-    isSilent: (node: NodeId) => boolean,
-    isDegraded: (node: NodeId) => boolean = () => false,
+    doubts = noDoubts,
     registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
   ) {
     this.registrants = registrants;
     this.#state = state;
     this.#loads = loads;
-    this.#isSilent = isSilent;
-    this.#isDegraded = isDegraded;
+    this.#doubts = doubts;
+    this.#memberChanges = state.members.watch();
+    this.#loadChanges = loads.watch();
     this.#changes = state.agents.watch();
   }
 
@@ -85,6 +98,7 @@ export class Placer {
     this.#plannedNodes.clear();
     this.#plannedAgents.clear();
     this.#changes.forget();
+    this.#memberChanges.forget();
     this.#expectedAgents.clear();
     this.registrants.reset();
   }
@@ -93,8 +107,8 @@ export class Placer {
   look(): void {
     this.#needsWithoutRoom.clear();
     this.#needsWithoutAnyNode.clear();
-    for (const member of this.#state.members.values()) this.#showNode(member);
-    for (const node of this.#plannedNodes.keys()) if (!this.#state.members.has(node)) this.#removeNode(node);
+    const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
+    for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
     const { agents } = this.#state;
     const changed = this.#changes.take();
     for (const agent of changed === undefined ? agents.values() : agents.named(changed)) {
@@ -118,19 +132,22 @@ export class Placer {
     return this.#planner;
   }
 
-  #showNode(member: Member): void {
-    const { node, profile, drain, membership } = member;
+  #showNode(node: NodeId): void {
+    const member = this.#state.members.get(node);
     const before = this.#plannedNodes.get(node);
-    if (membership !== 'alive') return before && this.#removeNode(node);
-    const ageSteps = Math.min(8, Math.floor(this.#loads.ageMs(node) / ageStepMs));
+    this.#unsteadyNodes.delete(node);
+    if (member?.membership !== 'alive') return before && this.#removeNode(node);
+    const { profile, drain } = member;
+    const ageSteps = Math.min(ageStepsMax, Math.floor(this.#loads.ageMs(node) / ageStepMs));
     const now = {
       profile,
       drains: drain !== undefined,
-      silent: this.#isSilent(node),
-      degraded: this.#isDegraded(node),
+      silent: this.#doubts.isSilent(node),
+      degraded: this.#doubts.isDegraded(node),
       load: this.#loads.of(node),
       ageSteps,
     };
+    if (now.silent || now.degraded || ageSteps < ageStepsMax) this.#unsteadyNodes.add(node);
     if (before !== undefined && shownFields.every((field) => before[field] === now[field])) return;
     this.#planner.setNode(profileSeen(member, this.#loads, now.silent, now.degraded));
     this.#plannedNodes.set(node, now);

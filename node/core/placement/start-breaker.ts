@@ -51,6 +51,11 @@ export class StartBreaker {
     this.#pauses.forget(node);
   }
 
+  /** The nodes on which the last agent did not start. */
+  failing(): Iterable<NodeId> {
+    return this.#rows.keys();
+  }
+
   /** Number of agents in a row that did not start there. */
   failures(node: NodeId): number {
     return this.#rows.get(node)?.size ?? 0;

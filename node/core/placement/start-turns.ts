@@ -1,6 +1,7 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../interface/context.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
+import type { Changes } from '../primitives/change-feed.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -24,12 +25,6 @@ const firstStartsMax = 8;
  */
 const startsWhileLateMax = 48;
 
-interface MemberReturn {
-  /** The `since` of the member. */
-  since: number;
-  returnedMs: number;
-}
-
 /**
  * StartTurns limits how many agents start on each node at the same time. So no node gets hundreds of agents when others
  * die, nor all of them when it returns, and agents of a higher priority start before the next ones.
@@ -43,7 +38,11 @@ export class StartTurns {
   #startingAgents = new Map<string, { epoch: number; sinceMs: number }>();
   /** The nodes on which agents are to start whose placement is decided, and not in the log yet. */
   readonly #expectedStarts = new Map<string, NodeId>();
-  readonly #members = new Map<NodeId, MemberReturn>();
+  /** The `since` of each member. */
+  readonly #members = new Map<NodeId, number>();
+  readonly #changes: Changes;
+  /** When living members came back that did so a moment ago, ms. */
+  readonly #returnedMs = new Map<NodeId, number>();
   readonly #counts = new Map<NodeId, number>();
   readonly #countsByMachine = new Map<string, number>();
   /** Number of nodes that start their first agents, by machine. */
@@ -60,12 +59,15 @@ export class StartTurns {
     this.#state = state;
     this.#isOnTrial = isOnTrial;
     this.#patience = patience;
+    this.#changes = state.members.watch();
   }
 
   reset(): void {
     this.#startingAgents.clear();
     this.#expectedStarts.clear();
     this.#members.clear();
+    this.#changes.forget();
+    this.#returnedMs.clear();
     this.#counts.clear();
     this.#countsByMachine.clear();
     this.#firstStarts.clear();
@@ -100,19 +102,24 @@ export class StartTurns {
       const isOnItsWay = nowMs - known.sinceMs < settings.startPatienceMs && !this.#isHeldUp(agent);
       if (isOnItsWay) this.#count(placement.host);
     }
-    for (const { node, since, membership } of this.#state.members.values()) {
-      const seen = this.#members.get(node);
-      if (seen?.since === since) continue;
-      const isBack = seen !== undefined && membership === 'alive';
-      this.#members.set(node, { since, returnedMs: isBack ? nowMs : Number.NEGATIVE_INFINITY });
-    }
-    for (const node of this.#members.keys()) if (!this.#state.members.has(node)) this.#members.delete(node);
-    const alive = this.#state.alive();
-    const isBack = (node: NodeId): boolean =>
-      nowMs - (this.#members.get(node)?.returnedMs ?? Number.NEGATIVE_INFINITY) < settings.returnedMs;
-    const returned = alive.filter(({ node }) => isBack(node));
-    this.#returnedNodes = new Set(2 * returned.length > alive.length ? [] : returned.map(({ node }) => node));
+    this.#lookAtReturns();
     this.#isFull = this.#areAllFull();
+  }
+
+  #lookAtReturns(): void {
+    const { nowMs, settings } = this.#context;
+    for (const node of this.#changes.take(this.#members)) {
+      const { since, membership } = this.#state.members.get(node) ?? {};
+      const seen = this.#members.get(node);
+      if (seen === since) continue;
+      if (since === undefined) this.#members.delete(node);
+      else this.#members.set(node, since);
+      if (seen !== undefined && membership === 'alive') this.#returnedMs.set(node, nowMs);
+      else this.#returnedMs.delete(node);
+    }
+    for (const [node, atMs] of this.#returnedMs) if (nowMs - atMs >= settings.returnedMs) this.#returnedMs.delete(node);
+    const areMost = 2 * this.#returnedMs.size > this.#state.alive().length;
+    this.#returnedNodes = new Set(areMost ? [] : this.#returnedMs.keys());
   }
 
   /** Counts an agent that is to start on a node. */

@@ -5,8 +5,6 @@ import type { ListedToken } from '../model/access/listed-token.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { ClusterRestore } from '../model/backup/restore.ts';
 import type { ScheduledBackups } from '../model/backup/schedule.ts';
-import type { Drain } from '../model/drain.ts';
-import type { ExitReason } from '../model/exit-reason.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
@@ -14,7 +12,7 @@ import type { Rollout, RolloutEnd } from '../model/rollout.ts';
 import type { ClusterTimeouts } from '../model/settings.ts';
 import { limits } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
-import type { NodeId, Profile } from '../wire/message.ts';
+import type { NodeId } from '../wire/message.ts';
 import { Admissions } from './access/admissions.ts';
 import { AuditTrail } from './access/audit-trail.ts';
 import type { AgentRecord, Placement } from './agent-record.ts';
@@ -22,6 +20,7 @@ import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
 import { GatewayTable } from './gateway-table.ts';
+import { type Member, MemberTable } from './member-table.ts';
 import { NumberedNames } from './numbered-names.ts';
 import { RegistrantTable } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
@@ -30,24 +29,7 @@ import { MoveTable } from './sites/move-table.ts';
 import { SiteTable } from './sites/site-table.ts';
 import { WebhookBacklog } from './webhook-backlog.ts';
 
-export type { AgentRecord, Placement };
-
-export interface Member {
-  node: NodeId;
-  boot: number;
-  /**
-   * Identifies the start that `boot` counts: an older copy of the disk, once restored, starts under the same number.
-   */
-  start: string;
-  profile: Profile;
-  membership: 'alive' | 'dead' | 'left';
-  /** Log index of the last change of `membership` or `boot`. */
-  since: number;
-  /** The drain that is to remove everything from the node. */
-  drain?: Drain | undefined;
-  /** The reason that the node's last process gave when it ended; kept until the node is back. */
-  exit?: ExitReason | undefined;
-}
+export type { AgentRecord, Member, Placement };
 
 /** An agent type with the present version of its code. The source is empty when a container runs. */
 export interface TypeRecord extends RunnableCode {
@@ -110,7 +92,7 @@ export class ClusterState {
   placedIndex = 0;
   /** Moves of accepted plans that have not begun yet, by agent. */
   readonly plannedMoves = new Map<string, PlannedMove>();
-  readonly members = new Map<NodeId, Member>();
+  readonly members = new MemberTable();
   readonly admissions = new Admissions();
   /** A snapshot replaces this table and `reservations`, so no other object may keep them beyond one event. */
   agents = new AgentTable();
@@ -179,8 +161,8 @@ export class ClusterState {
     this.index = index;
   }
 
-  alive(): Member[] {
-    return [...this.members.values()].filter((member) => member.membership === 'alive');
+  alive(): readonly Member[] {
+    return this.members.alive();
   }
 
   isAlive(node: NodeId): boolean {
@@ -207,8 +189,7 @@ export class ClusterState {
   /** Changes the membership of a node that comes back or is gone, and ends its session. */
   changeMembership(member: Member, membership: Member['membership'], index: number): void {
     this.sessions.close(String(member.since));
-    member.membership = membership;
-    member.since = index;
+    this.members.change(member, { membership, since: index });
   }
 
   changeAgent(agent: AgentRecord, changes: Partial<Omit<AgentRecord, 'id'>>): void {

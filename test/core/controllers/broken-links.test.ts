@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { BrokenLinks } from '../../../node/core/controllers/broken-links.ts';
 import { ClusterState, type Member } from '../../../node/core/state-machine/cluster-state.ts';
+import { MemberTable } from '../../../node/core/state-machine/member-table.ts';
 
 test('a broken link is known at both ends, and forgotten soon after the last recovery that missed it', () => {
   const context = { nowMs: 0 };
@@ -17,10 +18,7 @@ test('a broken link is known at both ends, and forgotten soon after the last rec
 });
 
 test('the link to a holder that came back during the recovery does not count as broken', () => {
-  const members = new Map([
-    ['stayed', { since: 4 } as Member],
-    ['returned', { since: 6 } as Member],
-  ]);
+  const members = new MemberTable().set('stayed', { since: 4 } as Member).set('returned', { since: 6 } as Member);
   const links = new BrokenLinks({ nowMs: 0 }, { members });
   links.add({ host: 'a', epoch: 5 }, ['stayed', 'returned']);
   expect([...links.of('a')]).toEqual(['stayed']);

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { DegradedNodeEvacuation } from '../../../node/core/controllers/degraded-node-evacuation.ts';
 import type { MigrationController } from '../../../node/core/controllers/migration-controller.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Health } from '../../../node/core/placement/health.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
@@ -10,8 +9,7 @@ import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { createAgent } from '../create-agent.ts';
-
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
+import { noLoads as loads } from '../no-loads.ts';
 
 /**
  * The target of the only agent on the degraded node `n1`. The nodes are on these machines, and each further one is
@@ -38,7 +36,7 @@ function targetOf(machines: readonly string[], isStarved: boolean): string | und
   }
   place('moved', 'n1');
   const isFirst = (node: string): boolean => node === 'n1';
-  const placer = new Placer(state, loads, () => false, isFirst);
+  const placer = new Placer(state, loads, { isSilent: () => false, isDegraded: isFirst, nodes: () => ['n1'] });
   placer.look();
   let target: string | undefined;
   const migrations = {
@@ -51,7 +49,7 @@ function targetOf(machines: readonly string[], isStarved: boolean): string | und
   const emptying = new DegradedNodeEvacuation(
     { nowMs: 10_000, settings: defaultSettings } as Context,
     state,
-    { isEmptied: isFirst, isStarved: () => isStarved } as unknown as Health,
+    { avoided: new Set(['n1']), isEmptied: isFirst, isStarved: () => isStarved } as unknown as Health,
     placer,
     migrations as unknown as MigrationController,
   );

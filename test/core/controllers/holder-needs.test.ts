@@ -9,8 +9,10 @@ import {
 } from '../../../node/core/controllers/holder-needs.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
+import type { Drain } from '../../../node/core/model/drain.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Member } from '../../../node/core/state-machine/member-table.ts';
 import type { HoldersOfAgent } from '../../../node/core/wire/message.ts';
 
 const patienceMs = defaultSettings.migrationTimeoutMs;
@@ -44,9 +46,8 @@ class Scene {
     };
     this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
       deadForMs: () => 0,
-      isUncertain: () => false,
-      isSilent: () => false,
-      silentForMs: () => 0,
+      uncertain: () => [],
+      silent: () => [],
       board,
       links: this.links,
     });
@@ -65,14 +66,18 @@ class Scene {
     this.state.members.set(node, { node, boot: 1, start: '1', profile, membership: 'alive', since: 1 });
   }
 
+  #change(node: string, changes: Partial<Member>): void {
+    this.state.members.change(this.state.members.get(node) as Member, changes);
+  }
+
   drain(...nodes: string[]): this {
-    for (const node of nodes) Object.assign(this.state.members.get(node) ?? {}, { drain: { since: 1 } });
+    for (const node of nodes) this.#change(node, { drain: { since: 1 } as Drain });
     return this;
   }
 
   kill(...nodes: string[]): this {
     for (const node of nodes) {
-      Object.assign(this.state.members.get(node) ?? {}, { membership: 'dead' });
+      this.#change(node, { membership: 'dead' });
       this.having.delete(node);
     }
     return this;

@@ -15,7 +15,7 @@ test('agents that wait for lost holders or for a node do not delay others on a d
   add('moving', 2);
   add('there', 1);
   add('nowhere', 2, {});
-  const state = { members: new Map([['n1', { drain: {} }]]), agents, isDraining: () => true, stands: () => false };
+  const state = { members: { draining: () => [{ node: 'n1' }] }, agents, isDraining: () => true, stands: () => false };
   const holders = { isHeldUp: ({ id }: { id: string }) => id === 'stuck' };
   const migrations = { isProposed: () => false, moving: () => [] };
   const parts = [state as unknown as ClusterState, migrations as unknown as MigrationController] as const;

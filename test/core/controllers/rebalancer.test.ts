@@ -3,7 +3,6 @@ import type { MigrationController } from '../../../node/core/controllers/migrati
 import { intoNodeMax, Rebalancer } from '../../../node/core/controllers/rebalancer.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -11,9 +10,9 @@ import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { createAgent } from '../create-agent.ts';
+import { noLoads as loads } from '../no-loads.ts';
 
 const decision = { strategy: 'least_loaded', node: 'n1', ranked: [], rejected: [] };
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
 const { rebalanceCalmMs: calmMs, rebalanceEveryMs: everyMs, rebalanceCoolDownMs: coolDownMs } = defaultSettings;
 
 type Begun = { agent: string; target: string; reason: string };

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { LeaderAlone } from '../../../bench/leader-alone.ts';
 import { WorkQueue } from '../../../node/core/controllers/work-queue.ts';
+import { ChangeFeed, Changes } from '../../../node/core/primitives/change-feed.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Load } from '../../../node/core/wire/message.ts';
 
@@ -26,7 +27,42 @@ function agentsRead({ state: { agents } }: LeaderAlone, work: () => void): Set<s
   return read;
 }
 
+/** How often the leader reads the record of a member during some work. Fails if it goes through all of them. */
+function memberReads({ state }: LeaderAlone, work: () => void): number {
+  let reads = 0;
+  for (const member of state.members.values()) {
+    const { node } = member;
+    const get = (): string => {
+      reads += 1;
+      return node;
+    };
+    Object.defineProperty(member, 'node', { get });
+  }
+  const get = vi.spyOn(state.members, 'get');
+  const scans = (['values', 'keys', 'entries', 'forEach', Symbol.iterator] as const).map((scan) =>
+    vi.spyOn(state.members, scan),
+  );
+  work();
+  for (const scan of scans) expect(scan).not.toHaveBeenCalled();
+  reads += get.mock.calls.length;
+  vi.restoreAllMocks();
+  return reads;
+}
+
 describe('the work of a leader', () => {
+  test.each<[string, (leader: LeaderAlone) => void]>([
+    ['while nothing changes', (leader) => leader.idle(10_000)],
+    ['when some agents are deployed', (leader) => leader.deploy(3)],
+  ])('a leader of 800 reads no more members than a leader of 100 %s', (_, work) => {
+    const [few = 0, many] = [100, 800].map((nodes) => {
+      const leader = leaderOf(nodes, 20);
+      // The last members become learners after a pause.
+      leader.idle(5_000);
+      return memberReads(leader, () => work(leader));
+    });
+    expect(many).toBeLessThanOrEqual(1.1 * few);
+  });
+
   test('a leader looks at no agent while nothing changes', () => {
     const leader = leaderOf(20, 200);
     expect(agentsRead(leader, () => leader.idle(10_000)).size).toBe(0);
@@ -64,10 +100,14 @@ test.each(['silence', 'engine'])(
   (trouble) => {
     const { state } = leaderOf(10, 20);
     let troubled = '';
+    const reports = new ChangeFeed();
     const queue = new WorkQueue(
       state,
-      { isSilent: (node) => trouble === 'silence' && node === troubled },
-      { of: (node) => ({ engineDown: trouble === 'engine' && node === troubled }) as Load },
+      { silent: () => (trouble === 'silence' ? [troubled] : []) },
+      {
+        of: (node) => ({ engineDown: trouble === 'engine' && node === troubled }) as Load,
+        watch: () => new Changes(reports, () => []),
+      },
     );
     const takeAll = (): AgentRecord[] => {
       queue.look();
@@ -78,6 +118,7 @@ test.each(['silence', 'engine'])(
     expect(takeAll()).toHaveLength(20);
     for (const now of ['node-4', '']) {
       troubled = now;
+      if (trouble === 'engine') reports.add('node-4');
       expect(takeAll()).toEqual([...state.agents.values()].filter(isOn('node-4')));
       expect(takeAll()).toEqual([]);
     }

@@ -33,6 +33,8 @@ function place(count: number, type: string, host: string): void {
 
 /** The number of spare threads after this time, ms, if one was reported. */
 function after(ms: number): number[] {
+  // The test changes the state without entries.
+  state.index += 1;
   for (const untilMs = context.nowMs + ms; context.nowMs < untilMs; ) {
     context.nowMs += 50;
     reserve.tick();
@@ -99,9 +101,9 @@ describe('spare threads of a node', () => {
     define('a');
     place(50, 'a', 'n2');
     const [n1, n3] = ['n1', 'n3'].map((node) => state.members.get(node) as Member);
-    (n3 as Member).drain = {} as Drain;
+    state.members.change(n3 as Member, { drain: {} as Drain });
     expect(after(5_000)).toEqual([19]);
-    (n1 as Member).drain = {} as Drain;
+    state.members.change(n1 as Member, { drain: {} as Drain });
     expect(after(5_000)).toEqual([0]);
   });
 

@@ -53,7 +53,7 @@ class Cluster {
         this.#configuration = configuration;
       },
     };
-    const detector = { isSuspect: () => false, accusers: () => [] };
+    const detector = { isSuspect: () => false, accusers: () => [], suspected: () => [] };
     const changes = new VoterChanges(
       this.#context as unknown as Context,
       decisions as unknown as Decisions,

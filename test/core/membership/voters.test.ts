@@ -3,12 +3,16 @@ import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import {
   chooseFounders,
+  type VoterPicture as LeaderPicture,
   nextVoterChange,
   type VoterCandidate,
-  type VoterPicture,
   type VoterRules,
   whyNoVoter,
 } from '../../../node/core/membership/voters.ts';
+
+interface VoterPicture extends LeaderPicture {
+  members: ReadonlyMap<string, VoterCandidate>;
+}
 
 const rules: VoterRules = { votersMax: 5, voterGraceMs: 5_000, voterSettleMs: 2_000, voterSwapPauseMs: 30_000 };
 
@@ -42,6 +46,7 @@ function picture(members: VoterCandidate[], voters: number, calmMs = 60_000): Vo
     self,
     voters: nodes.slice(0, voters),
     members: new Map(members.map((one) => [one.node, one])),
+    eligible: Map.groupBy(nodes, (_, at) => members[at]?.site ?? ''),
     calmMs,
   };
 }

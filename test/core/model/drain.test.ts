@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { drainsProgress } from '../../../node/core/controllers/drain-progress.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import type { LackingHolder } from '../../../node/core/model/holder-views.ts';
 import { chooseHolders, drainingKept, holdsUpDrain } from '../../../node/core/placement/placement.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
@@ -10,9 +9,9 @@ import { type AgentRecord, ClusterState } from '../../../node/core/state-machine
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { createAgent } from '../create-agent.ts';
+import { noLoads as loads } from '../no-loads.ts';
 
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
-const previewOf = (state: ClusterState) => (agent: AgentRecord) => new Placer(state, loads, () => false).preview(agent);
+const previewOf = (state: ClusterState) => (agent: AgentRecord) => new Placer(state, loads).preview(agent);
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
 /** A log that applies drafts one after the other. */

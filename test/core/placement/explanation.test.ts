@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { drainsProgress } from '../../../node/core/controllers/drain-progress.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { explanationOf, isKnownToWait, pendingViews, whyPending } from '../../../node/core/placement/explanation.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
@@ -11,8 +10,7 @@ import { encodeState, loadState } from '../../../node/core/state-machine/state-s
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import { createAgent } from '../create-agent.ts';
-
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
+import { noLoads as loads } from '../no-loads.ts';
 
 interface Node {
   memory: number;
@@ -81,7 +79,7 @@ class Log {
     return placed;
   }
 
-  preview = (agent: AgentRecord): Decision => new Placer(this.state, loads, () => false).preview(agent);
+  preview = (agent: AgentRecord): Decision => new Placer(this.state, loads).preview(agent);
   decide = (agent: string): Decision => this.preview(this.agent(agent));
 
   explain(agent: string, seen: Partial<Parameters<typeof explanationOf>[2]> = {}, balance?: string): string {
@@ -254,7 +252,7 @@ test('on a large cluster unsuitable nodes are counted by reason, and only the sm
   const log = new Log(...Array.from({ length: 70 }, (_, at) => ({ memory: at })));
   log.create('x', { resources: { memory: 100 } });
   log.apply({ kind: 'drainBegin', node: 'n70', boot: undefined, deadlineMs: undefined });
-  const placer = new Placer(log.state, loads, () => false);
+  const placer = new Placer(log.state, loads);
   let looks = 0;
   const say = (): string => {
     placer.look();
@@ -387,7 +385,7 @@ test('the explanation says that the spread over machines outweighs a better scor
     log.place(agent, host);
   }
   expect(log.explain('w')).toMatch(/^n3 would be chosen now \(to spread the agents of its type\)\. It stays on n1/);
-  const placer = new Placer(log.state, loads, () => false);
+  const placer = new Placer(log.state, loads);
   placer.look();
   const [first] = placer.decide(log.agent('w'), { isWhole: false }).ranked;
   expect(first).toMatchObject({ node: 'n3', why: 'spreads type t: 1 on this machine, 2 on the machine of n1' });

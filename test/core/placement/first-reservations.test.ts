@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { FirstReservations } from '../../../node/core/placement/first-reservations.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
 import { reservedNodeOf } from '../../../node/core/placement/together.ts';
@@ -9,13 +8,12 @@ import { apply } from '../../../node/core/state-machine/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { byPriority } from '../../../node/core/state-machine/priority.ts';
-
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
+import { noLoads as loads } from '../no-loads.ts';
 
 /** A log with nodes of these sizes in MB, and the leader that reads it. */
 class Log {
   readonly state = new ClusterState();
-  readonly #placer = new Placer(this.state, loads, () => false);
+  readonly #placer = new Placer(this.state, loads);
   readonly #proposed: [Draft, () => void][] = [];
   stepMs = 1_000;
   readonly #context = { nowMs: 0 } as Context;

@@ -10,14 +10,16 @@ import { StartTurns } from '../../../node/core/placement/start-turns.ts';
 import { WriteDelay } from '../../../node/core/primitives/write-delay.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { ClusterState, Member } from '../../../node/core/state-machine/cluster-state.ts';
+import { MemberTable } from '../../../node/core/state-machine/member-table.ts';
 import type { Load } from '../../../node/core/wire/message.ts';
+import { noLoads } from '../no-loads.ts';
 
 const nothing = { answer: 0, loop: 0, write: 0, busy: 0, restarts: 0, failures: 0 };
 
 /** A leader that observes five nodes; the test drives its clock. */
 class Stage {
   readonly context = { self: 'n1', nowMs: 0, wallMs: 0, settings: defaultSettings, out: new Outbox() } as Context;
-  readonly members = new Map<string, Member>();
+  readonly members = new MemberTable();
   readonly loads = new Map<string, Partial<Load>>();
   readonly agents: Map<string, unknown> = new AgentTable();
   readonly lateMs = new Map<string, number>();
@@ -35,10 +37,11 @@ class Stage {
     for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) this.join(node, 1);
     const progress = () =>
       new Map([...this.members.keys()].map((node) => [node, { lastAckMs: this.context.nowMs - this.#late(node) }]));
-    const raft = { progress, configuration: () => ({ voters: [] }), learnerReplyDelayMs: 0 };
+    const followersInDoubt = () => [...this.members.keys()];
+    const raft = { progress, followersInDoubt, configuration: () => ({ voters: [] }), learnerReplyDelayMs: 0 };
     const decisions = { state: this.state, isReady: () => true, raft } as unknown as Decisions;
     const { loadFloorMs: floorMs } = defaultSettings;
-    const loads = { of: (node: string) => this.loads.get(node), ageMs: () => 0, floorMs } as unknown as LoadBoard;
+    const loads = { ...noLoads, of: (node: string) => this.loads.get(node), floorMs } as unknown as LoadBoard;
     this.health = new Health(this.context, decisions, loads);
   }
 
@@ -139,7 +142,8 @@ describe('a degraded node', () => {
       expect.stringMatching(/^n3 is degraded and gets no new agents: it started again/),
     ]);
     // With a second machine there is a better place.
-    Object.assign(stage.members.get('n5')?.profile ?? {}, { machine: 'server' });
+    const moved = stage.members.get('n5') as Member;
+    stage.members.change(moved, { profile: { ...moved.profile, machine: 'server' } });
     stage.run(1_000);
     expect([stage.health.isAvoided('n2'), stage.health.isStarved('n2')]).toEqual([true, true]);
   });

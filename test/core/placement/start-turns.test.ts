@@ -4,14 +4,15 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { StartTurns } from '../../../node/core/placement/start-turns.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../../../node/core/state-machine/cluster-state.ts';
+import { MemberTable } from '../../../node/core/state-machine/member-table.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 
 /** The nodes, of 20 on each machine, that may start one agent each at the same time. */
 function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = false): number[] {
   const nodes = Array.from({ length: 20 }, (_, at) => `n${at}`);
-  const members = new Map(
-    nodes.map((node, at) => [node, { node, since: 1, membership: 'alive', profile: { machine: machineOf(at) } }]),
-  ) as unknown as Map<string, Member>;
+  const members = new MemberTable();
+  for (const [at, node] of nodes.entries())
+    members.set(node, { node, since: 1, membership: 'alive', profile: { machine: machineOf(at) } } as Member);
   const agents = new AgentTable();
   for (const host of areWarm ? nodes : []) {
     const placement = { epoch: 1, host, boot: 1, holders: [host] };

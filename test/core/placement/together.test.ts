@@ -1,16 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { reservedNodeOf, Together } from '../../../node/core/placement/together.ts';
 import { waitsForOthers } from '../../../node/core/state-machine/appliers/group-apply.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { noLoads as loads } from '../no-loads.ts';
 import { proposals } from '../proposals.ts';
 
-const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
 /** A log whose nodes take two agents each, and a leader that looks for room for agents that are placed together. */
@@ -24,7 +23,7 @@ class Log {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`);
     const propose = (draft: Draft, done: (result: { ok: boolean }) => void) => void this.#proposed.push([draft, done]);
     const decisions = { state: this.state, ...proposals(propose) } as unknown as Decisions;
-    this.#together = new Together(this.#context, decisions, loads, () => false);
+    this.#together = new Together(this.#context, decisions, loads);
   }
 
   apply(draft: Draft) {

@@ -86,8 +86,12 @@ export function withdrawKnownTo({ admissions }: ClusterState, node: NodeId, atMs
   return known.map(({ id }) => id);
 }
 
-const bind = (state: ClusterState, node: NodeId, grant: Grant): void =>
-  state.admissions.grant(node, grant, (other) => state.members.has(other));
+function bind({ admissions, members }: ClusterState, node: NodeId, grant: Grant): void {
+  admissions.grant(node, grant, (other) => members.has(other));
+  // The leader keeps a list of the members that may vote.
+  const member = members.get(node);
+  if (member !== undefined) members.change(member, {});
+}
 
 /**
  * The profile under which a joining node is listed: its own, with the site and the labels of its grant. A node whose

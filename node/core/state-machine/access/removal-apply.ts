@@ -29,7 +29,7 @@ export const removalAppliers = {
     if (member !== undefined) {
       // The member stays listed as long as placements name it, like one that left.
       state.changeMembership(member, 'left', index);
-      member.drain = undefined;
+      state.members.change(member, { drain: undefined });
     }
     requireNetworkKey(state, index, `${name} was removed`, true);
     if (state.voterNote?.node === node) state.voterNote = undefined;

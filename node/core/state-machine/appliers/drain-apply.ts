@@ -38,7 +38,7 @@ export const drainAppliers: DrainAppliers = {
     if (stopping && before?.stopping) return refuse(`node ${name} is stopping already`);
     const error = plan && takePlan(state, plan, true);
     if (error !== undefined) return { ok: false, error };
-    member.drain = {
+    const drain = {
       since: index,
       // A node that was asked to stop keeps the deadline of that stop.
       deadlineMs: !stopping && before?.stopping ? before.deadlineMs : deadlineMs,
@@ -47,13 +47,14 @@ export const drainAppliers: DrainAppliers = {
       overdue: undefined,
       done: false,
     };
+    state.members.change(member, { drain });
     const within = deadlineMs === undefined ? '' : ` within ${deadlineMs / 1_000} s`;
     const text = `${name} is being drained${within}: ${stopping ? 'it was asked to stop' : 'an operator asked for it'}`;
     return accepted('drainBegun', text, {
       node,
       name,
-      deadlineMs: member.drain.deadlineMs,
-      stopping: member.drain.stopping,
+      deadlineMs: drain.deadlineMs,
+      stopping: drain.stopping,
     });
   },
 
@@ -63,7 +64,7 @@ export const drainAppliers: DrainAppliers = {
     const { name } = member.profile;
     const wasStopping = member.drain?.stopping === true;
     if (member.drain === undefined) return refuse(`node ${name} is not draining`);
-    member.drain = undefined;
+    state.members.change(member, { drain: undefined });
     const text = `${name} is no longer drained${wasStopping ? ' and does not stop' : ''}: an operator cancelled it`;
     return accepted('drainUndone', text, { node, name, wasStopping });
   },
@@ -73,7 +74,7 @@ export const drainAppliers: DrainAppliers = {
     const drain = member?.drain;
     if (member === undefined || drain?.since !== since || drain.overdue !== undefined || drain.done)
       return refuse('that drain is over');
-    member.drain = { ...drain, overdue: waitsFor.slice(0, textMax) };
+    state.members.change(member, { drain: { ...drain, overdue: waitsFor.slice(0, textMax) } });
     const { name } = member.profile;
     const next = drain.stopping ? 'it leaves anyway' : 'the drain continues, and the rest stays where it is meanwhile';
     const text = `${name} was not drained in time: ${next}; it waits for ${waitsFor.join('; ')}`;
@@ -90,7 +91,7 @@ export const drainAppliers: DrainAppliers = {
       if (gaveWay !== undefined) continue;
       if (isThere) return refuse(`agent ${id} is still there`);
     }
-    member.drain = { ...drain, done: true };
+    state.members.change(member, { drain: { ...drain, done: true } });
     const { name } = member.profile;
     const keeps = kept.length > 0 ? `, and keeps ${kept.join('; ')}` : '';
     return accepted('drainDone', `${name} is drained: it may be switched off${keeps}`, { node, name, kept });

@@ -19,7 +19,7 @@ export const exitReasonAppliers = {
     if (!isCurrent(member, start)) return refuse('the node has started again since');
     if (state.admissions.removals.has(node)) return refuse('the node was removed');
     if (isKnown(member, exit)) return refuse('that exit is already recorded');
-    member.exit = exit;
+    state.members.change(member, { exit });
     const { name } = member.profile;
     // Exit code 0 means that the node stopped because it was asked to.
     return accepted(code === 0 ? 'nodeStopped' : 'nodeEnded', `${name} ended: ${reason}`, { node, name, code, reason });
