@@ -32,7 +32,8 @@ type Members = ReadonlyMap<NodeId, { boot: number; profile: Profile } | undefine
 
 interface Group {
   nodes: Set<NodeId>;
-  hash: number | undefined;
+  /** The hashes of the group's reports, combined so that one of them can be replaced without the others. */
+  hash: number;
 }
 
 /**
@@ -43,8 +44,8 @@ interface Group {
 export class LoadBoard {
   readonly #context: Context;
   readonly #loads = new Map<NodeId, Load>();
-  /** The nodes with a report by group, and the hash of each group's reports; undefined after a change. */
-  readonly #groups = Array.from({ length: groupsMax }, (): Group => ({ nodes: new Set(), hash: undefined }));
+  /** The nodes with a report, by group. */
+  readonly #groups = Array.from({ length: groupsMax }, (): Group => ({ nodes: new Set(), hash: 0 }));
   #answers = 0;
   readonly #feed = new ChangeFeed();
   readonly #heardMs = new Map<NodeId, number>();
@@ -171,7 +172,8 @@ export class LoadBoard {
   }
 
   #store(load: Load): void {
-    this.#changedGroupOf(load.node).nodes.add(load.node);
+    this.forget(load.node);
+    this.#toggle(load).nodes.add(load.node);
     this.#loads.set(load.node, load);
     this.#heardMs.set(load.node, this.#context.nowMs);
   }
@@ -187,7 +189,6 @@ export class LoadBoard {
     const bytes = new DataView(new ArrayBuffer(4 * groupsMax));
     let hash = hashStart;
     for (const [at, group] of this.#groups.entries()) {
-      group.hash ??= hashOf(this.#reportsOf(group).map(versionOf).join(''));
       bytes.setUint32(4 * at, group.hash);
       hash = hashOf(`${group.hash};`, hash);
     }
@@ -209,18 +210,21 @@ export class LoadBoard {
   }
 
   #reportsOf({ nodes }: Group): Load[] {
-    return [...nodes].sort().flatMap((node) => this.#loads.get(node) ?? []);
+    return [...nodes].flatMap((node) => this.#loads.get(node) ?? []);
   }
 
-  #changedGroupOf(node: NodeId): Group {
-    const group = this.#groups[hashOf(node) % groupsMax] as Group;
-    group.hash = undefined;
-    this.#feed.add(node);
+  /** Adds a report to the hash of its group, or takes it out again. Returns the group. */
+  #toggle(load: Load): Group {
+    const group = this.#groups[hashOf(load.node) % groupsMax] as Group;
+    group.hash = (group.hash ^ hashOf(versionOf(load))) >>> 0;
+    this.#feed.add(load.node);
     return group;
   }
 
   forget(node: NodeId): void {
-    if (this.#loads.delete(node)) this.#changedGroupOf(node).nodes.delete(node);
+    const load = this.#loads.get(node);
+    if (load !== undefined) this.#toggle(load).nodes.delete(node);
+    this.#loads.delete(node);
     this.#heardMs.delete(node);
   }
 }
