@@ -23,6 +23,7 @@ import {
   checkClusterName,
   checkCount,
   type EnginePlace,
+  type FindLeader,
   type Fleet,
   FleetError,
   type FleetHome,
@@ -58,7 +59,7 @@ import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
 import { readNodes } from './restart-policy.ts';
 import { checkSitePorts } from './site-port.ts';
-import { type Starts, startInTurn } from './start-in-turn.ts';
+import { leaderOfMassJoin, type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
 
@@ -124,6 +125,8 @@ interface CreatePlan {
   settings: Readonly<Record<string, string>>;
   count: number;
   growsTo?: number;
+  /** Name of the node that the new one dials first. */
+  leader?: string | undefined;
   portFirst: number;
   address: AdminAddress;
   secrets: NodeSecrets;
@@ -166,6 +169,7 @@ class ContainerFleet implements DockerFleet {
     onProgress: OnProgress = () => {},
     signal?: AbortSignal,
     isHealthy: HealthCheck = async () => true,
+    findLeader?: FindLeader,
   ): Promise<UpResult> {
     const { present, founders, portFirst, volumes, networks } = await this.#survey();
     checkCount(this.name, count, Math.max(founders, ...present.map((node) => node.number), 0));
@@ -202,7 +206,9 @@ class ContainerFleet implements DockerFleet {
         const timeouts = hasNodes ? {} : timeoutsForSize(wanted.length, turns.cores, notices);
         const settings = { ...timeouts, ...given(settingNames) };
         const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
-        start = (number) => this.#create(number, { ...plan, growsTo: count - kept.filter(isRemoved).length }, undo);
+        const growsTo = count - kept.filter(isRemoved).length;
+        const leaderFor = leaderOfMassJoin(missing, expect, () => this.#look(1), findLeader);
+        start = async (number) => this.#create(number, { ...plan, growsTo, leader: await leaderFor(number) }, undo);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
       // The existing nodes start first, because the new ones cannot join without them.
@@ -388,14 +394,14 @@ class ContainerFleet implements DockerFleet {
   }
 
   async #create(number: number, plan: CreatePlan, undo: Undo[]): Promise<void> {
-    const { count, expect, secrets, refused, known, volumes, notices, ...made } = plan;
+    const { count, expect, secrets, refused, known, volumes, notices, leader, ...made } = plan;
     const before = refused.find((node) => node.number === number);
     if (before !== undefined) await this.engine.getContainer(before.handle).remove({ force: true });
     // Dials to the many nodes of a large cluster that start later would keep the founders from finding each other.
     const isThere = (other: number): boolean => other <= Math.max(expect, number) || known.has(other);
-    const join = Array.from({ length: count }, (_, index) => index + 1).filter(
-      (other) => other !== number && isThere(other),
-    );
+    const join = Array.from({ length: count }, (_, index) => index + 1)
+      .filter((other) => other !== number && isThere(other))
+      .sort((a, b) => Number(nodeNameOf(b) === leader) - Number(nodeNameOf(a) === leader));
     const { programs } = plan;
     const own = { cluster: this.name, number, join, home: this.#options.home.directory, share: this.#options.share };
     const founds = { expect: number <= expect ? expect : 0 };

@@ -13,6 +13,9 @@ export type OnProgress = (progress: Progress) => void;
 /** Whether the node with this admin address passes one of its health checks. */
 export type HealthCheck = (admin: string, check: 'live' | 'ready') => Promise<boolean>;
 
+/** The name of the leader, as these nodes know it; undefined if they know none or do not answer. */
+export type FindLeader = (nodes: readonly FleetNode[]) => Promise<string | undefined>;
+
 /** `unknown`: the node's engine, one of several, cannot be reached. */
 export type NodeState = 'created' | 'running' | 'paused' | 'exited' | 'unknown';
 
@@ -93,9 +96,16 @@ export interface Fleet {
    * Makes sure that nodes 1 to `count` run; running nodes are left alone. Resolves when the nodes are started, which is
    * before they have found each other. After a failure, `whatIsLeft` says what became of the new nodes.
    *
-   * With `isHealthy`, the nodes of a large cluster start in turn, see `startInTurn`.
+   * With `isHealthy`, the nodes of a large cluster start in turn, see `startInTurn`. With `findLeader`, a fleet may
+   * have them dial the leader first.
    */
-  up(count: number, onProgress?: OnProgress, signal?: AbortSignal, isHealthy?: HealthCheck): Promise<UpResult>;
+  up(
+    count: number,
+    onProgress?: OnProgress,
+    signal?: AbortSignal,
+    isHealthy?: HealthCheck,
+    findLeader?: FindLeader,
+  ): Promise<UpResult>;
   list(): Promise<FleetNode[]>;
   /**
    * Says why the admin ports cannot be reached from here although nodes answer behind them; undefined in all other

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { FleetNode } from './fleet.ts';
+import type { FindLeader, FleetNode } from './fleet.ts';
 import { inParallel } from './parallel.ts';
 
 const pollMs = 100;
@@ -7,6 +7,8 @@ const pollMs = 100;
 const lookEveryMs = 1_000;
 /** A node that takes longer to settle most likely waits for something else than the processor. */
 const settlesWithinMs = 15_000;
+/** Fewer new nodes gain too little from knowing the leader. */
+const massJoinNodes = 12;
 
 export interface Starts<T> {
   /** Number of nodes that start at once before all others: the founders of a cluster need each other. */
@@ -56,4 +58,26 @@ export async function startInTurn<T>(items: readonly T[], starts: Starts<T>): Pr
   await inParallel(items.slice(0, founders), founders, startNext, signal);
   // One more than there are cores, because a start also waits for the disk and for other nodes.
   await inParallel(items.slice(founders), cores + 1, startNext, signal);
+}
+
+/**
+ * Returns a function that names the leader for a node that is about to be created, if many are. The leader connects to every
+ * new member, so a node that dials it first saves a handshake, at the moment when the machine is busiest. `first`: looks up the
+ * node that is asked.
+ */
+export function leaderOfMassJoin(
+  numbers: readonly number[],
+  founders: number,
+  first: () => Promise<FleetNode | undefined>,
+  findLeader: FindLeader | undefined,
+): (number: number) => Promise<string | undefined> {
+  let leader: string | undefined;
+  return async (number) => {
+    if (leader !== undefined || findLeader === undefined || number <= founders || numbers.length < massJoinNodes)
+      return leader;
+    const node = await first();
+    const found = node && (await findLeader([node]));
+    leader ??= found;
+    return leader;
+  };
 }

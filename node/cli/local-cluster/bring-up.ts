@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  type FindLeader,
   type Fleet,
   FleetError,
   type FleetNode,
@@ -80,7 +81,11 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
       await home.checkKeysAreOwn();
     }
     const woken = founded ? await fetchNetworkKey(options) : [];
-    const up = () => fleet.up(count, options.onProgress, signal, isHealthy);
+    const findLeader: FindLeader = async (asked) => {
+      const token = await signToken(home).catch(() => undefined);
+      return token === undefined ? undefined : (await askAny(asked, token))?.leader?.name;
+    };
+    const up = () => fleet.up(count, options.onProgress, signal, isHealthy, findLeader);
     const { created, revived, notices } = await takeJoinAddress(options, up);
     notices.push(...(await describeUnmoved(options)));
     const status = await waitForMembers(options);

@@ -146,8 +146,8 @@ export class Peers {
     this.#facts = facts;
     this.#growsTo = joinsOnly && context.boot === 1 && growsTo > context.settings.fullMeshMax ? growsTo : 0;
     const own = context.profile?.addresses[0] ?? '';
-    const { first, later } =
-      this.#growsTo > 0 ? { first: oldestFirst(join, context), later: [] } : joinOrder(join, own);
+    // In a mass join the later addresses may be those of nodes that wait as well, and the first may be the leader's.
+    const { first, later } = this.#growsTo > 0 ? { first: join, later: [] } : joinOrder(join, own);
     this.#join = [
       ...first.map((address) => ({ address, triedMs: Number.NEGATIVE_INFINITY })),
       ...later.map((address) => ({ address, triedMs: context.nowMs })),
@@ -601,10 +601,4 @@ function joinOrder(join: readonly string[], own: string): Record<'first' | 'late
   const ordered = [...sorted.slice(next), ...sorted.slice(0, next)];
   const half = Math.ceil(ordered.length / 2);
   return { first: ordered.slice(0, half), later: ordered.slice(half) };
-}
-
-/** The later addresses may be those of nodes that wait for their admission as well. So one of the first few comes first. */
-function oldestFirst(join: readonly string[], { random, settings }: Context): string[] {
-  const at = Math.floor(random() * Math.min(join.length, settings.votersMax));
-  return [...join.slice(at, at + 1), ...join.toSpliced(at, 1)];
 }
