@@ -19,6 +19,8 @@ function relayedLearners(learners: number): number {
 
 /** Number of heartbeats after which a relay is named again. */
 const repeatEvery = 10;
+/** A leader can serve this many followers itself for some seconds. */
+const unhurriedMax = 48;
 
 /**
  * Assigns learners to relays. With many learners, the leader sends the log to a few of them, and each of these relays
@@ -51,7 +53,7 @@ export class Relays {
       .map(([id]) => id)
       .sort();
     const candidates = direct.slice(0, max);
-    let excess = direct.length - max;
+    let excess = Math.min(direct.length - max, this.#movesMax);
     // Learners are moved from the end of the list, so that the first ones stay with the leader and act as relays.
     for (const id of direct.toReversed()) {
       if (excess <= 0) break;
@@ -90,6 +92,16 @@ export class Relays {
   #serveDirectly(id: string, group: RelayGroup | undefined): void {
     group?.remove(id);
     this.#replication.serveThrough(id, undefined);
+  }
+
+  /**
+   * Number of learners that may get a relay at this heartbeat. Each needs a new connection, and hears no leader until that is
+   * open. On a machine that is busy already, many handshakes at once would take seconds.
+   */
+  get #movesMax(): number {
+    if (this.#state.sharedPatience === 1 || this.#replication.direct.size > unhurriedMax)
+      return Number.POSITIVE_INFINITY;
+    return this.#heartbeats % 2;
   }
 
   #loadOf(relay: string): number {
