@@ -100,8 +100,11 @@ export interface NodeInit {
 }
 
 const settleRoundsMax = 100;
-/** Number of ticks between two timers while no request and no probe is pending. */
-const quietTicks = 2;
+/**
+ * Number of ticks between two timers while no request and no probe is pending. That is longer than a heartbeat interval, so
+ * a follower's timer does not fire just before the heartbeat that would have run its tick.
+ */
+const quietTicks = 3;
 
 /** A handler for each type of event. */
 type EventHandlers = { [K in EventType]: (event: EventOf<K>) => void };
