@@ -41,6 +41,17 @@ test('a node receives a few load reports a second at most, in a cluster of 20 no
   expect(heardInAMinute).toEqual([80, 200, 500]);
 });
 
+test("a node's first report comes within 20 s, also if the cluster grows meanwhile", () => {
+  const context = { random: () => 0.5, self: 'n0', boot: 1, nowMs: 0, settings: defaultSettings, out: new Outbox() };
+  const board = new LoadBoard(context as unknown as Context);
+  for (let second = 0; second <= 20; second++) {
+    context.nowMs = second * 1_000;
+    board.keep(new Map(Array.from({ length: second === 0 ? 30 : 300 }, (_, at) => [`n${at}`, undefined])));
+    board.sample({ cpu: 0, memoryBytes: 1, loopDelayMs: 0 }, { agents: 0, queueDepth: 0, keptBytes: 0 });
+  }
+  expect(context.out.take().map(({ type }) => type)).toEqual(['publish']);
+});
+
 test('a large cluster gossips no load while processor time is short, and a small one reports as usual', () => {
   expect(reportedInAMinute(20, true)).toEqual({ gossip: 0, direct: {} });
   expect(reportedInAMinute(4, true)).toEqual(reportedInAMinute(4));

@@ -132,6 +132,21 @@ test("the addresses of a node's latest start win over older ones from any node",
   expect(dialled).toMatchObject([{ type: 'dial', node: 'n2', addresses: ['/ip4/10.0.0.9/tcp/1'] }]);
 });
 
+test('among 1,000 members, a suspected neighbour is dialled within seconds, and other neighbours wait their turn', () => {
+  const members = Array.from({ length: 1_000 }, (_, at) => `n${1_000 + at}`);
+  const context = { self: 'n1500', nowMs: 0, settings: defaultSettings, out: new Outbox(), random: () => 0.5 };
+  context.out.cluster = 'c';
+  const isSuspected = (node: string): boolean => node === 'n1502';
+  const peers = new Peers(context as unknown as Context, [], { ...facts, isSuspected });
+  peers.overlay.members = members;
+  for (const node of ['n1501', 'n1502']) peers.learn(node, [node]);
+  for (; context.nowMs < 3_000; context.nowMs += 100) peers.tick();
+  expect(context.out.take().flatMap((effect) => (effect.type === 'dial' ? effect.node : []))).toEqual([
+    'n1501',
+    'n1502',
+  ]);
+});
+
 test('a lost node is dialled from both sides within seconds, however many others were lost before', () => {
   const context = {
     self: 'n2',
