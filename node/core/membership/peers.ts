@@ -26,7 +26,7 @@ const singlePeerMs = heldMsMax + 3_000;
 /** Pause between two dials of neighbours in a large cluster, ms per member: all nodes together make 20 a second. */
 const linkPauseMs = 50;
 /** Longest such pause before the dial of a suspected neighbour, ms: only a connection ends the suspicion. */
-const suspectPauseMsMax = 2_500;
+const suspectPauseMs = 2_500;
 /**
  * Nodes that found a cluster of many connect to this many of them, those with the lowest ids. One of these founds the
  * cluster.
@@ -129,6 +129,7 @@ export class Peers {
   #hasDialFailed = false;
   /** When this node last dialled a neighbour in a large cluster, ms. */
   #linkedMs = Number.NEGATIVE_INFINITY;
+  #suspectDialledMs = Number.NEGATIVE_INFINITY;
   /** When this node, cut off from the majority of a large cluster, last dialled a member, ms. */
   #searchedMs = Number.NEGATIVE_INFINITY;
   /** When this node last asked a peer for its cluster, ms. */
@@ -465,17 +466,24 @@ export class Peers {
     const helpAfterMs = 3 * settings.rejoinIntervalMs + recent * joinPauseMs;
     for (const [node, { lostMs }] of due) {
       if (self > node && nowMs - lostMs <= helpAfterMs) continue;
-      // When many nodes join together, each needs new neighbours, and so many handshakes at once would keep the leader from
-      // its heartbeats.
-      const isSuspected = this.overlay.isMember(node) && this.#facts.isSuspected(node);
-      const pauseMs = Math.min(
-        this.#linkPauseMs,
-        isSuspected ? suspectPauseMsMax * this.patience : Number.POSITIVE_INFINITY,
-      );
-      if (this.overlay.isLarge && nowMs - this.#linkedMs < pauseMs) continue;
-      this.#linkedMs = nowMs;
-      this.#dial(node);
+      if (this.#takeTurn(node)) this.#dial(node);
     }
+  }
+
+  /**
+   * Whether a neighbour may be dialled now. When many nodes join together, each needs new neighbours, and so many handshakes at
+   * once would keep the leader from its heartbeats. Suspected members get further turns, which the others do not wait for.
+   */
+  #takeTurn(node: NodeId): boolean {
+    const { nowMs } = this.#context;
+    if (!this.overlay.isLarge || nowMs - this.#linkedMs >= this.#linkPauseMs) {
+      this.#linkedMs = nowMs;
+      return true;
+    }
+    if (nowMs - Math.max(this.#linkedMs, this.#suspectDialledMs) < suspectPauseMs * this.patience) return false;
+    if (!this.overlay.isMember(node) || !this.#facts.isSuspected(node)) return false;
+    this.#suspectDialledMs = nowMs;
+    return true;
   }
 
   #missing(): readonly [NodeId, KnownPeer][] {

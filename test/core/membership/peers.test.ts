@@ -140,11 +140,12 @@ test('among 1,000 members, a suspected neighbour is dialled within seconds, and 
   const peers = new Peers(context as unknown as Context, [], { ...facts, isSuspected });
   peers.overlay.members = members;
   for (const node of ['n1501', 'n1502']) peers.learn(node, [node]);
-  for (; context.nowMs < 3_000; context.nowMs += 100) peers.tick();
-  expect(context.out.take().flatMap((effect) => (effect.type === 'dial' ? effect.node : []))).toEqual([
-    'n1501',
-    'n1502',
-  ]);
+  const dialledUntil = (untilMs: number): string[] => {
+    for (; context.nowMs < untilMs; context.nowMs += 100) peers.tick();
+    return context.out.take().flatMap((effect) => (effect.type === 'dial' ? (effect.node ?? []) : []));
+  };
+  expect(dialledUntil(3_000)).toEqual(['n1501', 'n1502']);
+  expect(dialledUntil(55_000).filter((node) => node === 'n1501')).toHaveLength(1);
 });
 
 test('a lost node is dialled from both sides within seconds, however many others were lost before', () => {
