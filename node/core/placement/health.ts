@@ -39,6 +39,8 @@ const newShare = 0.25;
 const loadFloors = 2.5;
 /** A relay has reported the answers of its healthy learners within this time, ms. */
 const relayedWithinMs = 600;
+/** The age of such an answer swings between one heartbeat interval and two, ms. */
+const usualAnswerMs = 400;
 const restartsKept = healthSigns.restarts.worst;
 
 /**
@@ -304,18 +306,13 @@ export class Health {
   }
 }
 
-/**
- * Whether more measurements like these would leave the score as it is. The age of a healthy node's answer swings with the
- * heartbeats, so it only must not be above the measurement any more.
- */
+/** Whether more measurements like these would leave the score as it is, while the node answers in time. */
 function areSteady(smoothed: Delays, measured: Delays): boolean {
   const hasArrived = (sign: 'loop' | 'write'): boolean => {
     const { calm, worst } = healthSigns[sign];
     return Math.abs(Math.max(calm, smoothed[sign]) - Math.max(calm, Math.min(worst, measured[sign]))) < 1;
   };
-  return (
-    hasArrived('loop') && hasArrived('write') && smoothed.answer <= Math.max(healthSigns.answer.calm, measured.answer)
-  );
+  return hasArrived('loop') && hasArrived('write') && Math.max(smoothed.answer, measured.answer) <= usualAnswerMs;
 }
 
 /** Used share of the node's cores; 0 when their number is unknown. */

@@ -22,6 +22,8 @@ class Stage {
   readonly members = new MemberTable();
   readonly loads = new Map<string, Partial<Load>>();
   readonly agents: Map<string, unknown> = new AgentTable();
+  /** Nodes behind a relay: the leader looks at them only while they are late. */
+  readonly relayed = new Set<string>();
   readonly lateMs = new Map<string, number>();
   readonly state = {
     index: 0,
@@ -37,7 +39,8 @@ class Stage {
     for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) this.join(node, 1);
     const progress = () =>
       new Map([...this.members.keys()].map((node) => [node, { lastAckMs: this.context.nowMs - this.#late(node) }]));
-    const followersInDoubt = () => [...this.members.keys()];
+    const isInDoubt = (node: string, ms: number): boolean => !this.relayed.has(node) || this.#late(node) >= ms;
+    const followersInDoubt = (ms: number) => [...this.members.keys()].filter((node) => isInDoubt(node, ms));
     const raft = { progress, followersInDoubt, configuration: () => ({ voters: [] }), learnerReplyDelayMs: 0 };
     const decisions = { state: this.state, isReady: () => true, raft } as unknown as Decisions;
     const { loadFloorMs: floorMs } = defaultSettings;
@@ -65,6 +68,18 @@ class Stage {
 }
 
 describe('the health score of a node', () => {
+  test('the score of a node behind a relay falls while it stands still, and recovers afterwards', () => {
+    const stage = new Stage();
+    stage.relayed.add('n2');
+    stage.run(2_000);
+    stage.lateMs.set('n2', 2_000);
+    stage.run(5_000);
+    expect(stage.health.view('n2')?.score).toBeLessThan(70);
+    stage.lateMs.clear();
+    stage.run(30_000);
+    expect(stage.health.view('n2')?.score).toBeGreaterThanOrEqual(95);
+  });
+
   test('the score lists its reasons, the worst first', () => {
     expect(healthOf(nothing)).toEqual({ score: 100, why: '' });
     const { score, why } = healthOf({ ...nothing, write: 1_000, restarts: 2 });
