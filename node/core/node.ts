@@ -382,8 +382,8 @@ export class Node {
   }
 
   /** The profiles of the members that are alive. */
-  profiles(): Profile[] {
-    return this.#decisions.state.alive().map(({ profile }) => profile);
+  profiles(): readonly Profile[] {
+    return this.#decisions.state.members.profiles();
   }
 
   leader(): LeaderView | undefined {

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import type { FleetNode } from '../../docker/fleet.ts';
+import type { FindLeader, FleetNode } from '../../docker/fleet.ts';
 import { leaderOfMassJoin, startInTurn } from '../../docker/start-in-turn.ts';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -63,7 +63,7 @@ it.each([
   [40, [undefined, undefined, 'node-3', 'node-3'], 2],
   [9, [undefined, undefined, undefined, undefined], 0],
 ])('of %i new nodes, those after the founders learn the leader only in a mass join', async (count, leaders, asks) => {
-  const findLeader = vi.fn().mockResolvedValueOnce(undefined).mockResolvedValue('node-3');
+  const findLeader = vi.fn<FindLeader>().mockResolvedValueOnce(undefined).mockResolvedValue('node-3');
   const numbers = Array.from({ length: count }, (_, at) => at + 1);
   const leaderFor = leaderOfMassJoin(numbers, 5, async () => ({}) as FleetNode, findLeader);
   expect([await leaderFor(5), await leaderFor(6), await leaderFor(7), await leaderFor(8)]).toEqual(leaders);

@@ -3,12 +3,13 @@ import { Backoff } from '../primitives/backoff.ts';
 import type { Changes } from '../primitives/change-feed.ts';
 import { LogAges } from '../primitives/log-ages.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /** The leader's observations of nodes and agents that are not in the log. */
 export interface LeaderObservations {
-  /** Whether this leader does not hear the node at present, or another node suspects it. */
-  isInDoubt(node: NodeId): boolean;
+  /** The nodes that this leader does not hear at present, or that another node suspects. */
+  inDoubt(): Iterable<NodeId>;
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
   /** Whether too many holders of the agent are missing for a recovery. */
@@ -105,10 +106,10 @@ export class ClusterStability {
   reason(): string | undefined {
     const state = this.#state;
     if (state.plannedMoves.size > 0) return 'a plan is being carried out';
-    for (const { node, profile, drain } of state.alive()) {
-      if (this.#observations.isInDoubt(node)) return `${profile.name} does not answer`;
-      if (drain?.done === false) return `${profile.name} drains`;
-    }
+    for (const node of this.#observations.inDoubt())
+      if (state.isAlive(node)) return `${nameOf(state, node)} does not answer`;
+    for (const { profile, membership, drain } of state.members.draining())
+      if (membership === 'alive' && drain?.done === false) return `${profile.name} drains`;
     const { index, text } = this.#latest;
     const ageMs = this.ageMs(index);
     if (ageMs < this.#context.settings.rebalanceCalmMs) return `${text} ${Math.floor(ageMs / 1_000)} s ago`;

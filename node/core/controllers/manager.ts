@@ -219,7 +219,7 @@ export class Manager {
       holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
     });
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
-      isInDoubt: (node) => isSilent(node) || detector.accusers(node).length > 0,
+      inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isAvoided,
       isStuck,
       queuedAgents: () => this.#queue.agents(),

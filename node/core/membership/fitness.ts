@@ -33,8 +33,8 @@ const unfitForMs = 5_000;
 const handOverPauseMs = 60_000;
 /** Pause between two attempts of a leader that has to step aside, ms. */
 const stepAsidePauseMs = 1_000;
-/** Time for which a voter keeps its count of the members that it reaches, so that the cost does not grow with them. */
-const reachMsPerMember = 1;
+/** Number of members by which a voter estimates the share that it reaches, so that the cost does not grow with them. */
+const reachSampleMax = 64;
 
 /** Fitness by each measurement: 0 or less, only if no other node leads; 1 or more, fully fit. */
 function scores({ cpu, loopDelayMs, reach }: Condition): Record<keyof Condition, number> {
@@ -71,7 +71,6 @@ export class Fitness {
   readonly #peers: Peers;
   #unfitSinceMs: number | undefined;
   #handedOverMs = Number.NEGATIVE_INFINITY;
-  #reach = { share: 1, untilMs: Number.NEGATIVE_INFINITY };
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, peers: Peers) {
     this.#context = context;
@@ -160,13 +159,11 @@ export class Fitness {
   }
 
   #ownReach(): number {
-    const { self, nowMs } = this.#context;
-    if (nowMs < this.#reach.untilMs) return this.#reach.share;
-    const others = this.#decisions.state.alive().filter(({ node }) => node !== self);
-    const reached = others.filter(({ node }) => this.#peers.canReach(node));
-    const share = others.length === 0 ? 1 : reached.length / others.length;
-    this.#reach = { share, untilMs: nowMs + others.length * reachMsPerMember };
-    return share;
+    const alive = this.#decisions.state.alive();
+    const count = Math.min(alive.length, reachSampleMax);
+    const sample = Array.from({ length: count }, (_, at) => alive[Math.floor((at * alive.length) / count)]?.node ?? '');
+    const others = sample.filter((node) => node !== this.#context.self);
+    return others.length === 0 ? 1 : others.filter((node) => this.#peers.canReach(node)).length / others.length;
   }
 
   /** Fitness of another node by its last load report. It answers this node, so it counts as connected. */

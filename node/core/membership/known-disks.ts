@@ -73,6 +73,8 @@ export class KnownDisks {
   /** The first batch since the last pause; undefined until it is durable. */
   #wokeBatch: number | undefined;
   #batch: number;
+  /** The version of the members and the numbers of known nodes when all of these were members. */
+  #allMembersAt = '';
   #writtenMs: number;
   #clocks: { nowMs: number; offMs: number } | undefined;
   #isOver = false;
@@ -209,8 +211,12 @@ export class KnownDisks {
   /** Forgets nodes that are neither members nor connected, and so not about to become members. */
   #forgetGone(): void {
     const { members } = this.#decisions.state;
-    for (const node of [...this.#heardNodes.keys(), ...this.#disks.keys()]) {
-      if (members.has(node) || this.#peers.isConnected(node)) continue;
+    const now = `${members.version} ${this.#heardNodes.size} ${this.#disks.size}`;
+    if (now === this.#allMembersAt) return;
+    const strangers = [...this.#heardNodes.keys(), ...this.#disks.keys()].filter((node) => !members.has(node));
+    this.#allMembersAt = strangers.length === 0 ? now : '';
+    for (const node of strangers) {
+      if (this.#peers.isConnected(node)) continue;
       this.#heardNodes.delete(node);
       this.#replacedStarts.delete(node);
       this.#refusedStarts.delete(node);

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { type LogFeature, logVersionFor } from '../model/settings.ts';
+import { type LogFeature, logVersionFor, logVersion as newestVersion } from '../model/settings.ts';
+import type { Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
 import { logVersionKnownTo } from './member-program.ts';
@@ -17,11 +18,17 @@ export class LogUpgrade {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
+  /** The members whose program may be older than this one. */
+  readonly #behind: () => Member[];
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard) {
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
+    const { members } = decisions.state;
+    this.#behind = members.derive(() =>
+      [...members.values()].filter(({ profile }) => (profile.logVersion ?? 1) < newestVersion),
+    );
   }
 
   /** Raises the version for a cluster that has grown: it needs snapshots in steps, and soon the higher limits. */
@@ -48,10 +55,10 @@ export class LogUpgrade {
 
   /** Says which members need an upgrade before the feature can be used; undefined when none does. */
   whoIsTooOld(feature: LogFeature, leaving?: NodeId): string | undefined {
-    const { logVersion, members } = this.#decisions.state;
+    const { logVersion } = this.#decisions.state;
     const version = logVersionFor[feature];
     // A dead member counts, since it may come back with the program that it had.
-    const older = [...members.values()].filter(
+    const older = this.#behind().filter(
       (member) =>
         logVersionKnownTo(member, this.#loads) < version && member.membership !== 'left' && member.node !== leaving,
     );

@@ -313,7 +313,7 @@ const appliers: Appliers = {
   eventReported(state, command) {
     const { event, text, details, firstMs, lastMs, count, by } = command;
     if (!isEventCode(event) || !isReported(event)) return refuse(`"${event}" is no event that a node reports`);
-    const member = [...state.members.values()].find(({ since }) => String(since) === by?.session);
+    const member = state.members.bySession().get(by?.session ?? '');
     const often = count > 1 ? { count, firstMs, lastMs } : {};
     return accepted(event, text, { ...details, ...often, seenBy: member?.profile.name ?? '' });
   },

@@ -30,6 +30,10 @@ export class MemberTable extends Map<NodeId, Member> {
   /** The members that died or left. */
   readonly gone = this.derive(() => this.#where(({ membership }) => membership !== 'alive'));
   readonly draining = this.derive(() => this.#where(({ drain }) => drain !== undefined));
+  /** The profiles of the living members. */
+  readonly profiles = this.derive((): readonly Profile[] => this.alive().map(({ profile }) => profile));
+  /** The oldest member for each value of `since`, which names the session of a living one. */
+  readonly bySession = this.derive(() => new Map([...this.values()].reverse().map((one) => [String(one.since), one])));
 
   /** Rises with every change. */
   get version(): number {

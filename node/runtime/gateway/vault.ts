@@ -24,6 +24,8 @@ const purposeOf = ({ name, agentType = '' }: SecretName): string => `${name} ${a
 export class Vault {
   readonly #init: VaultInit;
   /** The state replaces a record when it changes, and these entries go with it. */
+  /** The version of the members at which all of them had a copy of a key. */
+  readonly #sharedAt = new WeakMap<SecretKey, number>();
   readonly #keys = new WeakMap<SecretKey, Buffer>();
   readonly #values = new WeakMap<Secret, string>();
 
@@ -64,9 +66,11 @@ export class Vault {
   nextShare(): SecretKey | undefined {
     const state = this.#init.state();
     for (const stored of state.gateway.keys) {
+      if (this.#sharedAt.get(stored) === state.members.version) continue;
       if (stored.copies.find(([node]) => state.isAlive(node))?.[0] !== this.#init.self) continue;
       const have = new Set(stored.copies.map(([node]) => node));
       const lacking = this.#members().filter((node) => !have.has(node));
+      if (lacking.length === 0) this.#sharedAt.set(stored, state.members.version);
       const key = lacking.length > 0 ? this.#open(stored) : undefined;
       if (key !== undefined) return copiesOf(stored.id, key, lacking);
     }

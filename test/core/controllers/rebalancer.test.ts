@@ -58,7 +58,7 @@ class Stage {
       loads,
       migrations as unknown as MigrationController,
       {
-        isInDoubt: (node) => this.doubted.has(node),
+        inDoubt: () => this.doubted,
         isAvoided: () => false,
         isStuck: () => false,
         queuedAgents: () => this.state.agents.values(),

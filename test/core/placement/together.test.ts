@@ -23,7 +23,7 @@ class Log {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`);
     const propose = (draft: Draft, done: (result: { ok: boolean }) => void) => void this.#proposed.push([draft, done]);
     const decisions = { state: this.state, ...proposals(propose) } as unknown as Decisions;
-    this.#together = new Together(this.#context, decisions, loads);
+    this.#together = new Together(this.#context, decisions, loads, () => false);
   }
 
   apply(draft: Draft) {
