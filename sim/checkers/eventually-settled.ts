@@ -158,15 +158,16 @@ class Picture {
   #whatIsWrongIn(view: StatusView): string | undefined {
     if (view.mode !== 'quorum') return 'it hears no majority';
     if (view.leader === undefined || !this.nodes.includes(view.leader.id)) return `leader ${view.leader?.id} is away`;
+    const unmatched = new Map(view.nodes.map((node) => [node.id, node]));
     for (const node of this.nodes) {
-      const seen = view.nodes.find(({ id }) => id === node);
+      const seen = unmatched.get(node);
+      unmatched.delete(node);
       if (seen?.status !== 'active' && seen?.status !== 'draining')
         return `it sees ${node}, which runs, as ${seen?.status}`;
       if (seen.exit !== undefined) return `it says why ${node} ended, which runs: ${seen.exit.reason}`;
     }
-    for (const { id, membership } of view.nodes) {
-      if (membership === 'alive' && !this.nodes.includes(id) && !this.#partlyReached.has(id))
-        return `it sees ${id}, which is away, as alive`;
+    for (const { id, membership } of unmatched.values()) {
+      if (membership === 'alive' && !this.#partlyReached.has(id)) return `it sees ${id}, which is away, as alive`;
     }
     for (const id of this.#wantedAgents) {
       const agent = view.agents.find((candidate) => candidate.id === id);
