@@ -559,6 +559,7 @@ function watchLoad(host: LiveHost): void {
   const probe = new LoadProbe();
   const memory = new MemoryReturn();
   setInterval(() => {
+    host.followPatience();
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
     // A node that is starved of processor time also shows little use of it, but must not count as idle.

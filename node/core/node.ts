@@ -381,6 +381,11 @@ export class Node {
     return state.backups && leader === this.#context.self ? state.backups : undefined;
   }
 
+  /** The factor by which this node waits longer, since it or its leader runs late; 1 in a small cluster. */
+  get patience(): number {
+    return this.#decisions.raft.sharedPatience;
+  }
+
   /** The profiles of the members that are alive. */
   profiles(): readonly Profile[] {
     return this.#decisions.state.members.profiles();

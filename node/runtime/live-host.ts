@@ -119,6 +119,11 @@ export class LiveHost {
     return this.#node;
   }
 
+  /** Gives the transport as much more time as the node's own timeouts have at present. */
+  followPatience(): void {
+    this.#init.transport.stretchTimeouts?.(this.#node?.patience ?? 1);
+  }
+
   async start(): Promise<void> {
     const events: TransportEvents = {
       connected: (node) => {

@@ -1,3 +1,4 @@
+import { defaultOptions } from '../../../consensus/options.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { silenceFactor } from '../log/timeouts.ts';
@@ -75,8 +76,12 @@ export class DeadMembers {
    * suspicions come together. If its connection to this leader has closed, the leader does not wait for a heartbeat.
    */
   #answersLeader(node: NodeId): boolean {
-    if (this.#detector.watchersOf(node).length === 0 || this.#detector.hasClosed(node)) return false;
-    return this.silentForMs(node) < answeredWithinMs + 2 * this.#decisions.raft.learnerReplyDelayMs;
+    const { sharedPatience, learnerReplyDelayMs } = this.#decisions.raft;
+    if (this.#detector.watchersOf(node).length === 0) return false;
+    // Beyond its usual limit, the patience says that processes stand still for seconds. Then connections fail, too.
+    const stallsMs = answeredWithinMs * Math.max(0, sharedPatience - defaultOptions.patienceMax);
+    if (this.#detector.hasClosed(node)) return this.silentForMs(node) < stallsMs;
+    return this.silentForMs(node) < answeredWithinMs + 2 * learnerReplyDelayMs + stallsMs;
   }
 
   /**

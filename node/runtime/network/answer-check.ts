@@ -9,13 +9,13 @@ const unknownProtocol = '/conclave/alive/1';
  */
 export class AnswerCheck {
   readonly #connection: Connection;
-  readonly #withinMs: number;
+  readonly #withinMs: () => number;
   /** Time of the first frame that was sent since data was last received. */
   #sentMs: number | undefined;
   #isProbing = false;
 
   /** `withinMs`: how long to wait for any data after a send, and then how long for the answer to a probe. */
-  constructor(connection: Connection, withinMs: number) {
+  constructor(connection: Connection, withinMs: () => number) {
     this.#connection = connection;
     this.#withinMs = withinMs;
   }
@@ -32,14 +32,14 @@ export class AnswerCheck {
    * Probes the peer if nothing was received for too long after a send. Returns whether it does. Call it periodically.
    */
   look(): boolean {
-    if (this.#isProbing || this.#sentMs === undefined || performance.now() - this.#sentMs < this.#withinMs)
+    if (this.#isProbing || this.#sentMs === undefined || performance.now() - this.#sentMs < this.#withinMs())
       return false;
     void this.probe();
     return true;
   }
 
   /** Probes the peer and aborts the connection if no answer comes within that time. */
-  async probe(withinMs = this.#withinMs): Promise<void> {
+  async probe(withinMs = this.#withinMs()): Promise<void> {
     this.#isProbing = true;
     try {
       const stream = await this.#connection.newStream(unknownProtocol, { signal: AbortSignal.timeout(withinMs) });

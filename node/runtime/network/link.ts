@@ -31,6 +31,7 @@ export class Link {
   readonly #events: LinkEvents;
   readonly #turns: SendTurns;
   readonly #answerMsMax: number;
+  readonly #stretch: () => number;
   #stream: Stream | undefined;
   #connection: Connection | undefined;
   /** Checks the connection that carries the stream. */
@@ -45,8 +46,12 @@ export class Link {
   /** When the link got its connection (`performance.now()`). */
   connectedMs = 0;
 
-  /** `answerMsMax`: how long the peer may send nothing while this node sends, before it is probed (`AnswerCheck`). */
-  constructor(events: LinkEvents, turns: SendTurns, answerMsMax = answerMsMaxDefault) {
+  /**
+   * `answerMsMax`: how long the peer may send nothing while this node sends, before it is probed (`AnswerCheck`). `stretch`:
+   * the present factor for time limits.
+   */
+  constructor(events: LinkEvents, turns: SendTurns, answerMsMax = answerMsMaxDefault, stretch = () => 1) {
+    this.#stretch = stretch;
     this.#events = events;
     this.#turns = turns;
     this.#answerMsMax = answerMsMax;
@@ -68,7 +73,9 @@ export class Link {
     this.connectedMs = performance.now();
     let stream: Stream;
     try {
-      stream = await connection.newStream(directProtocol, { signal: AbortSignal.timeout(openTimeoutMs) });
+      stream = await connection.newStream(directProtocol, {
+        signal: AbortSignal.timeout(openTimeoutMs * this.#stretch()),
+      });
     } catch {
       if (this.#connection !== connection) return;
       this.#connection = undefined;
@@ -81,7 +88,7 @@ export class Link {
 
   #use(stream: Stream, connection: Connection): void {
     this.#stream = stream;
-    this.#check = new AnswerCheck(connection, this.#answerMsMax);
+    this.#check = new AnswerCheck(connection, () => this.#answerMsMax * this.#stretch());
     stream.inactivityTimeout = Number.MAX_SAFE_INTEGER;
     stream.addEventListener('close', () => {
       if (this.#stream !== stream) return;

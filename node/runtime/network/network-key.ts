@@ -3,7 +3,8 @@ import type { AbortOptions, MultiaddrConnection, StreamMessageEvent } from '@lib
 import { preSharedKey } from '@libp2p/pnet';
 import { networkKeyFile } from './key-files.ts';
 
-const handshakeTimeoutMs = 5_000;
+/** No shorter than the transport's longest limit for a whole handshake, ms. */
+const handshakeTimeoutMs = 15_000;
 const chunkBytesMax = 64 * 1024;
 export const nonceBytes = 24;
 /** The first bytes of every dialler behind its nonce: the header of multistream-select, with its length. */

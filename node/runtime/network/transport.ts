@@ -54,6 +54,13 @@ export class ListenFailed extends Error {
 
 const dialTimeoutMs = 3_000;
 /**
+ * Highest factor for time limits. On an overloaded machine a handshake that times out is wasted work, and the connection
+ * that it closes makes the other end suspect this node.
+ */
+const stretchMax = 5;
+/** The limits of libp2p cannot be changed later, so they allow for that factor; each dial has its own limit within them. */
+const handshakeMsMax = dialTimeoutMs * stretchMax;
+/**
  * The most dials that may be in their handshake at a time. A handshake costs both sides some 10 ms of processor time:
  * if many nodes began many at once, all of them would time out.
  */
@@ -138,14 +145,13 @@ function create(
     connectionMonitor: { enabled: false },
     connectionManager: {
       maxConnections: connectionsMax,
-      // A silent client occupies one of these until the upgrade timeout; a member gives up its dial after the same
-      // time.
+      // A silent client occupies one of these until the upgrade timeout.
       maxIncomingPendingConnections: 2_000,
-      inboundUpgradeTimeout: dialTimeoutMs,
+      inboundUpgradeTimeout: handshakeMsMax,
       inboundConnectionThreshold: 1_000,
       reconnectRetries: 0,
-      dialTimeout: dialTimeoutMs,
-      addressDialTimeout: dialTimeoutMs,
+      dialTimeout: handshakeMsMax,
+      addressDialTimeout: handshakeMsMax,
       maxParallelDials: dialsMax,
       connectionCloseTimeout: 500,
     },
@@ -211,6 +217,7 @@ class Libp2pTransport implements Transport {
   readonly #reachedPlaces = new Set<string>();
   #dials: Dial[] = [];
   #freshDials = 0;
+  #stretch = 1;
   /** Moving average of the duration of successful dials. */
   #handshakeMs = 0;
   #events: TransportEvents | undefined;
@@ -255,7 +262,7 @@ class Libp2pTransport implements Transport {
     await this.#open();
     for (const topic of Object.values(topics)) pubsub.subscribe(topic);
     this.#lookTimer = setInterval(() => {
-      this.#waitingFrames.expire(performance.now() - dialTimeoutMs);
+      this.#waitingFrames.expire(performance.now() - dialTimeoutMs * this.#stretch);
       let dialCount = 0;
       for (const link of this.#links.values()) if (link.look() && ++dialCount >= askedAtOnceMax) break;
     }, lookIntervalMs).unref();
@@ -279,7 +286,7 @@ class Libp2pTransport implements Transport {
     let link = this.#links.get(node);
     if (link === undefined) {
       const events = { up: () => this.#onUp(node), failed: () => this.#onLinkFailed(node, connection.remotePeer) };
-      link = new Link(events, this.#turns, this.#answerMsMax);
+      link = new Link(events, this.#turns, this.#answerMsMax, () => this.#stretch);
       this.#links.set(node, link);
     }
     const { connection: before, connectedMs } = link;
@@ -370,6 +377,10 @@ class Libp2pTransport implements Transport {
 
   // ---- commands of the node ----
 
+  stretchTimeouts(factor: number): void {
+    this.#stretch = Math.min(stretchMax, Math.round(factor));
+  }
+
   dial(node: NodeId, addresses: readonly string[]): void {
     const place = [node, ...addresses].join(' ');
     if (this.#connectedNodes.has(node) || this.#replacedPlaces.has(place)) return;
@@ -438,7 +449,9 @@ class Libp2pTransport implements Transport {
   }
 
   #connect(targets: Multiaddr[]): Promise<Connection> {
-    return this.#guard.dial(targets, () => this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs) }));
+    return this.#guard.dial(targets, () =>
+      this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs * this.#stretch) }),
+    );
   }
 
   async #reach(place: string): Promise<DialResult> {

@@ -24,6 +24,8 @@ export interface Transport {
   dial(node: NodeId, addresses: readonly string[]): void;
   dialAddress(address: string): void;
   hangUp(node: NodeId): void;
+  /** Multiplies the time limits of handshakes and of probes of a connection, within a bound of the transport's own. */
+  stretchTimeouts?(factor: number): void;
   /** Carries out the effect `shutOut`. `notice`: the frame that tells the node why. */
   shutOut(node: NodeId, notice: Uint8Array): void;
   /** `waits`: the message waits for some seconds if the node is not connected yet; otherwise it is dropped. */

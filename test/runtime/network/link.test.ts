@@ -1,5 +1,5 @@
 import type { Connection, Stream } from '@libp2p/interface';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { FrameReader } from '../../../node/runtime/network/frame.ts';
 import { Link } from '../../../node/runtime/network/link.ts';
 import { SendTurns } from '../../../node/runtime/network/send-turns.ts';
@@ -75,4 +75,18 @@ test('a frame whose first piece was sent is completed, however slow the peer is'
   const arrived = framesIn(writes);
   expect(link.droppedCount).toBeGreaterThan(0);
   expect(isSame(arrived, frames.slice(0, frames.length - link.droppedCount))).toBe(true);
+});
+
+test('a link waits longer for an answer while its time limits are stretched', async () => {
+  const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  let stretch = 4;
+  const stream = { addEventListener: () => {}, abort: () => {}, send: () => true };
+  const link = new Link({ up: () => {}, failed: () => {} }, new SendTurns(), 1_000, () => stretch);
+  await link.open({ newStream: async () => stream, abort: () => {} } as unknown as Connection);
+  link.send(new Uint8Array(1));
+  now.mockReturnValue(3_000);
+  expect(link.look()).toBe(false);
+  stretch = 1;
+  expect(link.look()).toBe(true);
 });
