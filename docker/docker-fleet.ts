@@ -206,9 +206,7 @@ class ContainerFleet implements DockerFleet {
         const timeouts = hasNodes ? {} : timeoutsForSize(wanted.length, turns.cores, notices);
         const settings = { ...timeouts, ...given(settingNames) };
         const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
-        const growsTo = count - kept.filter(isRemoved).length;
-        const leaderFor = leaderOfMassJoin(missing, expect, () => this.#look(1), findLeader);
-        start = async (number) => this.#create(number, { ...plan, growsTo, leader: await leaderFor(number) }, undo);
+        start = this.#creator({ ...plan, growsTo: count - kept.filter(isRemoved).length }, missing, undo, findLeader);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
       // The existing nodes start first, because the new ones cannot join without them.
@@ -235,6 +233,12 @@ class ContainerFleet implements DockerFleet {
       if (signal?.aborted || error instanceof FleetError) throw error;
       throw explainRefusal(error, portFirst, hasNodes);
     }
+  }
+
+  /** Returns the function that creates one of these nodes. */
+  #creator(plan: CreatePlan, numbers: readonly number[], undo: Undo[], findLeader: FindLeader | undefined) {
+    const leaderFor = leaderOfMassJoin(numbers, plan.expect, () => this.#look(1), findLeader);
+    return async (number: number) => this.#create(number, { ...plan, leader: await leaderFor(number) }, undo);
   }
 
   async #adminAddress(): Promise<AdminAddress> {
