@@ -118,7 +118,7 @@ describe('an autonomous agent', () => {
   });
 
   test('a branch continues with the remaining keepers while its host does not hear one, or one cannot write', () => {
-    const stage = new Stage('kept by more j', 'tally', 7);
+    const stage = new Stage('kept by more k', 'tally', 7);
     const { world } = stage;
     const { host } = stage.view('n1') as AgentView & { host: string };
     const voters = stage.status('n1').nodes.flatMap(({ id, voter }) => (voter ? [id] : []));

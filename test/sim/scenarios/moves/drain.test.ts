@@ -93,11 +93,12 @@ describe('a node that an operator drains', () => {
     const [node = '', other = ''] = world.nodes.filter((one) => one !== leader);
     for (const agent of cluster.agents) cluster.ask(other, { type: 'migrate', agent, target: node });
     const [first = ''] = cluster.agents;
-    const epoch = world.instances().find(({ agent }) => agent === first)?.epoch ?? 0;
+    const instance = () => world.instances().find((one) => one.agent === first && one.node === node);
+    // A task that has begun already would be a short one.
+    until(cluster, 'it has arrived, and is idle', () => instance() !== undefined && instance()?.task === undefined);
+    const epoch = instance()?.epoch ?? 0;
     world.host(node).runner?.slow(first, epoch, 1e9);
-    until(cluster, 'it is at a long task', () =>
-      world.instances().some((one) => one.agent === first && one.task !== undefined),
-    );
+    until(cluster, 'it is at a long task', () => instance()?.task !== undefined);
     expect(cluster.ask(other, { type: 'drain', node })).toMatchObject({ ok: true });
     const there = (): string[] => world.instances().flatMap((one) => (one.node === node ? [one.agent] : []));
     until(cluster, 'the others have gone', () => there().length === 1, 5_000);
