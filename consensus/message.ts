@@ -104,7 +104,7 @@ export interface SnapshotReply {
 export interface Relay {
   term: number;
   children: string[];
-  /** Rises with each change of the list. The same serial again, without a list, names the relay anew. */
+  /** Rises with each change of the list. The same serial without a list renews the assignment. */
   serial?: number;
 }
 

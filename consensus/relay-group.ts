@@ -38,7 +38,7 @@ export class RelayGroup {
 
   /**
    * What the relay has to be told now, if anything. `nextSerial`: higher than all serials of this term. `repeats`: the
-   * relay is due to be named again; one that has reported on this assignment needs no list for that.
+   * assignment is due for renewal; a relay that has reported on it needs no list for that.
    */
   assignment(nextSerial: number, repeats: boolean): Omit<Relay, 'term'> | undefined {
     if (!this.#isChanged && !repeats) return undefined;

@@ -42,7 +42,7 @@ export class Relaying {
   serve({ children, serial }: Relay): void {
     const { id, nowMs } = this.#state;
     this.#namedMs = nowMs;
-    // The leader names a relay again without a list, and an assignment may be overtaken by the next one.
+    // A renewal repeats the serial without a list, and an old assignment may arrive after a newer one.
     if (serial !== undefined && serial <= (this.#serial ?? 0)) return;
     this.#serial = serial;
     this.#replication.match(new Set(children.filter((child) => child !== id)), () => Number.NEGATIVE_INFINITY);

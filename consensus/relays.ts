@@ -17,7 +17,7 @@ function relayedLearners(learners: number): number {
   return Math.ceil(Math.sqrt(learners));
 }
 
-/** Number of heartbeats after which a relay is named again. */
+/** Number of heartbeats after which the leader renews each relay's assignment. */
 const repeatEvery = 10;
 /** A leader can serve this many followers itself for some seconds. */
 const unhurriedMax = 48;

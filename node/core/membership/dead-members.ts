@@ -78,7 +78,7 @@ export class DeadMembers {
   #answersLeader(node: NodeId): boolean {
     const { sharedPatience, learnerReplyDelayMs } = this.#decisions.raft;
     if (this.#detector.watchersOf(node).length === 0) return false;
-    // Beyond its usual limit, the patience says that processes stand still for seconds. Then connections fail, too.
+    // A timeout factor above its usual limit means that processes pause for seconds, and then connections fail, too.
     const stallsMs = answeredWithinMs * Math.max(0, sharedPatience - defaultOptions.patienceMax);
     if (this.#detector.hasClosed(node)) return this.silentForMs(node) < stallsMs;
     return this.silentForMs(node) < answeredWithinMs + 2 * learnerReplyDelayMs + stallsMs;
