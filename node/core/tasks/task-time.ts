@@ -22,9 +22,13 @@ export interface TaskTimes {
   taskGraceMs: number;
 }
 
-/** Whether a task was given more time than the default. `leftMs`: time until its deadline. */
+/**
+ * Whether a task was given more time than the default. `leftMs`: time until its deadline. As a difference of two times with
+ * fractions, it can exceed the default by a rounding error.
+ */
 export const hasOwnTime = (task: string, leftMs: number): boolean =>
-  leftMs > messageAskMs && (!task.startsWith('~') || readMessageId(task) !== undefined || isReplyTask(task));
+  Math.round(leftMs) > messageAskMs &&
+  (!task.startsWith('~') || readMessageId(task) !== undefined || isReplyTask(task));
 
 /**
  * Time until a task's signal asks the code to give up, ms: until the deadline, and never less than the default. The
