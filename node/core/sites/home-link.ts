@@ -17,7 +17,8 @@ import type { Ask, Preview } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
 import { Line, wallMsAt } from './line.ts';
 import { Pace } from './pace.ts';
-import { loadOfSite, statusOfSite } from './site-status.ts';
+import { SiteLoadSum } from './site-load.ts';
+import { statusOfSite } from './site-status.ts';
 
 export interface HomeLinkInit {
   context: Context;
@@ -59,6 +60,7 @@ export class HomeLink {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #pace: Pace;
+  readonly #load: SiteLoadSum;
   #session: Session | undefined;
   #dials = 0;
   /** Dials since home last answered. */
@@ -73,6 +75,7 @@ export class HomeLink {
     this.#init = init;
     this.#context = init.context;
     this.#decisions = init.decisions;
+    this.#load = new SiteLoadSum(init.decisions.state.members, init.loads);
     this.#pace = new Pace(init.context);
   }
 
@@ -164,7 +167,7 @@ export class HomeLink {
     Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor });
     session.isAnswered = false;
     session.isPoked = false;
-    const load = loadOfSite(state, this.#init.loads);
+    const load = this.#load.read();
     const { serial } = told;
     line.send({
       type: 'account',

@@ -1,6 +1,5 @@
 import type { AgentView } from '../interface/operation.ts';
-import type { LoadBoard } from '../membership/load-board.ts';
-import type { SiteAgent, SiteLoad, SiteStatus } from '../model/sites/account.ts';
+import type { SiteAgent, SiteStatus } from '../model/sites/account.ts';
 import { runtimeKind } from '../model/sites/allowance.ts';
 import type { Home } from '../model/sites/home.ts';
 import { siteLimits } from '../model/sites/limits.ts';
@@ -47,14 +46,3 @@ function needsOf({ agents, types }: ClusterState, id: string): SiteAgent['needs'
 /** Home refuses an account with more, or longer ones. */
 const listed = (capabilities: readonly string[]): string[] =>
   capabilities.filter(({ length }) => length <= 128).slice(0, siteLimits.capabilitiesMax);
-
-export function loadOfSite(state: ClusterState, loads: LoadBoard): SiteLoad {
-  const all = state.alive().flatMap(({ node }) => loads.of(node) ?? []);
-  const sum = (field: keyof SiteLoad): number => all.reduce((total, load) => total + load[field], 0);
-  return {
-    cpu: sum('cpu'),
-    memoryBytes: sum('memoryBytes'),
-    tasksPerS: sum('tasksPerS'),
-    queueDepth: sum('queueDepth'),
-  };
-}

@@ -1,7 +1,7 @@
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { AgentView, Done, Operation } from '../../../node/core/interface/operation.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
+import { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { type Allowance, allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import type { Order, OrderOf } from '../../../node/core/model/sites/intent.ts';
 import type { Site } from '../../../node/core/model/sites/site.ts';
@@ -67,7 +67,7 @@ export class Side {
     this.sites = new Sites({
       context: this.context,
       decisions,
-      loads: { of: () => undefined } as unknown as LoadBoard,
+      loads: new LoadBoard(this.context),
       views: { agent },
       preview: undecided,
       ask: (operation, done) => this.#ask(operation, done),
