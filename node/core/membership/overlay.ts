@@ -3,13 +3,10 @@ import { textHash } from '../primitives/text-hash.ts';
 import type { NodeId } from '../wire/message.ts';
 import { isOnRing, neighboursOf, neighboursPerSide, type Ring, ringDistance } from './ring.ts';
 
-/** Mean number of links that a node of a large cluster keeps beside those to its neighbours on the ring. */
-const chordsMean = 2;
-
 /**
  * Which connections a node keeps open. In a cluster of at most `fullMeshMax` members it keeps one to every member. In a
  * larger one it keeps those to its neighbours on the ring, which watch it and which it watches, to the other voters if it
- * votes itself, and a few more across the ring, so that gossip needs few hops. Other connections are opened when there is
+ * votes itself, and two chords across the ring, so that gossip needs few hops. Other connections are opened when there is
  * something to send, and closed when they are idle.
  *
  * The answer follows from the members and voters alone and is the same at both ends, so no node closes a connection that
@@ -60,7 +57,8 @@ export class Overlay {
     if (!this.isLarge) return new Set(others);
     return new Set([
       ...neighboursOf(this.#members, this.#self, this.#settings.watchersMax),
-      ...others.filter((node) => this.areVoters(node) || isChord(this.#self, node, this.#members.length)),
+      ...others.filter((node) => this.areVoters(node)),
+      ...chordsOf(this.#self, others),
     ]);
   }
 
@@ -84,20 +82,27 @@ export class Overlay {
     return this.isMember(node) ? this.keptNodes.has(node) : this.#wouldKeep(node);
   }
 
-  /** Whether this node would keep a connection to one that is no living member if that node were back. */
+  /** Whether this node would vote with one that is no living member, or be its neighbour, if that node were back. */
   #wouldKeep(node: NodeId): boolean {
     if (node === this.#self) return false;
     if (this.areVoters(node)) return true;
-    if (ringDistance(this.#members, this.#self, node) <= neighboursPerSide(this.#settings.watchersMax)) return true;
-    return isChord(this.#self, node, this.#members.length);
+    return ringDistance(this.#members, this.#self, node) <= neighboursPerSide(this.#settings.watchersMax);
   }
 }
 
 /**
- * Whether two members keep a connection across the ring. The choice depends on the hash of both ids, not on their
- * places: when a member joins or leaves, nearly all other connections stay.
+ * The chords of a node lead to its two neighbours on a second ring, which is ordered by the hashes of the ids. No node has
+ * more than two, and a member that joins or leaves changes those of two others. `others` is sorted by id, which also
+ * orders equal hashes.
  */
-function isChord(one: NodeId, other: NodeId, members: number): boolean {
-  const [low, high] = one < other ? [one, other] : [other, one];
-  return textHash(`${low} ${high}`) / 2 ** 32 < chordsMean / members;
+function chordsOf(self: NodeId, others: Ring): NodeId[] {
+  const own = textHash(self);
+  let next = { node: self, ahead: Number.POSITIVE_INFINITY };
+  let previous = { node: self, ahead: Number.NEGATIVE_INFINITY };
+  for (const node of others) {
+    const ahead = (textHash(node) - own) >>> 0 || (node > self ? 0 : 2 ** 32);
+    if (ahead < next.ahead) next = { node, ahead };
+    if (ahead >= previous.ahead) previous = { node, ahead };
+  }
+  return [next.node, previous.node];
 }

@@ -415,7 +415,7 @@ export class Peers {
    * node may be announced by others before it joins. `changed`: the nodes whose membership may have changed since the last
    * call.
    */
-  forgetStrangers(isMember: (node: NodeId) => boolean, changed: Iterable<NodeId> = []): void {
+  forgetStrangers(isMember: (node: NodeId) => boolean, changed: Iterable<NodeId>): void {
     const { nowMs } = this.#context;
     for (const node of changed) if (this.#knownPeers.has(node)) this.#strangers.add(node);
     for (const node of this.#strangers) {

@@ -211,7 +211,9 @@ describe('dials in a large cluster', () => {
     for (const node of ['m01', 'm02', 'm03']) stage.connect(node);
     const dials = dialled(stage, 40);
     expect(dials.length).toBeLessThanOrEqual(20);
-    expect(new Set(dials).size).toBeGreaterThan(4);
+    const missing = [...stage.peers.overlay.keptNodes].filter((node) => !stage.peers.isConnected(node));
+    expect(missing).toHaveLength(4);
+    expect(new Set(dials)).toEqual(new Set(missing.map((node) => `dial ${node}`)));
     expect(dials).not.toContain(`dial ${far}`);
   });
 

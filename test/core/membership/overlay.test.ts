@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { Overlay } from '../../../node/core/membership/overlay.ts';
 import { ringDistance } from '../../../node/core/membership/ring.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { textHash } from '../../../node/core/primitives/text-hash.ts';
 
 const idsOf = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${String(at).padStart(4, '0')}`);
 
@@ -34,10 +35,13 @@ describe.each([9, 40, 300])('in a cluster of %i', (count) => {
     for (const [node, others] of kept) for (const other of others) expect(kept.get(other)).toContain(node);
   });
 
-  test('a node keeps a few connections, however many members there are', () => {
-    const sizes = [...kept.values()].map(({ size }) => size);
-    expect(sizes.reduce((sum, size) => sum + size, 0) / count).toBeLessThan(7);
-    expect(Math.max(...sizes)).toBeLessThan(16);
+  test('a node keeps 4 to 6 connections, and a voter also those to the other voters', () => {
+    const voters = members.slice(0, 5);
+    for (const [node, others] of kept) {
+      const votingWith = voters.includes(node) ? voters : [];
+      expect(others.size).toBeGreaterThanOrEqual(4);
+      expect([...others].filter((other) => !votingWith.includes(other)).length).toBeLessThanOrEqual(6);
+    }
   });
 
   test('gossip reaches every member in a few hops', () => {
@@ -48,13 +52,20 @@ describe.each([9, 40, 300])('in a cluster of %i', (count) => {
   });
 });
 
+test('two members whose ids have the same hash agree on their connections with all others', () => {
+  const twins = ['costarring', 'liquid'];
+  expect(new Set(twins.map(textHash)).size).toBe(1);
+  const kept = keptIn([...idsOf(40), ...twins].sort());
+  for (const [node, others] of kept) for (const other of others) expect(kept.get(other)).toContain(node);
+});
+
 test('a new member changes few connections of the others', () => {
   const members = idsOf(100);
   const [before, after] = [keptIn(members), keptIn([...members, 'm0050x'].sort())];
   const changed = members.flatMap((node) =>
     members.filter((other) => before.get(node)?.has(other) !== after.get(node)?.has(other)),
   );
-  expect(changed.length / 2).toBeLessThan(15);
+  expect(changed.length / 2).toBeLessThanOrEqual(3);
 });
 
 test('the neighbours of a dead member try to connect to it, and others do not', () => {
