@@ -38,10 +38,10 @@ export class Startable implements Checker {
     }
   }
 
-  /** Creates a node from the records, and drops it before it does anything. */
+  /** Creates a node from the records, and drops it before it does anything, so the records need no copy. */
   #start(id: NodeId): void {
     const { disk, profile } = this.#world.host(id);
-    const records = new Map(disk.keys('').map((key) => [key, disk.read(key)?.slice() ?? noBytes]));
+    const records = new Map(disk.keys('').map((key) => [key, disk.read(key) ?? noBytes]));
     const at = { nowMs: this.#world.clockMs(id), wallMs: 0 };
     const drawn = { join: [], expect: 0, random: () => 0.5 };
     new Node({ id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at, settings: this.#settings });
