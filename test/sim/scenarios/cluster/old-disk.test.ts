@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';
 
 const put = (key: string): Operation => ({ type: 'kvPut', key, value: new Uint8Array(1) });
@@ -49,6 +50,31 @@ test('a node whose disk was copied while it was paused is refused by a node that
   world.restart(leader);
   const found = cluster.ask(absent, { type: 'kvGet', key: 'key-19', consistency: 'linearizable' });
   expect(found.ok).toBe(true);
+});
+
+test('a copy of an idle disk is refused by a node that was away for the only write since', () => {
+  const world = new World({ seed: 'copied while idle', nodes: 3 });
+  const [copied = '', other = '', absent = ''] = world.nodes;
+  const ask = (node: string, operation: Operation): boolean | undefined => {
+    const asked = world.request(node, operation);
+    world.runUntil(() => asked.outcome !== undefined, 20_000, 'an answer');
+    return asked.outcome?.ok;
+  };
+  world.runFor(30_000);
+  const copy = world.host(copied).disk.copy();
+  // Only the periodic write of an idle node tells its disk from the copy now.
+  world.runFor(15_000);
+  world.crash(absent);
+  world.runFor(3_000);
+  expect(ask(other, put('a'))).toBe(true);
+
+  for (const node of [copied, other]) world.crash(node);
+  world.host(copied).disk.putBack(copy);
+  for (const node of [copied, absent]) world.restart(node);
+  world.runUntil(() => !world.running.includes(copied), 20_000, 'its end');
+  expect(world.exits.at(-1)).toMatchObject({ node: copied, code: 65 });
+  world.restart(other);
+  expect(ask(absent, { type: 'kvGet', key: 'a', consistency: 'linearizable' })).toBe(true);
 });
 
 test('a disk that is replaced by an older copy, as in simulator runs, costs nothing that was acknowledged', () => {
