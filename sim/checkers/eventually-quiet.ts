@@ -1,3 +1,4 @@
+import { keys } from '../../node/core/log/records.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 
@@ -12,15 +13,27 @@ export interface QuietCost {
 /** A large cluster also has relays, and a node has other neighbours than the one that it hears from anyway. */
 const growthMax = 1.3;
 
-/** Lets time pass in an idle cluster, and returns the cost for each running node. */
+/**
+ * Lets time pass in an idle cluster, and returns the cost for each running node. Throws a `Violation` if a node reports
+ * anything, or writes more than the marks that tell a disk from its older copies (docs/adr/0043).
+ */
 export function quietCost(world: World, forMs: number): QuietCost {
   const { traffic } = world.network;
   const { messages, bytes } = traffic;
   let events = 0;
   let isOver = false;
-  world.watch({ happened: () => void (events += isOver ? 0 : 1) });
+  let unrest: string | undefined;
+  const note = (what: string): void => void (unrest ??= what);
+  world.watch({
+    happened: () => void (events += isOver ? 0 : 1),
+    reported: (node, { kind }) => note(`${node} reports ${kind}`),
+    durable(node, writes) {
+      for (const { key } of writes) if (!key.startsWith(keys.disk(''))) note(`${node} writes ${key}`);
+    },
+  });
   world.runFor(forMs);
   isOver = true;
+  if (unrest !== undefined) throw new Violation('eventually-quiet', `in an idle cluster, ${unrest}`);
   const share = 60_000 / forMs / world.running.length;
   return {
     messages: (traffic.messages - messages) * share,

@@ -10,6 +10,13 @@ test('a cost that grows with the cluster is a violation', () => {
   );
 });
 
+test('a write other than the marks of disks is a violation', () => {
+  const world = new World({ seed: 'quiet', nodes: 3 });
+  world.runFor(10_000);
+  world.request('n1', { type: 'kvPut', key: 'a', value: new Uint8Array(1) });
+  expect(() => quietCost(world, 1_000)).toThrow(/eventually-quiet: in an idle cluster, n\d writes /);
+});
+
 test('the cost is that of each node in a minute, however long it is measured', () => {
   const world = new World({ seed: 'quiet', nodes: 3 });
   world.runFor(10_000);
