@@ -55,6 +55,7 @@ import { LogLines } from './runtime/log-lines.ts';
 import { MemoryReturn } from './runtime/memory-return.ts';
 import { checkNoOriginalRuns, OriginalRuns } from './runtime/network/copied-directory.ts';
 import { namesAt } from './runtime/network/dns-servers.ts';
+import { everySecond } from './runtime/network/every-second.ts';
 import { IdentityDamaged, identityFileName, loadIdentity } from './runtime/network/identity.ts';
 import { attemptText } from './runtime/network/join-attempt.ts';
 import { originOf, readNetworkKey } from './runtime/network/key-files.ts';
@@ -87,7 +88,6 @@ import { readWebhookKeys } from './webhook-settings.ts';
 /** A parameter of the function that the build puts around this program. */
 declare const loader: Loader;
 
-const loadSampleMs = 1_000;
 const starvedMs = 50;
 const admissionPollMs = 200;
 /** By this time after its admission, a node has run most of the code that the next one needs to start and to join. */
@@ -558,7 +558,7 @@ function warnOfEvenVoters({ voters }: Environment, log: Logger): void {
 function watchLoad(host: LiveHost): void {
   const probe = new LoadProbe();
   const memory = new MemoryReturn();
-  setInterval(() => {
+  everySecond(() => {
     host.followPatience();
     const loopDelayMs = host.takeDelayMs();
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
@@ -569,7 +569,7 @@ function watchLoad(host: LiveHost): void {
     gateway.follow();
     prefetchCode(host.node);
     waitLog.look(performance.now(), host.node?.waitsFor());
-  }, loadSampleMs);
+  });
 }
 
 /** In a small cluster, any node may be the next host of any agent. */

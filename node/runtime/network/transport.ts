@@ -8,6 +8,7 @@ import { createLibp2p } from 'libp2p';
 import { frameBytesMax } from '../../core/interface/codec.ts';
 import type { NodeId, Topic } from '../../core/wire/message.ts';
 import type { Transport, TransportEvents } from '../runner/ports.ts';
+import { everySecond } from './every-second.ts';
 import { encodeFrames, FrameReader } from './frame.ts';
 import { HostNames } from './host-names.ts';
 import { hasName, placesOf, withoutUnknownNames } from './host-places.ts';
@@ -95,7 +96,6 @@ const staleAfterMs = 2_000;
 /** When a newer connection arrives, the peer has this time to answer on the older one. */
 const replacedMsMax = 1_000;
 const linkRetryMs = 10;
-const lookIntervalMs = 1_000;
 /** The most links that are probed at a time. A probe takes some 0.5 ms. */
 const askedAtOnceMax = 10;
 const linkFailuresMax = 5;
@@ -221,7 +221,7 @@ class Libp2pTransport implements Transport {
   /** Moving average of the duration of successful dials. */
   #handshakeMs = 0;
   #events: TransportEvents | undefined;
-  #lookTimer: NodeJS.Timeout | undefined;
+  #stopLooking: (() => void) | undefined;
   #isStopped = false;
 
   constructor(
@@ -261,11 +261,11 @@ class Libp2pTransport implements Transport {
     for (const topic of Object.values(topics)) pubsub.topicValidators.set(topic, this.#shutOut.validateGossip);
     await this.#open();
     for (const topic of Object.values(topics)) pubsub.subscribe(topic);
-    this.#lookTimer = setInterval(() => {
+    this.#stopLooking = everySecond(() => {
       this.#waitingFrames.expire(performance.now() - dialTimeoutMs * this.#stretch);
       let dialCount = 0;
       for (const link of this.#links.values()) if (link.look() && ++dialCount >= askedAtOnceMax) break;
-    }, lookIntervalMs).unref();
+    });
   }
 
   async #open(): Promise<void> {
@@ -547,7 +547,7 @@ class Libp2pTransport implements Transport {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    clearInterval(this.#lookTimer);
+    this.#stopLooking?.();
     this.#dials = [];
     for (const link of this.#links.values()) link.close();
     for (const connection of this.#libp2p.getConnections()) connection.abort(new Error('this node stops'));
