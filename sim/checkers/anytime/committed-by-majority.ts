@@ -57,7 +57,8 @@ export class CommittedByMajority implements Checker {
   readonly #members: Members[] = [];
   /** The term of each committed entry. */
   readonly #terms = new Map<number, number>();
-  readonly #doubts = new Map<NodeId, Doubt>();
+  /** For each leader, in the order of their indexes. */
+  readonly #doubts = new Map<NodeId, Doubt[]>();
   #commitIndex = 0;
 
   /** The highest index that is known to be committed. */
@@ -77,7 +78,9 @@ export class CommittedByMajority implements Checker {
     if (commitIndex <= this.#commitIndex) return;
     // An entry that is not on the leader's own disk yet is one that the leader has made in this term.
     const claim = { index: commitIndex, term: this.#diskOf(node).terms.get(commitIndex) ?? term };
-    if (!this.#confirm(node, claim) && !this.#doubts.has(node)) this.#doubts.set(node, { ...claim, batches: 0 });
+    if (this.#confirm(node, claim)) return;
+    const doubts = this.#doubts.get(node) ?? [];
+    if (commitIndex > (doubts.at(-1)?.index ?? 0)) this.#doubts.set(node, [...doubts, { ...claim, batches: 0 }]);
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
@@ -88,10 +91,11 @@ export class CommittedByMajority implements Checker {
       else if (key === keys.hardState && value !== undefined) disk.term = termOf(value);
       else if (key === keys.snapshot && value !== undefined) this.#onSnapshot(node, disk, value);
     }
-    const doubt = this.#doubts.get(node);
-    if (doubt === undefined) return;
-    if (this.#confirm(node, doubt)) this.#doubts.delete(node);
-    else if ((doubt.batches += 1) >= batchesMax) throw this.#refuted(node, doubt);
+    const doubts = this.#doubts.get(node)?.filter((doubt) => !this.#confirm(node, doubt));
+    if (doubts === undefined) return;
+    for (const doubt of doubts) if ((doubt.batches += 1) >= batchesMax) throw this.#refuted(node, doubt);
+    if (doubts.length === 0) this.#doubts.delete(node);
+    else this.#doubts.set(node, doubts);
   }
 
   #diskOf(node: NodeId): DiskLog {
@@ -128,7 +132,7 @@ export class CommittedByMajority implements Checker {
     const name = `${node} has a snapshot of index ${index} and term ${term}`;
     if (!this.#confirm(node, { index, term })) {
       // The leader may have counted by voters that are on no disk yet. Then its claim is judged by its next batches.
-      const isClaimed = this.#doubts.values().some((doubt) => doubt.index >= index);
+      const isClaimed = this.#doubts.values().some((doubts) => doubts.some((doubt) => doubt.index >= index));
       if (!isClaimed) throw new Violation(this.name, `${name}, which is not committed`);
       disk.coveredIndex = index;
       return;
