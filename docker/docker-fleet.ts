@@ -597,7 +597,7 @@ class ContainerFleet implements DockerFleet {
       unlessStatus(engine.getContainer(Id).remove({ force: true, v: true }), 404),
     );
     await inParallel(volumes, inFlightMax, ({ Name }) => unlessStatus(engine.getVolume(Name).remove(), 404));
-    await inParallel(networks, 1, ({ Id }) => unlessStatus(engine.getNetwork(Id).remove(), 404));
+    await inParallel(networks, 1, (network) => removeNetwork(engine, network));
     const used = infos.map(({ Image }) => Image);
     const unused = images ? await removeImages(engine, this.name, used) : [];
     await this.#options.home.forget();
@@ -608,6 +608,21 @@ class ContainerFleet implements DockerFleet {
       ...networks.map((network) => `network ${network.Name}`),
       ...unused.map((image) => `image ${image}`),
     ];
+  }
+}
+
+async function removeNetwork(engine: Engine, { Id, Name }: NetworkInspectInfo): Promise<void> {
+  try {
+    await unlessStatus(engine.getNetwork(Id).remove(), 404);
+  } catch (error) {
+    if (!/active endpoints/.test(engineMessage(error))) throw error;
+    throw new FleetError(
+      `Docker does not remove the network ${Name}, since a container is connected to it. The nodes and their data are ` +
+        `removed. "docker network inspect ${Name}" names the container: disconnect it, and run "conclave down" again. If ` +
+        'it names none, the engine has miscounted, and has to be restarted first.',
+      1,
+      { cause: error },
+    );
   }
 }
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { labels } from '../../docker/container.ts';
+import { labels, networkOf } from '../../docker/container.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
 import type { FleetNode } from '../../docker/fleet.ts';
 import { isPortTaken } from '../../docker/host-port.ts';
@@ -317,6 +317,22 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     } finally {
       await blocker.remove({ v: true });
     }
+  });
+
+  it('down names a network that another container uses, and removes the rest once that has left', async () => {
+    const name = `${unique}-n`;
+    const short = await open(name, { portFirst: await freePortRange(1, isPortTaken) });
+    await bringUp({ ...short, count: 1 });
+    const network = fleet.engine.getNetwork(networkOf(name));
+    const Container = (await fleet.list()).find(({ state }) => state === 'running')?.handle ?? '';
+    await network.connect({ Container });
+    await expect(short.fleet.down()).rejects.toMatchObject({
+      name: 'FleetError',
+      message: expect.stringContaining(`"docker network inspect ${networkOf(name)}" names the container`),
+    });
+    await network.disconnect({ Container });
+    await short.fleet.down();
+    expect(await leftovers(fleet.engine, name)).toEqual([]);
   });
 
   it('down removes everything', async () => {
