@@ -17,6 +17,7 @@ export class DialBackoff {
   /** When the oldest unanswered dial of each join address began, ms. */
   readonly #begunMs = new Map<string, number>();
   #timeouts = 0;
+  #tickMs: number | undefined;
   #untilMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context) {
@@ -32,6 +33,20 @@ export class DialBackoff {
     return true;
   }
 
+  /**
+   * Counts a long time between two ticks like a time-out. A restarted node dials its peers by their ids, and is not told
+   * when such a dial fails.
+   */
+  onTick(): void {
+    const { nowMs, settings } = this.#context;
+    if (nowMs - (this.#tickMs ?? nowMs) > settings.standstillMs) this.#onTimeout();
+    this.#tickMs = nowMs;
+  }
+
+  #onTimeout(): void {
+    this.#timeouts = Math.min(timeoutsMax, this.#timeouts + 1);
+  }
+
   onDialled(address: string): void {
     if (!this.#begunMs.has(address)) this.#begunMs.set(address, this.#context.nowMs);
   }
@@ -40,7 +55,7 @@ export class DialBackoff {
     const { nowMs, settings } = this.#context;
     const begunMs = this.#begunMs.get(address) ?? nowMs;
     this.#begunMs.delete(address);
-    if (nowMs - begunMs >= settings.connectWithinMs) this.#timeouts = Math.min(timeoutsMax, this.#timeouts + 1);
+    if (nowMs - begunMs >= settings.connectWithinMs) this.#onTimeout();
   }
 
   /** A connection does not tell which address led to it, so no dial counts as unanswered any more. */

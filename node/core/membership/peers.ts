@@ -221,7 +221,13 @@ export class Peers {
 
   /** The handshakes of a few nodes overload no machine, and members of a large cluster have pauses of their own. */
   #mayDial(): boolean {
-    return this.#context.out.cluster !== '' || !this.isAmongMany || this.#backoff.take();
+    const isWaiting = this.#context.out.cluster === '' || this.#isReturning;
+    return !isWaiting || !this.isAmongMany || this.#backoff.take();
+  }
+
+  /** Whether this node was restarted and is not admitted again yet. */
+  get #isReturning(): boolean {
+    return this.#context.boot > 1 && !this.isMember;
   }
 
   /** The size of the large cluster that this new node joins together with others; else 0. */
@@ -433,6 +439,7 @@ export class Peers {
   /** Sends the dials and introductions that are due. */
   tick(): void {
     if (this.isMember && this.#growsTo > 0) this.#onAdmittedWithMany();
+    if (this.#isReturning) this.#backoff.onTick();
     this.#dialKnown();
     if (this.overlay.isCutOff) this.#dialNextMember();
     const lacks = this.#lacks;
