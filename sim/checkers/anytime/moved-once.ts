@@ -39,7 +39,8 @@ export class MovedOnce implements Checker {
     if (index <= this.#index) return;
     this.#index = index;
     const { agent, agents = [], migration, version, rebalances, drains } = details as unknown as Details;
-    if (kind === 'agentsCreated') for (const made of agents) this.#movedMs.delete(made);
+    // A restore makes a new agent, also under the name of one that has just moved.
+    if (kind === 'agentsCreated' || kind === 'agentsRestoring') for (const made of agents) this.#movedMs.delete(made);
     if (kind === 'agentPlaced' && migration !== undefined && version === undefined) {
       if (this.#drainMoves.get(agent) === migration) this.#movedMs.delete(agent);
       else this.#movedMs.set(agent, this.#nowMs());
