@@ -460,13 +460,16 @@ export class Simulation {
 
   /** Waits until the group has the number of agents that an operator requested last, and all of them are active. */
   #awaitCrew(): void {
-    const { ledger, operators, world } = this;
+    const { ledger, operators } = this;
     const { crew } = operators;
     if (crew === undefined) return;
     const isDeclared = (): boolean => ledger.groups.get(crewName) === crew.replicas;
-    this.#askUntil(() => (isDeclared() ? [] : [crew]), 'the declaration of the group');
-    const isWhole = (): boolean => isDeclared() && this.#crew().length === crew.replicas;
-    world.runUntil(isWhole, settleWithinMs, `that the group has ${crew.replicas} agents`, 'eventually-grouped');
+    const declaration = (): Operation[] => (isDeclared() ? [] : [crew]);
+    this.#askUntil(declaration, 'the declaration of the group');
+    // An earlier declaration may have waited at a node since the faults, and take effect after the last one.
+    const declareAgain = this.#asker(declaration);
+    const isWhole = (): boolean => declareAgain() && this.#crew().length === crew.replicas;
+    this.world.runUntil(isWhole, settleWithinMs, `that the group has ${crew.replicas} agents`, 'eventually-grouped');
     this.#settleAll(() => this.#crew());
   }
 
@@ -491,9 +494,14 @@ export class Simulation {
 
   /** Repeats operations, as operators do, until none is left. */
   #askUntil(wanted: () => Operation[], what: string): void {
+    this.world.runUntil(this.#asker(wanted), settleWithinMs, what, 'eventually-progress');
+  }
+
+  /** Returns a function that repeats the wanted operations from time to time, and says whether none is left. */
+  #asker(wanted: () => Operation[]): () => boolean {
     const { world, operators } = this;
     let askMs = 0;
-    const isOver = (): boolean => {
+    return () => {
       const operations = wanted();
       if (operations.length > 0 && world.nowMs >= askMs) {
         askMs = world.nowMs + askAgainMs;
@@ -501,7 +509,6 @@ export class Simulation {
       }
       return operations.length === 0;
     };
-    world.runUntil(isOver, settleWithinMs, what, 'eventually-progress');
   }
 
   /**
