@@ -1,4 +1,5 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Cut } from '../engine/reach.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { crash } from './machines.ts';
 import type { Moment } from './moments.ts';
@@ -52,6 +53,26 @@ const aimed = (moment: Moment, what: string): Fault =>
     lastsMsMin: 50,
   });
 
+/**
+ * Holds back a host's request to activate an epoch, with everything behind it, and delivers it as the leader proposes its
+ * next placement: mostly that of the same agent, whose host seems to be silent.
+ */
+function delayActivation(scene: Scene): void {
+  const { world, lastsMs } = scene;
+  scene.next('activation', (host, leader) => {
+    if (scene.isOver() || leader === undefined) return;
+    world.act('fault', host, `its messages to ${leader} are held back from an activation on`);
+    // The cut cannot be scheduled, as it has to catch the message that is being sent.
+    let cut: Cut | undefined = world.network.cut([[host, leader]], true);
+    const deliver = (): void => {
+      if (cut !== undefined) world.mend(cut);
+      cut = undefined;
+    };
+    scene.mend(lastsMs, deliver);
+    scene.next('placement', () => scene.mend(0, deliver));
+  });
+}
+
 /** Faults that wait for a critical moment, instead of striking at a time that has nothing to do with what happens. */
 export const aimedFaults = {
   atVote: aimed('vote', 'a voter or its candidate is struck as the vote is given'),
@@ -61,4 +82,9 @@ export const aimedFaults = {
   atPlacement: aimed('placement', 'the leader or a follower is struck as an agent is placed'),
   atSeal: aimed('seal', 'a holder or the new host is struck as the holder is sealed'),
   atSwitchOver: aimed('switch-over', 'the leader or a follower is struck as an agent is switched over'),
+  lateActivation: fault('aimed', "a host's report reaches the leader only as it places agents anew", delayActivation, {
+    everyMsMin: 5_000,
+    everyMsMax: 25_000,
+    lastsMsMin: 5_500,
+  }),
 } satisfies Record<string, Fault>;

@@ -14,6 +14,7 @@ export type Moment =
   | 'snapshot'
   | 'placement'
   | 'seal'
+  | 'activation'
   | 'preparation'
   | 'switch-over';
 
@@ -27,6 +28,7 @@ const momentsOfMessage: Said = {
   voteReply: ({ pre, granted }) => only('vote', granted && !pre),
   snapshotChunk: ({ offset, length, data }) => only('snapshot', offset + data.byteLength === length),
   sealed: ({ granted }) => only('seal', granted),
+  activate: () => ['activation'],
   prepared: ({ reason }) => only('preparation', reason === ''),
   appendRequest: ({ entries }) =>
     entries.flatMap(({ kind, data }) => {

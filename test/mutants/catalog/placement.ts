@@ -36,7 +36,7 @@ export const placement: readonly Mutant[] = [
         to: "if (agent?.placement === undefined) return refuse('the agent was placed again in the meantime');",
       },
     ],
-    foundAfter: 218,
+    foundAfter: 83,
   },
   {
     name: 'deploy-takes-effect-twice',

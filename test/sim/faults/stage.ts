@@ -36,6 +36,7 @@ const place = { kind: 'agentPlace', agent: 'a', host: 'n1' };
 /** What nodes say at the critical moments for which some faults wait. */
 const critical: readonly Message[] = [
   { type: 'voteReply', body: { term: 1, pre: false, granted: true } },
+  { type: 'activate', body: { agent: 'a', epoch: 1 } },
   { type: 'sealed', body: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1 } },
   {
     type: 'snapshotChunk',
