@@ -24,6 +24,11 @@ const firstReportMsMax = 20_000;
 
 /** Number of groups in a digest. Two boards seldom differ in more than a few reports. */
 const groupsMax = 32;
+/**
+ * Largest cluster whose reports may travel by digests alone. A digest is answered with whole groups, which grow with the
+ * cluster, while gossip costs each node the same at any size.
+ */
+const byDigestsNodesMax = 4 * groupsMax;
 const hashStart = 0x811c9dc5;
 /** Number of reports that a receiver accepts in one message. */
 const viewLoadsMax = 1_024;
@@ -59,8 +64,8 @@ export class LoadBoard {
   #tasks = 0;
   #tasksSinceMs: number;
   /**
-   * Set while processor time is short. A large cluster then spreads reports by digests alone. That takes up to half a minute,
-   * but one message carries many reports, and no signature.
+   * Set while processor time is short. A cluster of medium size then spreads reports by digests alone. That takes up to half a
+   * minute, but one message carries many reports, and no signature.
    */
   skipsGossip = false;
 
@@ -158,8 +163,10 @@ export class LoadBoard {
   #tell(load: Load): void {
     const { self, out, settings } = this.#context;
     const message = { type: 'load', body: load } as const;
-    if (this.#members.size > settings.fullMeshMax) return this.skipsGossip ? undefined : out.publish('load', message);
-    for (const node of this.#members.keys()) if (node !== self) out.sendUrgent(node, message);
+    const { size } = this.#members;
+    if (size <= settings.fullMeshMax) {
+      for (const node of this.#members.keys()) if (node !== self) out.sendUrgent(node, message);
+    } else if (!this.skipsGossip || size > byDigestsNodesMax) out.publish('load', message);
   }
 
   /** Stores another node's load report if it is newer than the known one. `isMember` bounds the size of the board. */

@@ -57,6 +57,11 @@ test('a large cluster gossips no load while processor time is short, and a small
   expect(reportedInAMinute(4, true)).toEqual(reportedInAMinute(4));
 });
 
+test('a cluster of hundreds gossips its load also while processor time is short', () => {
+  expect(reportedInAMinute(128, true).gossip).toBe(0);
+  expect(reportedInAMinute(129, true).gossip).toBeGreaterThan(0);
+});
+
 describe('a digest', () => {
   const nodes = Array.from({ length: 100 }, (_, at) => `m${at}`);
   const boardOf = (sequences: (node: string) => number): LoadBoard => {
