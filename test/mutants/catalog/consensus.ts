@@ -24,7 +24,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 155,
+    foundAfter: 43,
   },
   {
     name: 'half-is-a-majority',
@@ -59,7 +59,7 @@ export const consensus: readonly Mutant[] = [
         to: 'state.commitTo(log.lastIndex);',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'figure-eight',
@@ -73,7 +73,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 4,
+    foundAfter: 3,
   },
   {
     name: 'leader-counts-itself-before-fsync',
@@ -82,7 +82,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/leadership.ts',
     edits: [{ from: 'voter === id ? this.#durableIndex : (', to: 'voter === id ? log.lastIndex : (' }],
     alone: true,
-    foundAfter: 5,
+    foundAfter: 101,
   },
   {
     name: 'leader-decides-before-its-first-commit',
@@ -91,7 +91,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/leadership.ts',
     edits: [{ from: 'return this.#state.commitIndex >= this.#firstIndex;', to: 'return this.#firstIndex > 0;' }],
     alone: true,
-    foundAfter: 13,
+    foundAfter: 6,
   },
   {
     name: 'conflicting-entries-kept-after-a-snapshot',
@@ -119,7 +119,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 4,
+    foundAfter: 2,
   },
   {
     name: 'snapshot-has-an-uncommitted-configuration',
@@ -128,7 +128,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/raft.ts',
     edits: [{ from: 'configuration: configurations.at(index)', to: 'configuration: configurations.current' }],
     alone: true,
-    foundAfter: 1,
+    foundAfter: 14,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -137,7 +137,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound;', to: '> 0;' }],
     alone: true,
-    foundAfter: 110,
+    foundAfter: 11,
   },
   {
     name: 'late-duplicate-command-applied',
@@ -151,7 +151,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 10,
+    foundAfter: 1,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',

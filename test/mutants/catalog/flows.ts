@@ -74,7 +74,7 @@ export const flows: readonly Mutant[] = [
     what: 'A called run was cancelled with its caller, and the note about that fails the caller after its retry.',
     file: `${journal}/links.ts`,
     edits: [{ from: ' && end.round >= call.round', to: '' }],
-    foundAfter: 6,
+    foundAfter: 24,
   },
   {
     name: 'second-approval-is-confirmed',
@@ -95,7 +95,7 @@ export const flows: readonly Mutant[] = [
         to: "else if (record.t !== 'piece') this.#apply(run, record, bytes);",
       },
     ],
-    foundAfter: 1,
+    foundAfter: 3,
   },
   {
     name: 'new-try-of-a-stream-is-not-announced',
@@ -111,7 +111,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
-    foundAfter: 4,
+    foundAfter: 16,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -166,6 +166,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 39,
+    foundAfter: 63,
   },
 ];

@@ -23,7 +23,7 @@ export const membership: readonly Mutant[] = [
         to: 'if (this.#pledge !== self) return this.#release(from);',
       },
     ],
-    foundAfter: 60,
+    foundAfter: 3,
   },
   {
     name: 'heartbeat-renews-nothing',
@@ -41,7 +41,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 21,
+    foundAfter: 58,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -62,7 +62,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
-    foundAfter: 6,
+    foundAfter: 19,
   },
   {
     name: 'old-key-retired-without-the-absent',
@@ -75,7 +75,7 @@ export const membership: readonly Mutant[] = [
         to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
       },
     ],
-    foundAfter: 6,
+    foundAfter: 4,
   },
   {
     name: 'removal-keeps-the-network-key',
@@ -123,7 +123,7 @@ export const membership: readonly Mutant[] = [
         to: 'if (rumor.incarnation > known + 1_000) this.onIntroduced',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 26,
   },
   {
     name: 'voter-removed-without-a-majority',
@@ -147,7 +147,7 @@ export const membership: readonly Mutant[] = [
       { from: 'disk.found < known.batch', to: 'disk.found < 0' },
       { from: 'known.batch > this.#foundBatch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 6,
+    foundAfter: 1,
   },
   {
     name: 'log-version-follows-the-leader',
@@ -155,7 +155,7 @@ export const membership: readonly Mutant[] = [
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
     file: 'node/core/membership/log-upgrade.ts',
     edits: [{ from: 'const reason = this.whoIsTooOld(feature, leaving);', to: 'const reason = undefined;' }],
-    foundAfter: 4,
+    foundAfter: 16,
   },
   {
     name: 'token-listed-in-an-old-log',

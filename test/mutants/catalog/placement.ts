@@ -49,7 +49,7 @@ export const placement: readonly Mutant[] = [
         to: 'if (before !== undefined && before.agents.length === 0) return accepted(',
       },
     ],
-    foundAfter: 27,
+    foundAfter: 6,
   },
   {
     name: 'host-calls-a-closed-registrant',
@@ -57,7 +57,7 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
-    foundAfter: 11,
+    foundAfter: 3,
   },
   {
     name: 'placed-in-an-inactive-registrant',

@@ -41,7 +41,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (held === undefined || index < 0) return;',
       },
     ],
-    foundAfter: 5,
+    foundAfter: 1,
   },
   {
     name: 'no-delay-after-an-accepted-loss',
@@ -51,7 +51,7 @@ export const reconciliation: readonly Mutant[] = [
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
-    foundAfter: 12,
+    foundAfter: 57,
   },
   {
     name: 'rollback-without-state-conversion',
@@ -59,6 +59,6 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/core/model/version-change.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
-    foundAfter: 31,
+    foundAfter: 123,
   },
 ];

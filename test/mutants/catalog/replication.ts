@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 5,
+    foundAfter: 1,
   },
   {
     name: 'sequence-before-epoch',
@@ -23,7 +23,7 @@ export const replication: readonly Mutant[] = [
         to: 'if (step.sequence !== best.sequence) return step.sequence > best.sequence ? step : best;',
       },
     ],
-    foundAfter: 93,
+    foundAfter: 40,
   },
   {
     name: 'sealed-holder-accepts-old-epoch',
@@ -65,7 +65,7 @@ export const replication: readonly Mutant[] = [
         to: 'this.#tasks.restore([], isReady);',
       },
     ],
-    foundAfter: 3,
+    foundAfter: 2,
   },
   {
     name: 'dirty-read',
@@ -78,7 +78,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 100,
+    foundAfter: 30,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -92,7 +92,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 27,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
@@ -105,6 +105,6 @@ export const replication: readonly Mutant[] = [
         to: 'if (answer.accepted) progress.acked = Math.max(progress.acked, offered === undefined ? answer.sequence : this.#source.newest().sequence);',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 3,
   },
 ];

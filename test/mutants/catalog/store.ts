@@ -15,7 +15,7 @@ export const store: readonly Mutant[] = [
         to: 'if (this.#sum !== head.sum && count === 0) return',
       },
     ],
-    foundAfter: 122,
+    foundAfter: 81,
   },
   {
     name: 'torn-batch-accepted',
