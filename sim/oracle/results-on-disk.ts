@@ -2,10 +2,9 @@ import type { Write } from '../../node/core/interface/effect.ts';
 import { keys, tableOf } from '../../node/core/log/records.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type HolderRecord, TaskResult } from '../../node/core/wire/messages.ts';
-import { holderOf, rememberingLast } from './written.ts';
+import { holderOf, rememberingLast, resultPrefix } from './written.ts';
 
 const holderPrefix = keys.holder('');
-const resultPrefix = keys.result('', 0).slice(0, 'result/'.length);
 
 /** A write of an agent's result, or of the holder's record that makes the results before it part of a step. */
 interface ResultWrite {

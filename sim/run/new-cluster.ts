@@ -73,7 +73,8 @@ export function restoreInto({ plan, world, director, restored }: NewCluster, old
   const healing = new Healing(world);
   world.watch(healing);
   awaitSettled(world, [], withinMs);
-  for (const [agent, { state }] of backup.checkpoints) restored.restoring(backup.source.id, agent, state, old.index);
+  for (const [agent, checkpoint] of backup.checkpoints)
+    restored.restoring(backup.source.id, agent, checkpoint, old.index);
   const ends: (ErrorBody | undefined)[] = [];
   new Restorer(world, world.random.fork('restorer')).cluster(backup, (error) => ends.push(error));
   director.begin(plan.strikes);

@@ -104,7 +104,7 @@ export class BackupOperator {
       const above = this.#random.chance(0.5) ? source.index : indexAfterBackup(source, source.takenMs);
       const declaration = { ...declarationOf(backup, record, name), above, replaces };
       const bytes = Checkpoint.encode(withoutMessages(checkpoint));
-      this.#logs.restores.restoring(declaration.id, name, checkpoint.state, above);
+      this.#logs.restores.restoring(declaration.id, name, checkpoint, above);
       this.#restorer.agents(
         declaration,
         () => bytes,

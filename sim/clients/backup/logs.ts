@@ -5,7 +5,7 @@ export interface BackupLog {
   begin(): (checkpoints: ReadonlyMap<string, Checkpoint>, missing: ReadonlySet<string>) => void;
 }
 
-/** Is told with which state, and above which epoch, an agent is to be restored under an id. */
+/** Is told with which checkpoint, and above which epoch, an agent is to be restored under an id. */
 export interface RestoreLog {
-  restoring(id: string, agent: string, state: Uint8Array, above: number): void;
+  restoring(id: string, agent: string, checkpoint: Checkpoint, above: number): void;
 }

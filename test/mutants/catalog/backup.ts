@@ -26,6 +26,6 @@ export const backup: readonly Mutant[] = [
     what: 'A restored agent has its state without the results of its tasks, so a message that is sent again takes effect twice.',
     file: 'node/core/requests/backup/checkpoint.ts',
     edits: [{ from: 'all: () => kept,', to: 'all: () => kept.slice(0, 0),' }],
-    test: 'test/sim/scenarios/backup/restore-agent.test.ts',
+    foundAfter: 7,
   },
 ];

@@ -1,14 +1,18 @@
-import type { Effect, EffectOf } from '../../../../node/core/interface/effect.ts';
+import type { Effect, EffectOf, Write } from '../../../../node/core/interface/effect.ts';
+import { keys, tableOf } from '../../../../node/core/log/records.ts';
 import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
 import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Checkpoint, NodeId } from '../../../../node/core/wire/message.ts';
 import type { RestoreLog } from '../../../clients/backup/logs.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
+import { resultPrefix } from '../../../oracle/written.ts';
 
 interface Expected {
   own: string;
   above: number;
+  /** The sequence numbers of the task results. */
+  results: readonly number[];
 }
 
 interface Incarnation extends Expected {
@@ -19,17 +23,28 @@ interface Incarnation extends Expected {
 }
 
 /**
- * A restored agent starts with the state of its checkpoint, never with another or none, and all its epochs are above
- * those of the cluster that it comes from.
+ * A restored agent starts with the state of its checkpoint, never with another or none, and with its task results, which
+ * keep a repeated task from taking effect twice. All its epochs are above those of the cluster that it comes from.
  */
 export class Restored implements Checker, RestoreLog {
   readonly name = 'anytime-restored';
   /** By the id of the restore and the agent. */
   readonly #expected = new Map<string, Expected>();
   readonly #incarnations = new Map<string, Incarnation>();
+  /** The keys of the task results that any disk has got since the first restore, without the number of their table. */
+  readonly #writtenResults = new Set<string>();
 
-  restoring(id: string, agent: string, state: Uint8Array, above: number): void {
-    this.#expected.set(`${id} ${agent}`, { own: fromBytes(state.subarray(0, decodeMailbox(state).length)), above });
+  restoring(id: string, agent: string, { state, results }: Pick<Checkpoint, 'state' | 'results'>, above: number): void {
+    const own = fromBytes(state.subarray(0, decodeMailbox(state).length));
+    this.#expected.set(`${id} ${agent}`, { own, above, results: results.map(({ sequence }) => sequence) });
+  }
+
+  durable(_node: NodeId, writes: readonly Write[]): void {
+    if (this.#expected.size === 0) return;
+    for (const { key, value } of writes) {
+      if (value === undefined || !key.startsWith(resultPrefix)) continue;
+      this.#writtenResults.add(tableOf(key) === 0 ? key : key.slice(0, key.lastIndexOf('.')));
+    }
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
@@ -58,6 +73,8 @@ export class Restored implements Checker, RestoreLog {
     if (epoch <= known.above) fail(`, which is not above ${known.above}`);
     const own = state === undefined ? fail(' without a state') : fromBytes(joined([state, ...more]));
     if (!known.hasMoved && own !== known.own) fail(` from ${own}, and its checkpoint is ${known.own}`);
+    const lost = known.results.find((sequence) => !this.#writtenResults.has(keys.result(agent, sequence)));
+    if (lost !== undefined) fail(`, and no disk has got the result of its step ${lost}`);
     known.hasMoved ||= change !== undefined;
   }
 }

@@ -1,13 +1,15 @@
 import { expect, test } from 'vitest';
+import { writeResult } from '../../../../../node/core/log/records.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../../node/core/model/mailbox.ts';
 import { joined } from '../../../../../node/core/primitives/bytes.ts';
+import type { TaskResult } from '../../../../../node/core/wire/message.ts';
 import { Restored } from '../../../../../sim/checkers/anytime/backup/restored.ts';
 import { bytes, report } from '../../planted.ts';
 
 /** The agent `a` was created at index 50, and is to run above epoch 100. */
-function restoring() {
+function restoring(results: TaskResult[] = []) {
   const checker = new Restored();
-  checker.restoring('r', 'a', joined([bytes('saved'), encodeMailbox(emptyMailbox)]), 100);
+  checker.restoring('r', 'a', { state: joined([bytes('saved'), encodeMailbox(emptyMailbox)]), results }, 100);
   checker.reported('n1', report(50, 'agentsRestoring', { id: 'r', agents: ['a'] }));
   const start = (epoch: number, own?: string): void =>
     checker.did('n1', {
@@ -34,4 +36,12 @@ test('a start without a state, with another one, or in a low epoch is a violatio
   expect(() => start(101)).toThrow('without a state');
   expect(() => start(101, 'other')).toThrow('from other, and its checkpoint is saved');
   expect(() => start(100, 'saved')).toThrow('which is not above 100');
+});
+
+test('a start is a violation until a disk has got the results of the checkpoint, in any table', () => {
+  const result = { task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false };
+  const { checker, start } = restoring([result]);
+  expect(() => start(101, 'saved')).toThrow('no disk has got the result of its step 3');
+  checker.durable('n2', [writeResult('a', result, 2)]);
+  start(101, 'saved');
 });
