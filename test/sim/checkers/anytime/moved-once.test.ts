@@ -23,8 +23,11 @@ test('a rebalance may move an agent that has stayed for long enough', () => {
 test('other reasons may move an agent at any time, and a new agent of its name has never moved', () => {
   const { say } = watching();
   say('migrationBegun');
-  say('agentsCreated', { agents: ['a'] });
-  say('migrationBegun', { rebalances: true });
+  for (const kind of ['agentsCreated', 'agentsRestoring']) {
+    say('agentPlaced', { migration: 6 });
+    say(kind, { agents: ['a'] });
+    say('migrationBegun', { rebalances: true });
+  }
 });
 
 test('a second move by a rebalance that comes too early is a violation', () => {
