@@ -17,6 +17,7 @@ import { SoundKeys } from './anytime/access/sound-keys.ts';
 import type { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
 import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
+import { DeletionSealed } from './anytime/deletion-sealed.ts';
 import { Drained } from './anytime/drained.ts';
 import { DurableBeforeSaid } from './anytime/durable-before-said.ts';
 import { EnoughVoters } from './anytime/enough-voters.ts';
@@ -70,6 +71,7 @@ export function checkersOf(judged: Judged): Checker[] {
     (index) => ledger.raftIndexOf(index),
   );
   world.watch(proposals);
+  const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
   return [
     leaders,
     new OneCluster(),
@@ -93,6 +95,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
     new SealedHolder(ledger, isOlder),
+    new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
     new SameState(),
     new WholeState(),
@@ -104,8 +107,7 @@ export function checkersOf(judged: Judged): Checker[] {
     }),
     ...(loses(plan) ? [] : [justlyDead(world, proposals)]),
     new HeardAlive({
-      nowMs: () => world.nowMs,
-      proposedMs: (index) => proposals.of(index),
+      ...times,
       leader: () => leaders.leader?.node,
       watchesAll: () => ledger.members.size <= settings.fullMeshMax,
     }),
@@ -118,7 +120,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new MessagesInOrder(),
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
-    ...(plan.registrants ? [new Leased({ nowMs: () => world.nowMs, proposedMs: (index) => proposals.of(index) })] : []),
+    ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
     linearizable,

@@ -68,8 +68,8 @@ export class Ledger implements Observer {
   leader: NodeId | undefined;
   /** The term of that leader; 0 before the first. */
   term = 0;
-  /** Log index at which the last agent of each name was deleted. */
-  readonly #goneAt = new Map<string, number>();
+  /** For each name, the log index at which its last agent was deleted, and the holders of that agent's active epoch. */
+  readonly deletions = new Map<string, { index: number; holders: readonly NodeId[] }>();
   /** The indexes that are skipped in total after each entry that skips some. */
   readonly #skipped = new Map<number, number>();
   #index = 0;
@@ -139,11 +139,12 @@ export class Ledger implements Observer {
   #newsIn(kind: string, details: LoggedDetails, index: number): LoggedDetails | undefined {
     const { agent, agents = [], epoch } = details;
     if (kind === 'agentsRestoring') {
-      const isNew = (id: string): boolean => (this.agents.get(id)?.createdAt ?? this.#goneAt.get(id) ?? 0) < index;
+      const isNew = (id: string): boolean =>
+        (this.agents.get(id)?.createdAt ?? this.deletions.get(id)?.index ?? 0) < index;
       return { ...details, agents: agents.filter(isNew) };
     }
     if (kind === 'agentsCreated') {
-      const unknown = agents.filter((id) => !this.agents.has(id) && (this.#goneAt.get(id) ?? 0) < index);
+      const unknown = agents.filter((id) => !this.agents.has(id) && (this.deletions.get(id)?.index ?? 0) < index);
       return { ...details, agents: unknown };
     }
     const record = this.agents.get(agent);
@@ -242,8 +243,8 @@ export class Ledger implements Observer {
     },
     rolloutEnded: ({ type }) => void this.rollouts.delete(type),
     agentDeleted: ({ agent }, index) => {
+      this.deletions.set(agent, { index, holders: this.agents.get(agent)?.active?.holders ?? [] });
       this.agents.delete(agent);
-      this.#goneAt.set(agent, index);
     },
   };
 }

@@ -28,7 +28,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (holders.length > 0 && sealed.length < 0) return;',
       },
     ],
-    test: 'test/core/controllers/agent-deletion.test.ts',
+    foundAfter: 8,
   },
   {
     name: 'late-deletion-deletes-the-successor',

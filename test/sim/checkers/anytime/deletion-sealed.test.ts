@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { DeletionSealed } from '../../../../sim/checkers/anytime/deletion-sealed.ts';
+import { activated, created, ledgerOf, placed, putHolder, report } from '../planted.ts';
+
+/** An agent on three holders, whose deletion was proposed at index 4 and time 0. */
+function deleted() {
+  const holders = ['n1', 'n2', 'n3'];
+  const deletion = report(4, 'agentDeleted', { agent: 'a' });
+  const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders), activated(3, 'a', 2), deletion);
+  const times = { sealMs: 0, goneMs: 0 };
+  const proposedMs = (index: number): number => (index === 4 ? 0 : times.goneMs);
+  const checker = new DeletionSealed(ledger, { nowMs: () => times.sealMs, proposedMs, fenceMs: 8_000 });
+  return {
+    seal(node: string, atMs: number, epoch = 4): void {
+      times.sealMs = atMs;
+      checker.durable(node, [putHolder('a', epoch, 2, 7)]);
+    },
+    callGone(atMs: number): void {
+      times.goneMs = atMs;
+      checker.reported('n1', report(5, 'agentGone', { agent: 'a', index: 4 }));
+    },
+  };
+}
+
+test('an agent may be called gone when two of its three holders are sealed, or when the fence is over', () => {
+  const { seal, callGone } = deleted();
+  seal('n1', 10);
+  seal('n3', 20);
+  callGone(20);
+  deleted().callGone(8_000);
+});
+
+test('a seal that follows the proposal, or is of an earlier epoch, does not count', () => {
+  const { seal, callGone } = deleted();
+  seal('n1', 10);
+  seal('n2', 10, 3);
+  seal('n3', 21);
+  expect(() => callGone(20)).toThrow('calls a gone while n2, n3, a majority of its holders, are not sealed');
+});
