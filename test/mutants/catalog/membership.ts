@@ -163,5 +163,6 @@ export const membership: readonly Mutant[] = [
     what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
     file: 'node/core/requests/tokens.ts',
     edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
+    foundAfter: 18,
   },
 ];
