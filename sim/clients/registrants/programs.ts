@@ -13,6 +13,8 @@ export interface RegistrantSettings {
   reach: 'all' | 'someAllowed' | 'someRouted';
   /** Whether programs fall silent and deregister while faults strike. */
   areFickle: boolean;
+  /** Whether the other programs deregister right behind one that does, as when their machine shuts down. */
+  leaveTogether?: boolean;
   /** Number of counters that run in the programs; none when omitted. */
   remoteAgents?: number;
 }
@@ -20,6 +22,8 @@ export interface RegistrantSettings {
 const networks = ['10.99.0.0/24'];
 const probeTimeoutMs = 2_000;
 const lookEveryMs = 500;
+/** About as long as a commit takes, ms: the leader then places agents in a program whose end is proposed already. */
+const followsWithinMs = 6;
 
 /** Draws the registrants, which only some of the runs have, since they raise the version of the log. */
 export function drawRegistrants(random: Random): RegistrantSettings | undefined {
@@ -29,6 +33,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     leaseMs: random.pick([1_000, 2_000, 4_000]),
     reach: random.pick(['all', 'someAllowed', 'someRouted'] as const),
     areFickle: true,
+    leaveTogether: random.fork('together').chance(0.5),
     remoteAgents: random.fork('remote agents').pick([0, 1, 2, 4]),
   };
 }
@@ -106,11 +111,27 @@ export class RegistrantPrograms {
       world.act('fault', 'world', `${name} ${leaves ? 'deregisters' : 'falls silent'}`);
       if (leaves) program.leave();
       else program.crash();
-      world.timeline.after(random.between(0.2, 2.5) * leaseMs, () => {
-        world.act('mend', 'world', `${name} is back`);
-        program.isUp = true;
-        this.#interrupt(program, untilMs);
-      });
+      this.#bringBack(program, () => this.#interrupt(program, untilMs));
+      if (leaves && this.#settings.leaveTogether) for (const other of this.programs) this.#follow(other);
+    });
+  }
+
+  /** Lets a program deregister in a moment, if it is up by then. */
+  #follow(program: RegistrantProgram): void {
+    this.#world.timeline.after(this.#random.between(0, followsWithinMs), () => {
+      if (!program.isUp) return;
+      this.#world.act('fault', 'world', `${program.registration.name} deregisters, too`);
+      program.leave();
+      this.#bringBack(program);
+    });
+  }
+
+  #bringBack(program: RegistrantProgram, then?: () => void): void {
+    const { name, leaseMs } = program.registration;
+    this.#world.timeline.after(this.#random.between(0.2, 2.5) * leaseMs, () => {
+      this.#world.act('mend', 'world', `${name} is back`);
+      program.isUp = true;
+      then?.();
     });
   }
 

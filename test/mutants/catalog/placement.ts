@@ -65,6 +65,6 @@ export const placement: readonly Mutant[] = [
     what: 'The log takes a placement without looking at its registrant, which may have ended since the leader chose it.',
     file: 'node/core/state-machine/apply.ts',
     edits: [{ from: 'return whyNotRegistrant(state, agent, wanted.remote, command);', to: 'return undefined;' }],
-    test: 'test/core/state-machine/remote-placement.test.ts',
+    foundAfter: 10,
   },
 ];
