@@ -1,3 +1,4 @@
+import type { TimeoutProfile } from '../../node/core/model/settings.ts';
 import { type QuietCost, quietCost } from '../checkers/eventually-quiet.ts';
 import { World } from '../world/world.ts';
 
@@ -12,7 +13,7 @@ const repairMsPerNode = 180;
 const quietMs = 50_000;
 
 /** A cluster of idle nodes that started one after the other. All of them know all members. */
-function joined(seed: string, nodes: number): World {
+function joined(seed: string, nodes: number, profile?: TimeoutProfile): World {
   const world = new World({ seed, nodes, expect: Math.min(nodes, 5), startSpreadMs: 10 * nodes });
   const known = new Map(world.nodes.map((node) => [node, new Set<unknown>()]));
   world.watch({
@@ -23,13 +24,14 @@ function joined(seed: string, nodes: number): World {
     120_000,
     'that every node knows all members',
   );
+  if (profile !== undefined) world.request(world.random.pick(world.running), { type: 'setTimeouts', profile });
   world.runFor(settleMs + Math.max(0, repairMsPerNode * nodes - settleMs / 2));
   return world;
 }
 
 /** Measures what an idle node of a cluster gets in a minute. */
-export function idleCostOf(nodes: number): QuietCost {
-  return quietCost(joined('quiet', nodes), quietMs);
+export function idleCostOf(nodes: number, profile?: TimeoutProfile): QuietCost {
+  return quietCost(joined('quiet', nodes, profile), quietMs);
 }
 
 /**

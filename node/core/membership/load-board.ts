@@ -25,7 +25,7 @@ const firstReportMsMax = 20_000;
 /** Number of groups in a digest. Two boards seldom differ in more than a few reports. */
 const groupsMax = 32;
 /**
- * Largest cluster whose reports may travel by digests alone. A digest is answered with whole groups, which grow with the
+ * Largest cluster whose reports may travel by digests alone. Some digests are answered with whole groups, which grow with the
  * cluster, while gossip costs each node the same at any size.
  */
 const byDigestsNodesMax = 4 * groupsMax;
@@ -202,18 +202,17 @@ export class LoadBoard {
     return { hash, groups: new Uint8Array(bytes.buffer) };
   }
 
-  /** The reports of the groups in which this board differs from the one with that digest, as many as a message takes. */
+  /** The reports that the board with this digest may lack, as many as a message takes. */
   differing({ hash, groups }: MessageOf<'digest'>): Load[] {
-    const own = this.digest();
-    if (hash === own.hash) return [];
-    const isSame = (at: number): boolean =>
-      groups?.byteLength === own.groups?.byteLength &&
-      [0, 1, 2, 3].every((byte) => groups?.[4 * at + byte] === own.groups?.[4 * at + byte]);
-    const differing = this.#groups.filter((_, at) => !isSame(at));
+    if (hash === this.digest().hash) return [];
+    const theirs = groups?.byteLength === 4 * groupsMax ? new DataView(groups.buffer, groups.byteOffset) : undefined;
+    const differing = this.#groups.flatMap((group, at) => {
+      const difference = theirs && (group.hash ^ theirs.getUint32(4 * at)) >>> 0;
+      return difference === 0 ? [] : [lackedOf(this.#reportsOf(group), difference)];
+    });
     // Each answer begins with another group, so that those beyond the limit have their turn.
     const first = this.#answers++ % Math.max(1, differing.length);
-    const ordered = [...differing.slice(first), ...differing.slice(0, first)];
-    return ordered.flatMap((group) => this.#reportsOf(group)).slice(0, viewLoadsMax);
+    return [...differing.slice(first), ...differing.slice(0, first)].flat().slice(0, viewLoadsMax);
   }
 
   #reportsOf({ nodes }: Group): Load[] {
@@ -223,7 +222,7 @@ export class LoadBoard {
   /** Adds a report to the hash of its group, or takes it out again. Returns the group. */
   #toggle(load: Load): Group {
     const group = this.#groups[hashOf(load.node) % groupsMax] as Group;
-    group.hash = (group.hash ^ hashOf(versionOf(load))) >>> 0;
+    group.hash = (group.hash ^ versionOf(load)) >>> 0;
     this.#feed.add(load.node);
     return group;
   }
@@ -243,7 +242,19 @@ function hashOf(text: string, before = hashStart): number {
   return hash;
 }
 
-const versionOf = ({ node, boot, sequence }: Load): string => `${node}/${boot}/${sequence};`;
+/** The hash of a report's version, or of the version that is `steps` later. */
+const versionOf = ({ node, boot, sequence }: Load, steps = 0): number => hashOf(`${node}/${boot}/${sequence + steps};`);
+
+/**
+ * The reports of a group that another board may lack. Mostly the two differ by one step of one report, and then the
+ * `difference` of their hashes tells which report that is and who is behind. Otherwise it may lack any.
+ */
+function lackedOf(reports: Load[], difference: number | undefined): Load[] {
+  const explains = (load: Load, steps: number): boolean =>
+    (versionOf(load) ^ versionOf(load, steps)) >>> 0 === difference;
+  const newer = reports.filter((load) => explains(load, -1));
+  return newer.length > 0 || reports.some((load) => explains(load, 1)) ? newer : reports;
+}
 
 function differs(before: Load, now: Load): boolean {
   return (

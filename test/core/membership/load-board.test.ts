@@ -77,9 +77,15 @@ describe('a digest', () => {
   });
 
   test('a digest returns the missing report and few others', () => {
-    const told = boardOf((node) => (node === 'm42' ? 2 : 1)).differing(boardOf(() => 1).digest());
+    const told = boardOf((node) => (node === 'm42' ? 3 : 1)).differing(boardOf(() => 1).digest());
     expect(told.map(({ node }) => node)).toContain('m42');
     expect(told.length).toBeLessThan(12);
+  });
+
+  test('a digest that is one report behind returns just that one, and one that is ahead returns none', () => {
+    const [behind, ahead] = [boardOf(() => 1), boardOf((node) => (node === 'm42' ? 2 : 1))];
+    expect(ahead.differing(behind.digest()).map(({ node }) => node)).toEqual(['m42']);
+    expect(behind.differing(ahead.digest())).toEqual([]);
   });
 
   test('the digest of an earlier version returns all reports', () => {
