@@ -34,12 +34,12 @@ export class DialBackoff {
   }
 
   /**
-   * Counts a long time between two ticks like a time-out. A restarted node dials its peers by their ids, and is not told
-   * when such a dial fails.
+   * While a restarted node waits for its admission, a long time between two ticks counts like a time-out: it dials its peers
+   * by their ids, and is not told when such a dial fails.
    */
-  onTick(): void {
+  onTick(isReturning: boolean): void {
     const { nowMs, settings } = this.#context;
-    if (nowMs - (this.#tickMs ?? nowMs) > settings.standstillMs) this.#onTimeout();
+    if (isReturning && nowMs - (this.#tickMs ?? nowMs) > settings.standstillMs) this.#onTimeout();
     this.#tickMs = nowMs;
   }
 

@@ -439,7 +439,7 @@ export class Peers {
   /** Sends the dials and introductions that are due. */
   tick(): void {
     if (this.isMember && this.#growsTo > 0) this.#onAdmittedWithMany();
-    if (this.#isReturning) this.#backoff.onTick();
+    this.#backoff.onTick(this.#isReturning);
     this.#dialKnown();
     if (this.overlay.isCutOff) this.#dialNextMember();
     const lacks = this.#lacks;
