@@ -31,19 +31,23 @@ export class Restored implements Checker, RestoreLog {
   /** By the id of the restore and the agent. */
   readonly #expected = new Map<string, Expected>();
   readonly #incarnations = new Map<string, Incarnation>();
-  /** The keys of the task results that any disk has got since the first restore, without the number of their table. */
-  readonly #writtenResults = new Set<string>();
+  /** For the key of a task result without its table: the disks and tables that have got it since the first restore. */
+  readonly #storedResults = new Map<string, Set<string>>();
 
   restoring(id: string, agent: string, { state, results }: Pick<Checkpoint, 'state' | 'results'>, above: number): void {
     const own = fromBytes(state.subarray(0, decodeMailbox(state).length));
     this.#expected.set(`${id} ${agent}`, { own, above, results: results.map(({ sequence }) => sequence) });
   }
 
-  durable(_node: NodeId, writes: readonly Write[]): void {
+  durable(node: NodeId, writes: readonly Write[]): void {
     if (this.#expected.size === 0) return;
     for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(resultPrefix)) continue;
-      this.#writtenResults.add(tableOf(key) === 0 ? key : key.slice(0, key.lastIndexOf('.')));
+      if (!key.startsWith(resultPrefix)) continue;
+      const table = tableOf(key);
+      const result = table === 0 ? key : key.slice(0, key.lastIndexOf('.'));
+      const places = this.#storedResults.get(result) ?? new Set();
+      if (value === undefined) places.delete(`${node} ${table}`);
+      else this.#storedResults.set(result, places.add(`${node} ${table}`));
     }
   }
 
@@ -73,8 +77,8 @@ export class Restored implements Checker, RestoreLog {
     if (epoch <= known.above) fail(`, which is not above ${known.above}`);
     const own = state === undefined ? fail(' without a state') : fromBytes(joined([state, ...more]));
     if (!known.hasMoved && own !== known.own) fail(` from ${own}, and its checkpoint is ${known.own}`);
-    const lost = known.results.find((sequence) => !this.#writtenResults.has(keys.result(agent, sequence)));
-    if (lost !== undefined) fail(`, and no disk has got the result of its step ${lost}`);
+    const lost = known.results.find((sequence) => !this.#storedResults.get(keys.result(agent, sequence))?.size);
+    if (!known.hasMoved && lost !== undefined) fail(`, and no disk has the result of its step ${lost}`);
     known.hasMoved ||= change !== undefined;
   }
 }

@@ -38,10 +38,12 @@ test('a start without a state, with another one, or in a low epoch is a violatio
   expect(() => start(100, 'saved')).toThrow('which is not above 100');
 });
 
-test('a start is a violation until a disk has got the results of the checkpoint, in any table', () => {
+test('a start is a violation unless a disk has the results of the checkpoint, in any table', () => {
   const result = { task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false };
   const { checker, start } = restoring([result]);
-  expect(() => start(101, 'saved')).toThrow('no disk has got the result of its step 3');
+  expect(() => start(101, 'saved')).toThrow('no disk has the result of its step 3');
   checker.durable('n2', [writeResult('a', result, 2)]);
   start(101, 'saved');
+  checker.durable('n2', [{ ...writeResult('a', result, 2), value: undefined }]);
+  expect(() => start(102, 'saved')).toThrow('no disk has the result of its step 3');
 });
