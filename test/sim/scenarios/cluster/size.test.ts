@@ -12,6 +12,10 @@ test('an idle node costs the same in a cluster of 5, 25 and 100', () => {
   for (const nodes of [25, 100]) expectNoGrowth(small, idleCostOf(nodes));
 });
 
+test('under the profile busy, whose load reports travel by digests, an idle node of 80 costs the same as one of 20', () => {
+  expectNoGrowth(idleCostOf(20, 'busy'), idleCostOf(80, 'busy'));
+});
+
 test.each([
   [64, 'keeps', true],
   [8, 'replaces', false],
@@ -36,7 +40,7 @@ test('all nodes of 40 learn of a death at once if the connections close, and soo
 describe(`a cluster of ${count}`, () => {
   // A client waits 3 s at each node that is cut off. With few of them, their progress would be a matter of luck.
   const start = count > 100 ? { expect: 5, startSpreadMs: 10 * count } : { startSpreadMs: 3_000 };
-  const cluster = new Cluster('size', { nodes: count, ...start }, { clients: 6 });
+  const cluster = new Cluster('size', { nodes: count, sites: 3, ...start }, { clients: 6 });
   const { world, simulation } = cluster;
   const random = new Random('size');
   const deaths = (): number => [...world.reports.values()].flat().filter(({ kind }) => kind === 'memberDead').length;
@@ -80,10 +84,21 @@ describe(`a cluster of ${count}`, () => {
     cluster.settle(60_000);
   });
 
-  it('goes on without a site that is cut off, and takes it back', () => {
+  it('goes on without half of the nodes that are cut off, and takes them back', () => {
     const cut = world.partition([half()]);
     cluster.progress(20, 30_000);
     world.runFor(10_000);
+    world.mend(cut);
+    cluster.settle(60_000);
+  });
+
+  it('goes on without the site of its leader, and takes it back', () => {
+    const siteOf = (node: string): string => world.host(node).profile.site;
+    const site = siteOf(cluster.leader);
+    const cut = world.partition([world.nodes.filter((node) => siteOf(node) === site)]);
+    cluster.progress(20, 30_000);
+    world.runFor(10_000);
+    expect(siteOf(cluster.leader)).not.toBe(site);
     world.mend(cut);
     cluster.settle(60_000);
     cluster.finish();
