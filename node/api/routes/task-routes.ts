@@ -74,15 +74,17 @@ function toSubscriber(request: FastifyRequest, operation: TaskOperation, agent: 
 const fromHere: ReadonlySet<string> = new Set(['leaderUnknown', 'answerTooLarge']);
 
 /**
- * Lists all agents as the leader knows them, because this node may not know the newest yet. If there is no leader or
- * its list is too large, this returns the agents that this node knows.
+ * Lists the subscribers of a topic as the leader knows them, because this node may not know the newest yet. If there is no
+ * leader or its list is too large, this returns those that this node knows.
  */
-async function everyAgent(api: Api): Promise<AgentView[]> {
+async function subscribersOf(api: Api, topic: string): Promise<AgentView[]> {
   try {
-    return await perform(api, { type: 'agents', consistency: 'leader' });
+    const agents = await perform(api, { type: 'agents', topic, consistency: 'leader' });
+    // A leader of an earlier version lists all agents.
+    return agents.filter(({ topics }) => topics.includes(topic));
   } catch (error) {
     if (!fromHere.has(problemOf(error).body.error.code)) throw error;
-    return perform(api, { type: 'agents' });
+    return perform(api, { type: 'agents', topic });
   }
 }
 
@@ -204,7 +206,7 @@ export const taskRoutes: readonly Route[] = [
     async handle(api, request) {
       const { topic } = request.params as TopicParams;
       const operation = toTask(request, '');
-      const agents = (await everyAgent(api)).filter(({ topics }) => topics.includes(topic));
+      const agents = await subscribersOf(api, topic);
       const answers = await Promise.all(agents.map(({ id }) => answerOf(api, toSubscriber(request, operation, id))));
       const head = `"topic":${JSON.stringify(topic)},"task":${JSON.stringify(operation.task)},"count":${answers.length}`;
       return `{${head},"agents":[${answers.join(',')}]}`;

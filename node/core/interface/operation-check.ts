@@ -66,6 +66,10 @@ export function checkList(f: Fields): string | undefined {
   return checkConsistency(f);
 }
 
+export function checkAgentList(f: Fields): string | undefined {
+  return f.topic === undefined || typeof f.topic === 'string' ? checkList(f) : 'topic';
+}
+
 export function checkAudit(f: Fields): string | undefined {
   if (!isObject(f.filter)) return 'filter';
   const { sinceMs = 0, before = 0, ...words } = f.filter;

@@ -51,6 +51,11 @@ export interface Page {
   limit?: number;
 }
 
+export interface AgentsAsked extends Page {
+  /** Lists only the subscribers of this topic. A leader of an earlier version lists the others, too. */
+  topic?: string;
+}
+
 /**
  * A request of a user to a node, by any interface: the HTTP API turns HTTP requests into operations, the simulator
  * creates them directly. Every node accepts every operation and forwards those that another node must handle.
@@ -61,7 +66,7 @@ export type Operation =
   /** The status in numbers, for the metrics of the node that was asked. */
   | { type: 'counts' }
   | ({ type: 'nodes'; consistency?: Consistency } & Page)
-  | ({ type: 'agents'; consistency?: Consistency } & Page)
+  | ({ type: 'agents'; consistency?: Consistency } & AgentsAsked)
   /**
    * Without `consistency`, the result comes from the local state of the node that was asked; the error that there is no
    * such agent comes only after asking the leader.

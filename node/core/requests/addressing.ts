@@ -4,20 +4,16 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import { isAnswering } from '../state-machine/agent-silence.ts';
-import { agentAdopted } from '../state-machine/appliers/group-apply.ts';
 import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
-import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
-import { topicsChanged } from '../state-machine/topics.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
 import { isOrphan } from './hub/inboxes.ts';
 
 const changing: ReadonlySet<string> = new Set([
-  agentAdopted,
   agentsRestoring,
   'agentsCreated',
   'agentDeleted',
-  topicsChanged,
   'groupSet',
   'homeLeft',
 ]);
@@ -59,16 +55,14 @@ class RecentChoices {
 }
 
 /**
- * Finds the agents that an address means. The members of a type or a topic are cached until agents are created or
- * deleted, or change their topics.
+ * Finds the agents that an address means. The agents of a type are cached until agents are created or deleted.
  */
 export class Addressing {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #loads: LoadBoard;
   readonly #waitingFor: WaitingFor;
-  #byType: Map<string, string[]> | undefined;
-  #byTopic: Map<string, string[]> | undefined;
+  readonly #byType = new Map<string, string[]>();
   /** The agents of each type that answer, according to the log up to an index. */
   readonly #answeringAgents = new Map<string, { index: number; agents: string[] }>();
   readonly #recent: RecentChoices;
@@ -86,10 +80,9 @@ export class Addressing {
     if (changing.has(kind)) this.forget();
   }
 
-  /** Clears the caches after agents were created or deleted, or have changed their topics. */
+  /** Clears the caches after agents were created or deleted. */
   forget(): void {
-    this.#byType = undefined;
-    this.#byTopic = undefined;
+    this.#byType.clear();
     this.#answeringAgents.clear();
   }
 
@@ -107,13 +100,12 @@ export class Addressing {
   #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {
     if (typeof to === 'string') return [to];
     if ('topic' in to) {
-      this.#byTopic ??= this.#grouped(({ topics }) => topics ?? []);
-      return (this.#byTopic.get(to.topic) ?? []).filter((agent) => !isOrphan(this.#state, agent));
+      const subscribers = this.#state.agents.ofTopic(to.topic).map(({ id }) => id);
+      return subscribers.filter((agent) => !isOrphan(this.#state, agent));
     }
     if (!('type' in to)) return this.#containersAt(to).map(({ id }) => inboxOf(id));
-    this.#byType ??= this.#grouped(({ id, type }) => [typeOnSide(type, this.#state.home.agents.has(id))]);
     const type = typeOnSide(to.type, isFromHome);
-    const agents = this.#byType.get(type) ?? [];
+    const agents = this.#byType.get(type) ?? this.#ofType(to.type, isFromHome);
     const { key } = to;
     const chosen = key === undefined ? this.#leastBusy(type, agents, unsent) : chosenBy(key, agents);
     return chosen === undefined ? [] : [chosen];
@@ -127,16 +119,12 @@ export class Addressing {
     return named.length === 1 ? named : [];
   }
 
-  #grouped(groupsOf: (agent: AgentRecord) => readonly string[]): Map<string, string[]> {
-    const groups = new Map<string, string[]>();
-    for (const agent of this.#state.agents.values()) {
-      for (const group of groupsOf(agent)) {
-        const members = groups.get(group);
-        if (members === undefined) groups.set(group, [agent.id]);
-        else members.push(agent.id);
-      }
-    }
-    return groups;
+  #ofType(type: string, isOfHome: boolean): string[] {
+    const { agents, home } = this.#state;
+    const ids = agents.ofType(type).flatMap(({ id }) => (home.agents.has(id) === isOfHome ? id : []));
+    // Senders may name any type, so only those with agents are cached.
+    if (ids.length > 0) this.#byType.set(typeOnSide(type, isOfHome), ids);
+    return ids;
   }
 
   /**

@@ -238,7 +238,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
       done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
   },
   nodes: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.nodes(page) })),
-  agents: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.agents(page) })),
+  agents: query(check.checkAgentList, 'self', (asked, { views }) => ({ ok: true, result: views.agents(asked) })),
   agent: {
     ...agentQuery,
     target: ({ agent }, at) => (isKnown(agent, at) ? at.context.self : leaderOf(at)),

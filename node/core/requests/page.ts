@@ -7,7 +7,7 @@ import type { Page } from '../interface/operation.ts';
 let collator: Intl.Collator | undefined;
 
 /** Order of ids in lists. Ids that a person would sort alike, such as a-1 and a-01, have an order, too. */
-function inOrder(a: string, b: string): number {
+export function inOrder(a: string, b: string): number {
   collator ??= new Intl.Collator('en', { numeric: true });
   return collator.compare(a, b) || (a < b ? -1 : Number(a > b));
 }

@@ -10,6 +10,7 @@ import { whyUnsettled } from '../controllers/settling.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import type {
+  AgentsAsked,
   AgentView,
   CountsView,
   ExplanationView,
@@ -45,6 +46,7 @@ import { isJoined } from '../state-machine/sites/site-apply.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
+import { AgentOrder } from './agent-order.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
 import { homeLine } from './sites/home-line.ts';
 import { moveFields } from './sites/site-agent-views.ts';
@@ -124,6 +126,8 @@ export class Views {
     this.#decisions = decisions;
     this.#detector = detector;
     this.#loads = loads;
+    // The order follows the agents from now on: sorting a million for the first page would stall the node for seconds.
+    decisions.state.agents.view(AgentOrder);
   }
 
   status(cluster: string): StatusView {
@@ -261,11 +265,18 @@ export class Views {
     return { cpu, memoryBytes, loopDelayMs, tasksPerS, queueDepth };
   }
 
-  agents(page: Page = {}): AgentView[] {
+  agents(asked: AgentsAsked = {}): AgentView[] {
     const pendingOf = this.#pendingNow();
-    return pageOf(this.#decisions.state.agents.values(), ({ id }) => id, page).map((agent) =>
-      this.#agent(agent, pendingOf),
-    );
+    return this.#agentsOf(asked).map((agent) => this.#agent(agent, pendingOf));
+  }
+
+  #agentsOf({ topic, ...page }: AgentsAsked): AgentRecord[] {
+    const { agents } = this.#decisions.state;
+    const { limit } = page;
+    if (topic !== undefined || limit === undefined)
+      return pageOf(topic === undefined ? agents.values() : agents.ofTopic(topic), ({ id }) => id, page);
+    const ids = agents.view(AgentOrder).page({ ...page, limit });
+    return ids.map((id) => agents.get(id) as AgentRecord);
   }
 
   agent(id: string): AgentView | undefined {

@@ -121,6 +121,7 @@ export class AgentTable extends Map<string, AgentRecord> {
   readonly #autonomous = new Index(({ partition }) => (partition === 'autonomous' ? [true] : none));
   readonly #byType = new Index(({ type }) => [type]);
   readonly #byGroup = new Index(({ group }) => optional(group?.name));
+  readonly #byTopic = new Index(({ topics }) => topics ?? none);
   readonly #byNode = new Index(({ placement, active }) => [...nodesOf(placement), ...nodesOf(active)]);
   readonly #hosted = new Counts(({ placement, gaveWay }) => (gaveWay === undefined ? optional(placement?.host) : none));
   readonly #running = new Counts(({ placement, active }) =>
@@ -133,6 +134,7 @@ export class AgentTable extends Map<string, AgentRecord> {
     this.#autonomous,
     this.#byType,
     this.#byGroup,
+    this.#byTopic,
     this.#byNode,
     this.#hosted,
     this.#running,
@@ -245,6 +247,11 @@ export class AgentTable extends Map<string, AgentRecord> {
   /** The agents of a group, oldest first. */
   ofGroup(group: string): AgentRecord[] {
     return this.#records(this.#byGroup.of(group));
+  }
+
+  /** The subscribers of a topic, oldest first. */
+  ofTopic(topic: string): AgentRecord[] {
+    return this.named(this.#byTopic.of(topic));
   }
 
   countOfGroup(group: string): number {

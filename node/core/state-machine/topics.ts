@@ -9,9 +9,6 @@ export interface TopicsCommand {
   topics: string[];
 }
 
-/** Kind of the event that tells all nodes of the change. */
-export const topicsChanged = 'topicsChanged';
-
 /** Applies the command. Deterministic, like `apply`. */
 export const topicsAppliers = {
   agentTopics(state: ClusterState, { agent: id, topics: wanted }: TopicsCommand): Applied {
@@ -20,6 +17,6 @@ export const topicsAppliers = {
     const topics = [...new Set(wanted)];
     state.changeAgent(agent, { topics });
     const text = topics.length === 0 ? `${id} no longer has topics` : `${id} has the topics ${topics.join(', ')}`;
-    return accepted(topicsChanged, text, { agent: id, topics }, [id]);
+    return accepted('topicsChanged', text, { agent: id, topics }, [id]);
   },
 };

@@ -17,6 +17,7 @@ const records = fc.record({
   migration: maybe(fc.constant({})),
   gaveWay: maybe(fc.constant('other')),
   loss: maybe(fc.record({ index: fc.integer({ min: 1, max: 3 }) })),
+  topics: maybe(fc.subarray(['news', 'prices'])),
   partition: maybe(fc.constant('autonomous')),
   group: maybe(fc.record({ name: fc.constantFrom('g1', 'g2'), since: fc.integer({ min: 1, max: 2 }) })),
 });
@@ -37,6 +38,7 @@ function expectIndexesToMatchRecords(table: AgentTable): void {
   expect(table.on(['n1'])).toEqual(all.filter(isOn));
   expect(table.autonomous()).toEqual(all.filter(({ partition }) => partition === 'autonomous'));
   expect(table.ofType('t1')).toEqual(all.filter(({ type }) => type === 't1'));
+  expect(table.ofTopic('news')).toEqual(all.filter(({ topics }) => topics?.includes('news')));
   expect(table.ofGroup('g1')).toEqual(all.filter(({ group }) => group?.name === 'g1'));
   expect(table.countOfGroup('g1')).toBe(table.ofGroup('g1').length);
   expect(table.countDeclaredAt(2)).toBe(all.filter(({ group }) => group?.since === 2).length);

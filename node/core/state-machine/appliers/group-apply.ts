@@ -158,7 +158,7 @@ export const groupAppliers = {
     const seat = agent.placement === undefined ? { seat: undefined } : {};
     state.changeAgent(agent, { ...needsFor(state, agent, group), ...seat });
     return accepted(
-      agentAdopted,
+      'agentAdopted',
       `${id} has the requirements of group ${group.group}`,
       { agent: id, group: group.group },
       [id],
@@ -188,9 +188,6 @@ export const groupAppliers = {
     return accepted('agentsSeated', text, { agents: reserved }, concerned);
   },
 };
-
-/** Kind of the event that tells all nodes that the topics of an agent may have changed. */
-export const agentAdopted = 'agentAdopted';
 
 function whyNotReserved(state: ClusterState, agent: AgentRecord, { node, boot }: { node: string; boot: number }) {
   if (agent.placement !== undefined) return 'it is placed';

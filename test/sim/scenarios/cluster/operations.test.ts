@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import type { AgentsAsked, AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const others = (cluster: Cluster, node: string): string[] => cluster.world.nodes.filter((other) => other !== node);
@@ -68,6 +68,18 @@ describe('operations under load', () => {
       return outcome.ok ? (outcome.result as { agents: AgentView[] }).agents.map(({ id }) => id) : [];
     });
     expect(new Set(names.map((ids) => ids.join(' ')))).toEqual(new Set(['extra-1 extra-2']));
+  });
+
+  test('the leader lists a page of the agents, or the subscribers of a topic', () => {
+    const cluster = new Cluster('lists', {}, { agents: 4 }).begin();
+    const follower = cluster.world.nodes.find((node) => node !== cluster.leader) ?? '';
+    const list = (asked: AgentsAsked): string[] => {
+      const outcome = cluster.ask(follower, { type: 'agents', consistency: 'leader', ...asked });
+      return outcome.ok ? (outcome.result as AgentView[]).map(({ id }) => id) : [];
+    };
+    cluster.ask(follower, { type: 'setTopics', agent: 'counter-3', topics: ['news'] });
+    expect(list({ after: 'counter-1', limit: 2 })).toEqual(['counter-2', 'counter-3']);
+    expect(list({ topic: 'news' })).toEqual(['counter-3']);
   });
 
   test('an impossible deployment is refused with a reason for each node, and changes nothing', () => {
