@@ -440,7 +440,7 @@ export class Node {
     };
     out.take();
     for (const peer of this.#peers.connected()) out.sendUrgent(peer, { type: 'ended', body });
-    return out.take();
+    return this.#removed.filterEffects(out.take());
   }
 
   #tick(): void {
