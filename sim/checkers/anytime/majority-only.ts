@@ -11,7 +11,8 @@ const graceMs = 8_000;
 
 /**
  * A node without a majority acknowledges no task of a fenced agent. The world knows which node heard which, and when
- * by the receiver's own clock: a node has contact when it heard a node that had heard a majority of the voters.
+ * by the receiver's own clock: a node has contact when it heard a node that had heard a majority of the voters. In a large
+ * cluster most nodes hear the leader through a relay.
  */
 export class MajorityOnly implements Checker {
   readonly name = 'anytime-majority-only';
@@ -29,7 +30,14 @@ export class MajorityOnly implements Checker {
     if (event.type !== 'message') return;
     let heard = this.#heardMs.get(node);
     if (heard === undefined) this.#heardMs.set(node, (heard = new Map()));
-    heard.set(event.from, this.#clockMs(node));
+    const nowMs = this.#clockMs(node);
+    const { from, message } = event;
+    heard.set(from, nowMs);
+    if (message.type !== 'appendRequest' || message.body.leader === '') return;
+    // A relay passes on its own contact, not a newer one.
+    const { leader } = message.body;
+    const ageMs = this.#clockMs(from) - (this.#heardMs.get(from)?.get(leader) ?? Number.NEGATIVE_INFINITY);
+    if (nowMs - ageMs > (heard.get(leader) ?? Number.NEGATIVE_INFINITY)) heard.set(leader, nowMs - ageMs);
   }
 
   sent(node: NodeId, _cluster: string, message: Message): void {

@@ -31,6 +31,22 @@ test('a node that heard only a node with a majority may answer, voter or not', (
   answer('n5');
 });
 
+test('a node may answer while it hears the leader through relays, and not once these have lost the leader', () => {
+  const { answer, checker, hear, later } = scene();
+  const relay = (from: string, to: string): void =>
+    checker.happened(to, received(from, message('appendRequest', { leader: 'n1' })));
+  hear('n1', 'n2', 'n3');
+  hear('n7', 'n1');
+  relay('n7', 'n8');
+  relay('n8', 'n9');
+  answer('n9');
+  later(8_001);
+  hear('n1', 'n2', 'n3');
+  relay('n7', 'n8');
+  relay('n8', 'n9');
+  expect(() => answer('n9')).toThrow('n9 answered t of a, cut off');
+});
+
 test('an answer of a node that heard too few is a violation', () => {
   const { answer, hear } = scene();
   hear('n1', 'n2');
