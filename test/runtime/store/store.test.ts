@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Write } from '../../../node/core/interface/effect.ts';
+import { readManifest } from '../../../node/runtime/store/level-manifest.ts';
 import { openStore } from '../../../node/runtime/store/store.ts';
 import {
   isCorruption,
@@ -11,6 +12,7 @@ import {
   StoreUnavailable,
   storeExitCode,
 } from '../../../node/runtime/store/store-errors.ts';
+import { readLog } from '../../../node/store/level-log.ts';
 import { Random } from '../../../sim/engine/random.ts';
 
 const made: string[] = [];
@@ -156,8 +158,12 @@ describe('the store', () => {
   test('a missing table or log is detected', async () => {
     for (const ending of ['.ldb', '.log']) {
       const { directory } = await populated();
-      const file = (await readdir(directory)).find((name) => name.endsWith(ending)) ?? '';
-      await rm(join(directory, file), { force: true });
+      // A compaction that ends as the store closes leaves files behind whose records are in others.
+      const current = (await readFile(join(directory, 'CURRENT'), 'latin1')).trim();
+      const { tables, logNumber } = readManifest(readLog(await readFile(join(directory, current))));
+      const number = ending === '.ldb' ? Math.min(...tables.keys()) : logNumber;
+      const file = `${String(number).padStart(6, '0')}${ending}`;
+      await rm(join(directory, file));
       await expect(openStore(directory), file).rejects.toThrow(StoreDamaged);
     }
   });
