@@ -4,11 +4,13 @@ import { keys } from '../../../node/core/log/records.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { hashBytes } from '../../engine/trace.ts';
-import { entryOf, entryPrefix } from '../../oracle/written.ts';
+import { entryOf, entryPrefix, termOf } from '../../oracle/written.ts';
 
 interface Committed {
   term: number;
   leader: NodeId;
+  /** Term of the leader that announced it. */
+  leaderTerm: number;
 }
 
 interface Known {
@@ -23,7 +25,8 @@ interface Known {
  *
  * An entry counts as committed when a leader announces it with its commit index, as the log of that leader's term
  * has it. After that no disk may have another entry at that index or cut the log before it, and all nodes must
- * report the same for that index.
+ * report the same for that index. There is one exception (Ongaro 2014, figure 3.7): the copy of a node that has not
+ * reached that leader's term was not counted, and a late message of a leader in between may still replace it.
  */
 export class SameLog implements Checker {
   readonly name = 'anytime-same-log';
@@ -31,6 +34,8 @@ export class SameLog implements Checker {
   readonly #entries = new Map<number, Map<number, number>>();
   readonly #committedEntries = new Map<number, Committed>();
   readonly #terms = new Map<NodeId, Map<number, number>>();
+  /** For each disk, the term of its hard state. */
+  readonly #currentTerms = new Map<NodeId, number>();
   /** For each disk, the last index that its snapshot covers. */
   readonly #snapshotIndexes = new Map<NodeId, number>();
   readonly #reports = new Map<number, string[]>();
@@ -47,12 +52,13 @@ export class SameLog implements Checker {
     this.#lastReports.delete(node);
     if (!wiped) return;
     this.#terms.delete(node);
+    this.#currentTerms.delete(node);
     this.#snapshotIndexes.delete(node);
   }
 
   sent(node: NodeId, _cluster: string, message: Message): void {
     if (message.type !== 'appendRequest') return;
-    const { commitIndex, entries } = message.body;
+    const { term: leaderTerm, commitIndex, entries } = message.body;
     for (const entry of entries) this.#learn(node, entry);
     const log = this.#terms.get(node);
     if (log === undefined) return;
@@ -60,7 +66,7 @@ export class SameLog implements Checker {
       const term = log.get(index);
       // The leader's own disk may lag behind its followers. It is judged at the leader's next announcement.
       if (term === undefined) break;
-      this.#committedEntries.set(index, { term, leader: node });
+      this.#committedEntries.set(index, { term, leader: node, leaderTerm });
       this.#commitIndex = index;
     }
   }
@@ -70,7 +76,10 @@ export class SameLog implements Checker {
     if (log === undefined) this.#terms.set(node, (log = new Map()));
     const cut: number[] = [];
     const covered = this.#learnCovered(node, writes);
+    // The term before this batch counts: one batch may hold the late message and the news of the later term.
+    const nodeTerm = this.#currentTerms.get(node) ?? Number.POSITIVE_INFINITY;
     for (const { key, value } of writes) {
+      if (key === keys.hardState && value !== undefined) this.#currentTerms.set(node, termOf(value));
       if (!key.startsWith(entryPrefix)) continue;
       const index = Number(key.slice(entryPrefix.length));
       if (value === undefined) {
@@ -82,12 +91,13 @@ export class SameLog implements Checker {
           continue;
         }
         // Only the removal of the committed entry itself counts. A former leader's entry at that index may go.
-        if (log.get(index) === committed?.term) cut.push(index);
+        if (committed !== undefined && log.get(index) === committed.term && nodeTerm >= committed.leaderTerm)
+          cut.push(index);
         log.delete(index);
       } else {
         const entry = entryOf(value);
         this.#learn(node, entry);
-        this.#expectCommitted(node, index, entry.term, log.get(index));
+        this.#expectCommitted(node, nodeTerm, index, entry.term, log.get(index));
         log.set(index, entry.term);
       }
     }
@@ -131,16 +141,17 @@ export class SameLog implements Checker {
     }
   }
 
-  #expectCommitted(node: NodeId, index: number, term: number, before: number | undefined): void {
+  #expectCommitted(node: NodeId, nodeTerm: number, index: number, term: number, before: number | undefined): void {
     const committed = this.#committedEntries.get(index);
     if (committed === undefined || before !== committed.term || term === committed.term) return;
+    if (nodeTerm < committed.leaderTerm && term < committed.leaderTerm) return;
     const what = `a committed entry at index ${index} (term ${committed.term}, announced by ${committed.leader})`;
     throw new Violation(this.name, `${node} replaced ${what} by one of term ${term}`);
   }
 
   /** Entries may be removed from the front of the log, but committed ones never from its end. */
   #expectNotCut(node: NodeId, index: number, log: ReadonlyMap<number, number>): void {
-    if (!this.#committedEntries.has(index) || log.has(index)) return;
+    if (log.has(index)) return;
     for (const kept of log.keys()) if (kept > index) return;
     throw new Violation(this.name, `${node} cut its log before index ${index}, which is committed`);
   }

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../node/core/log/records.ts';
+import { keys, writeJson } from '../../../../node/core/log/records.ts';
 import { SameLog } from '../../../../sim/checkers/anytime/same-log.ts';
 import { entry, message, putEntry, report } from '../planted.ts';
 
 const drop = (index: number) => ({ key: keys.entry(index), value: undefined });
+const putTerm = (term: number) => writeJson(keys.hardState, { term, vote: '' });
 const append = (term: number, commitIndex: number, entries: ReturnType<typeof entry>[] = []) =>
   message('appendRequest', { term, commitIndex, entries });
 
@@ -32,6 +33,26 @@ test('replacing an uncommitted entry is accepted, replacing a committed one is a
   const checker = committed();
   checker.durable('n2', [putEntry(3, 2)]);
   expect(() => checker.durable('n2', [putEntry(2, 2)])).toThrow('n2 replaced a committed entry at index 2');
+});
+
+/** n1 leads term 3 and commits two entries of term 1. n2 has them, too, and is in `term`. */
+function committedLater(term: number): SameLog {
+  const checker = new SameLog();
+  checker.durable('n1', [putEntry(1, 1), putEntry(2, 1), putEntry(3, 3)]);
+  checker.durable('n2', [putTerm(term), putEntry(1, 1), putEntry(2, 1)]);
+  checker.sent('n1', 'c', append(3, 3));
+  return checker;
+}
+
+test('a leader between the term of an entry and that of its commit may replace a copy that was not counted', () => {
+  const late = [putTerm(2), putEntry(1, 2), drop(2), putTerm(3)];
+  expect(() => committedLater(1).durable('n2', late)).not.toThrow();
+});
+
+test('the same is a violation at a node that knew the term of the commit, or with an entry of a later leader', () => {
+  expect(() => committedLater(3).durable('n2', [putEntry(2, 2)])).toThrow('n2 replaced a committed entry at index 2');
+  expect(() => committedLater(3).durable('n2', [drop(2)])).toThrow('n2 cut its log before index 2');
+  expect(() => committedLater(1).durable('n2', [putTerm(4), putEntry(2, 4)])).toThrow('n2 replaced a committed entry');
 });
 
 test('a node that never had the committed entry may hold and replace another one', () => {
