@@ -34,7 +34,7 @@ export class MajorityOnly implements Checker {
     const { from, message } = event;
     heard.set(from, nowMs);
     if (message.type !== 'appendRequest' || message.body.leader === '') return;
-    // A relay passes on its own contact, not a newer one.
+    // A relayed request counts as contact with the leader, at the time when the relay itself last heard the leader.
     const { leader } = message.body;
     const ageMs = this.#clockMs(from) - (this.#heardMs.get(from)?.get(leader) ?? Number.NEGATIVE_INFINITY);
     if (nowMs - ageMs > (heard.get(leader) ?? Number.NEGATIVE_INFINITY)) heard.set(leader, nowMs - ageMs);
