@@ -3,7 +3,7 @@ import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { Event } from '../../../node/core/interface/event.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
-import { WholeState } from '../../../sim/checkers/anytime/whole-state.ts';
+import { WholeState } from '../../../sim/checkers/anytime/holders/whole-state.ts';
 import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import type { Answer, Program } from '../../../sim/engine/program.ts';
 import type { SimNode } from '../../../sim/world/host.ts';

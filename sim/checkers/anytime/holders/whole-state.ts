@@ -1,10 +1,10 @@
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { partOf, StateBytes } from '../../../node/core/replication/state-bytes.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { StateParts, StateStep } from '../../../node/core/wire/messages.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
-import { holderOf } from '../../oracle/written.ts';
+import type { Write } from '../../../../node/core/interface/effect.ts';
+import { keys } from '../../../../node/core/log/records.ts';
+import { partOf, StateBytes } from '../../../../node/core/replication/state-bytes.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { StateParts, StateStep } from '../../../../node/core/wire/messages.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import { holderOf } from '../../../oracle/written.ts';
 
 const listPrefix = keys.state('');
 const stepPrefix = keys.stateStep('', 0).slice(0, 'state-step/'.length);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../node/core/log/records.ts';
-import { SealedHolder } from '../../../../sim/checkers/anytime/sealed-holder.ts';
-import { putHolder } from '../planted.ts';
+import { keys } from '../../../../../node/core/log/records.ts';
+import { SealedHolder } from '../../../../../sim/checkers/anytime/holders/sealed-holder.ts';
+import { putHolder } from '../../planted.ts';
 
 /** By the log n1 is a holder of a in epoch 3 and in no later one; epoch 5 is active. */
 function sealedHolder(isOlder = false): SealedHolder {

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import { StateBytes } from '../../../../node/core/replication/state-bytes.ts';
-import { StateParts, StateStep } from '../../../../node/core/wire/messages.ts';
-import { WholeState } from '../../../../sim/checkers/anytime/whole-state.ts';
-import { bytes, putHolder } from '../planted.ts';
+import type { Write } from '../../../../../node/core/interface/effect.ts';
+import { keys } from '../../../../../node/core/log/records.ts';
+import { StateBytes } from '../../../../../node/core/replication/state-bytes.ts';
+import { StateParts, StateStep } from '../../../../../node/core/wire/messages.ts';
+import { WholeState } from '../../../../../sim/checkers/anytime/holders/whole-state.ts';
+import { bytes, putHolder } from '../../planted.ts';
 
 const sum = (text: string): number => StateBytes.of(bytes(text), 100).checksum;
 const list = (...parts: number[]): Write => ({ key: keys.state('a'), value: StateParts.encode({ parts }) });

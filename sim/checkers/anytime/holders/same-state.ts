@@ -1,8 +1,8 @@
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
-import { holderOf } from '../../oracle/written.ts';
+import type { Write } from '../../../../node/core/interface/effect.ts';
+import { keys } from '../../../../node/core/log/records.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import { holderOf } from '../../../oracle/written.ts';
 
 const holderPrefix = keys.holder('');
 

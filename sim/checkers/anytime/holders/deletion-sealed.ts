@@ -1,9 +1,9 @@
-import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
-import type { Ledger } from '../../oracle/ledger.ts';
-import { holderOf } from '../../oracle/written.ts';
+import type { EffectOf, Write } from '../../../../node/core/interface/effect.ts';
+import { keys } from '../../../../node/core/log/records.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import type { Ledger } from '../../../oracle/ledger.ts';
+import { holderOf } from '../../../oracle/written.ts';
 
 const holderPrefix = keys.holder('');
 /** Share of the fence that must have passed: the leader's clock may run up to a fifth too fast. */

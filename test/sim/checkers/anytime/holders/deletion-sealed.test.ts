@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { DeletionSealed } from '../../../../sim/checkers/anytime/deletion-sealed.ts';
-import { activated, created, ledgerOf, placed, putHolder, report } from '../planted.ts';
+import { DeletionSealed } from '../../../../../sim/checkers/anytime/holders/deletion-sealed.ts';
+import { activated, created, ledgerOf, placed, putHolder, report } from '../../planted.ts';
 
 /** An agent on three holders, whose deletion was proposed at index 4 and time 0. */
 function deleted() {

@@ -1,10 +1,10 @@
-import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import type { HolderRecord } from '../../../node/core/wire/messages.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
-import type { Ledger } from '../../oracle/ledger.ts';
-import { holderOf } from '../../oracle/written.ts';
+import type { EffectOf, Write } from '../../../../node/core/interface/effect.ts';
+import { keys } from '../../../../node/core/log/records.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import type { Ledger } from '../../../oracle/ledger.ts';
+import { holderOf } from '../../../oracle/written.ts';
 
 type Held = Pick<HolderRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SameState } from '../../../../sim/checkers/anytime/same-state.ts';
-import { putHolder } from '../planted.ts';
+import { SameState } from '../../../../../sim/checkers/anytime/holders/same-state.ts';
+import { putHolder } from '../../planted.ts';
 
 const step = (epoch: number, sequence: number, checksum: number) =>
   putHolder('a', epoch, epoch, sequence, '', checksum);
