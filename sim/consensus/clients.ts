@@ -73,6 +73,9 @@ interface Question {
   /** Number of attempts so far, and of those that nobody answered in time. */
   tries: number;
   timeouts: number;
+  /** The node that last named a leader, and those whose leader then did not answer. */
+  referrer?: NodeId;
+  misleading?: readonly NodeId[];
   payload(attempt: number): Uint8Array;
   onOutcome(outcome: Outcome, node: NodeId, attempt: number): void;
   end(value: number | undefined): void;
@@ -219,7 +222,7 @@ export class Clients {
   }
 
   #attempt(client: Client, question: Question): void {
-    const node = client.leader ?? client.random.pick(this.entryNodes ?? this.#world.nodes);
+    const node = client.leader ?? client.random.pick(this.#nodesToAsk(question));
     question.tries += 1;
     const attempt = question.tries;
     // Repeated too soon, requests to a busy cluster would keep it busy for ever.
@@ -238,8 +241,16 @@ export class Clients {
       if (over) return;
       over = true;
       question.timeouts += 1;
+      if (question.referrer !== undefined) question.misleading = [...(question.misleading ?? []), question.referrer];
       this.#again(client, question, undefined);
     });
+  }
+
+  /** A learner that does not hear the new leader names the former one for ever, so a client then prefers other nodes. */
+  #nodesToAsk({ misleading = [] }: Question): readonly NodeId[] {
+    const nodes = this.entryNodes ?? this.#world.nodes;
+    const others = nodes.filter((node) => !misleading.includes(node));
+    return others.length > 0 ? others : nodes;
   }
 
   #note(text: string, attempt: number, outcome: Outcome): void {
@@ -251,7 +262,9 @@ export class Clients {
     const isExpired = outcome?.ok === false && outcome.error.code === 'commandInvalid';
     if (outcome?.ok !== true && !isExpired) {
       const hint = outcome?.error.details['leader'];
-      return this.#again(client, question, typeof hint === 'string' && hint !== '' ? hint : undefined);
+      const leader = typeof hint === 'string' && hint !== '' ? hint : undefined;
+      if (leader !== undefined) question.referrer = node;
+      return this.#again(client, question, leader);
     }
     client.leader = node;
     client.done += 1;
