@@ -20,6 +20,8 @@ interface Incarnation extends Expected {
   index: number;
   /** A task or a conversion may have changed the state. */
   hasMoved: boolean;
+  /** Its holders have dropped its results, while a host that lags may still start it. */
+  isDeleted?: boolean;
 }
 
 /**
@@ -52,6 +54,8 @@ export class Restored implements Checker, RestoreLog {
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
+    const deleted = kind === 'agentDeleted' ? this.#incarnations.get(String(details['agent'])) : undefined;
+    if (deleted !== undefined && index > deleted.index) deleted.isDeleted = true;
     if (kind !== 'agentsRestoring') return;
     for (const agent of details['agents'] as string[]) {
       const expected = this.#expected.get(`${details['id']} ${agent}`);
@@ -78,7 +82,8 @@ export class Restored implements Checker, RestoreLog {
     const own = state === undefined ? fail(' without a state') : fromBytes(joined([state, ...more]));
     if (!known.hasMoved && own !== known.own) fail(` from ${own}, and its checkpoint is ${known.own}`);
     const lost = known.results.find((sequence) => !this.#storedResults.get(keys.result(agent, sequence))?.size);
-    if (!known.hasMoved && lost !== undefined) fail(`, and no disk has the result of its step ${lost}`);
+    if (!known.hasMoved && !known.isDeleted && lost !== undefined)
+      fail(`, and no disk has the result of its step ${lost}`);
     known.hasMoved ||= change !== undefined;
   }
 }

@@ -47,3 +47,12 @@ test('a start is a violation unless a disk has the results of the checkpoint, in
   checker.durable('n2', [{ ...writeResult('a', result, 2), value: undefined }]);
   expect(() => start(102, 'saved')).toThrow('no disk has the result of its step 3');
 });
+
+test('a host that lags may start a deleted agent whose results are gone, but only from its checkpoint', () => {
+  const { checker, start } = restoring([{ task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false }]);
+  checker.reported('n1', report(40, 'agentDeleted', { agent: 'a' }));
+  expect(() => start(101, 'saved')).toThrow('no disk has the result of its step 3');
+  checker.reported('n1', report(102, 'agentDeleted', { agent: 'a' }));
+  start(101, 'saved');
+  expect(() => start(101, 'other')).toThrow('its checkpoint is saved');
+});
