@@ -1,5 +1,4 @@
-import { availableParallelism } from 'node:os';
-import type { Speed } from '../../sim/run/speed.ts';
+import type { SeedsSpeed, Speed } from '../../sim/run/speed.ts';
 import type { Bench, Figure, Measured } from '../figure.ts';
 import { median } from '../sample.ts';
 import { simulated } from '../simulated.ts';
@@ -10,6 +9,7 @@ const largeRepetitions = 2;
 const seedsForMs = 15_000;
 /** Time until V8 has compiled most of the program: a swarm runs for much longer. */
 const seedsWarmUpMs = 45_000;
+const minuteMs = 60_000;
 const hourMs = 3_600_000;
 
 /**
@@ -61,24 +61,31 @@ export const simCluster100: Figure = {
   measure: (bench) => speedOf(bench, (seed) => `speeds.cluster100Speed(${seed})`, largeRepetitions),
 };
 
-/** Seeds of a swarm with the whole system, with one process on each core. */
+const minutesPerHour = ({ virtualMs, realMs }: SeedsSpeed): number => (virtualMs / minuteMs / realMs) * hourMs;
+
+/**
+ * Seeds of a swarm with the whole system in an hour of one core. Each counts by its virtual minutes, so that shorter seeds
+ * do not raise the figure. `floor`: the same for the nodes alone.
+ */
 export const simSeeds: Figure = {
   name: 'sim_seeds_per_hour',
   unit: '1/h',
   better: 'higher',
   async measure(bench) {
-    const cores = Array.from({ length: availableParallelism() }, (_, i) => 100_000 * i);
-    const perCore = await Promise.all(
-      cores.map((first) =>
-        simulated<number>(
-          bench,
-          [seedsWarmUpMs, seedsForMs, seedsForMs, seedsForMs].map(
-            (forMs, i) => `speeds.seedsWithin(${first + 10_000 * i}, ${forMs})`,
-          ),
-        ),
-      ),
-    );
-    const [, ...counts] = (perCore[0] ?? []).map((_, i) => perCore.reduce((sum, core) => sum + (core[i] ?? 0), 0));
-    return { values: counts.map((count) => (count / seedsForMs) * hourMs) };
+    const [, alone, ...measured] = await simulated<SeedsSpeed>(bench, [
+      `speeds.seedsSpeed(1, ${seedsWarmUpMs})`,
+      `speeds.nodesAloneSpeed(1001, ${2 * seedsForMs})`,
+      ...[1_001, 2_001, 3_001].map((first) => `speeds.seedsSpeed(${first}, ${seedsForMs})`),
+    ]);
+    const middle = (of: (speed: SeedsSpeed) => number): number => Math.round(median(measured.map(of)) ?? 0);
+    return {
+      values: measured.map(minutesPerHour),
+      floor: alone === undefined ? Number.NaN : minutesPerHour(alone),
+      extra: {
+        countedSeedsPerHour: middle(({ seeds, realMs }) => (seeds / realMs) * hourMs),
+        stepUs: middle(({ realMs, steps }) => (realMs * 1_000) / steps),
+        stepsPerVirtualS: middle(({ steps, virtualMs }) => steps / (virtualMs / 1_000)),
+      },
+    };
   },
 };

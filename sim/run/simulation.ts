@@ -43,6 +43,7 @@ import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
 import { chooseMajority } from '../oracle/majority.ts';
+import type { SimNode } from '../world/host.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { type SharedTime, World } from '../world/world.ts';
 import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
@@ -90,6 +91,8 @@ export class Simulation {
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
   readonly director: Director;
+  /** Lets a measurement stand between each host and its node. `create` makes the node. */
+  aroundNode: (init: NodeInit, create: (init: NodeInit) => Node) => SimNode = (init, create) => create(init);
   /** Called regularly with the virtual time, in ms. */
   onProgress: ((virtualMs: number) => void) | undefined;
   /**
@@ -166,12 +169,12 @@ export class Simulation {
     for (const observer of watching) world.watch(observer);
   }
 
-  #createNode(given: NodeInit): Node {
+  #createNode(given: NodeInit): SimNode {
     const logVersionMax = this.upgrades?.start(given.id);
     const init = logVersionMax === undefined ? given : { ...given, settings: { ...given.settings, logVersionMax } };
-    if (this.plan.admissions?.areStolen !== true) return new Node(init);
-    const { workload, ledger } = this;
-    return new StolenNode(init, (node) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node));
+    const { workload, ledger, plan } = this;
+    const agentOn = (node: NodeId) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node);
+    return this.aroundNode(init, (own) => (plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own)));
   }
 
   /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */

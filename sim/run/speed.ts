@@ -4,6 +4,7 @@ import { Timeline } from '../engine/timeline.ts';
 import { faults } from '../faults/catalog.ts';
 import { drawPlan, type Plan } from '../faults/plan.ts';
 import { type Verdict } from '../world/verdict.ts';
+import { NodeInputs } from './node-inputs.ts';
 import { runPlan, runSeed } from './run.ts';
 import { Simulation } from './simulation.ts';
 
@@ -66,12 +67,40 @@ export function cluster100Speed(seed: string): Speed {
 
 const calmMs = 10_000;
 
-/** Runs the seeds of a swarm one after the other for `forMs`, and returns their number. */
-export function seedsWithin(first: number, forMs: number): number {
+/** Time and work of several seeds of a swarm together. */
+export interface SeedsSpeed {
+  seeds: number;
+  virtualMs: number;
+  realMs: number;
+  steps: number;
+}
+
+/** Measures the seeds of a swarm, one after the other, for `forMs`. */
+export const seedsSpeed = (first: number, forMs: number): SeedsSpeed =>
+  sumOfSeeds(first, forMs, (seed) => timed(() => ran(runSeed(seed))));
+
+/** Measures the lower bound of `seedsSpeed`: the time that the nodes alone need for the inputs of such seeds. */
+export const nodesAloneSpeed = (first: number, forMs: number): SeedsSpeed =>
+  sumOfSeeds(first, forMs, (seed) => {
+    const simulation = new Simulation(drawPlan(seed));
+    const inputs = new NodeInputs(simulation);
+    const work = ran(runPlan(simulation.plan, simulation));
+    return timed(() => {
+      inputs.replay();
+      return work;
+    });
+  });
+
+function sumOfSeeds(first: number, forMs: number, measure: (seed: string) => Speed): SeedsSpeed {
   const untilMs = performance.now() + forMs;
-  let seed = first;
-  for (; performance.now() < untilMs; seed++) ran(runSeed(String(seed)));
-  return seed - first;
+  const sum = { seeds: 0, virtualMs: 0, realMs: 0, steps: 0 };
+  for (; performance.now() < untilMs; sum.seeds++) {
+    const { virtualMs, realMs, steps } = measure(String(first + sum.seeds));
+    sum.virtualMs += virtualMs;
+    sum.realMs += realMs;
+    sum.steps += steps;
+  }
+  return sum;
 }
 
 /**
