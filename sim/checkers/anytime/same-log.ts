@@ -26,7 +26,8 @@ interface Known {
  * An entry counts as committed when a leader announces it with its commit index, as the log of that leader's term
  * has it. After that no disk may have another entry at that index or cut the log before it, and all nodes must
  * report the same for that index. There is one exception (Ongaro 2014, figure 3.7): the copy of a node that has not
- * reached that leader's term was not counted, and a late message of a leader in between may still replace it.
+ * reached that leader's term was not counted, and a late message of a leader in between may still replace it and
+ * cut off what follows.
  */
 export class SameLog implements Checker {
   readonly name = 'anytime-same-log';
@@ -78,6 +79,7 @@ export class SameLog implements Checker {
     const covered = this.#learnCovered(node, writes);
     // The term before this batch counts: one batch may hold the late message and the news of the later term.
     const nodeTerm = this.#currentTerms.get(node) ?? Number.POSITIVE_INFINITY;
+    let lowestTerm = Number.POSITIVE_INFINITY;
     for (const { key, value } of writes) {
       if (key === keys.hardState && value !== undefined) this.#currentTerms.set(node, termOf(value));
       if (!key.startsWith(entryPrefix)) continue;
@@ -91,17 +93,22 @@ export class SameLog implements Checker {
           continue;
         }
         // Only the removal of the committed entry itself counts. A former leader's entry at that index may go.
-        if (committed !== undefined && log.get(index) === committed.term && nodeTerm >= committed.leaderTerm)
-          cut.push(index);
+        if (log.get(index) === committed?.term) cut.push(index);
         log.delete(index);
       } else {
         const entry = entryOf(value);
         this.#learn(node, entry);
-        this.#expectCommitted(node, nodeTerm, index, entry.term, log.get(index));
+        lowestTerm = Math.min(lowestTerm, entry.term);
+        if (!this.#isLate(index, nodeTerm, entry.term)) this.#expectCommitted(node, index, entry.term, log.get(index));
         log.set(index, entry.term);
       }
     }
-    for (const index of cut) this.#expectNotCut(node, index, log);
+    for (const index of cut) if (!this.#isLate(index, nodeTerm, lowestTerm)) this.#expectNotCut(node, index, log);
+  }
+
+  /** Whether a node and the entry that it writes are both of a term before the one in which this index was committed. */
+  #isLate(index: number, nodeTerm: number, entryTerm: number): boolean {
+    return Math.max(nodeTerm, entryTerm) < (this.#committedEntries.get(index)?.leaderTerm ?? 0);
   }
 
   #learnCovered(node: NodeId, writes: readonly Write[]): number {
@@ -141,17 +148,16 @@ export class SameLog implements Checker {
     }
   }
 
-  #expectCommitted(node: NodeId, nodeTerm: number, index: number, term: number, before: number | undefined): void {
+  #expectCommitted(node: NodeId, index: number, term: number, before: number | undefined): void {
     const committed = this.#committedEntries.get(index);
     if (committed === undefined || before !== committed.term || term === committed.term) return;
-    if (nodeTerm < committed.leaderTerm && term < committed.leaderTerm) return;
     const what = `a committed entry at index ${index} (term ${committed.term}, announced by ${committed.leader})`;
     throw new Violation(this.name, `${node} replaced ${what} by one of term ${term}`);
   }
 
   /** Entries may be removed from the front of the log, but committed ones never from its end. */
   #expectNotCut(node: NodeId, index: number, log: ReadonlyMap<number, number>): void {
-    if (log.has(index)) return;
+    if (!this.#committedEntries.has(index) || log.has(index)) return;
     for (const kept of log.keys()) if (kept > index) return;
     throw new Violation(this.name, `${node} cut its log before index ${index}, which is committed`);
   }

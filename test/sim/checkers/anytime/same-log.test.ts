@@ -51,6 +51,7 @@ test('a leader between the term of an entry and that of its commit may replace a
 
 test('the same is a violation at a node that knew the term of the commit, or with an entry of a later leader', () => {
   expect(() => committedLater(3).durable('n2', [putEntry(2, 2)])).toThrow('n2 replaced a committed entry at index 2');
+  expect(() => committedLater(1).durable('n2', [putTerm(4), drop(2)])).toThrow('n2 cut its log before index 2');
   expect(() => committedLater(3).durable('n2', [drop(2)])).toThrow('n2 cut its log before index 2');
   expect(() => committedLater(1).durable('n2', [putTerm(4), putEntry(2, 4)])).toThrow('n2 replaced a committed entry');
 });
