@@ -73,8 +73,9 @@ interface Question {
   /** Number of attempts so far, and of those that nobody answered in time. */
   tries: number;
   timeouts: number;
-  /** The node that last named a leader, and those whose leader then did not answer. */
-  referrer?: NodeId;
+  /** The last leader that a node named. */
+  hint?: { from: NodeId; leader: NodeId };
+  /** Nodes that named a leader which then did not answer in time. */
   misleading?: readonly NodeId[];
   payload(attempt: number): Uint8Array;
   onOutcome(outcome: Outcome, node: NodeId, attempt: number): void;
@@ -241,7 +242,8 @@ export class Clients {
       if (over) return;
       over = true;
       question.timeouts += 1;
-      if (question.referrer !== undefined) question.misleading = [...(question.misleading ?? []), question.referrer];
+      const { hint, misleading = [] } = question;
+      if (hint?.leader === node) question.misleading = [...misleading, hint.from];
       this.#again(client, question, undefined);
     });
   }
@@ -263,7 +265,7 @@ export class Clients {
     if (outcome?.ok !== true && !isExpired) {
       const hint = outcome?.error.details['leader'];
       const leader = typeof hint === 'string' && hint !== '' ? hint : undefined;
-      if (leader !== undefined) question.referrer = node;
+      if (leader !== undefined) question.hint = { from: node, leader };
       return this.#again(client, question, leader);
     }
     client.leader = node;
