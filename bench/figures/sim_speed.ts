@@ -64,8 +64,8 @@ export const simCluster100: Figure = {
 const minutesPerHour = ({ virtualMs, realMs }: SeedsSpeed): number => (virtualMs / minuteMs / realMs) * hourMs;
 
 /**
- * Seeds of a swarm with the whole system in an hour of one core. Each counts by its virtual minutes, so that shorter seeds
- * do not raise the figure. `floor`: the same for the nodes alone.
+ * Seeds of a swarm with the whole system in an hour of one core. Each counts by its virtual minutes, since seeds differ
+ * in length. `floor`: the same for the nodes alone.
  */
 export const simSeeds: Figure = {
   name: 'sim_seeds_per_hour',

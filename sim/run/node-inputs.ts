@@ -12,8 +12,9 @@ interface Life {
 }
 
 /**
- * The inputs of all nodes in a run. Their replay does the work of the production code without network, disks, clients
- * and checkers, so no simulator can run that seed faster.
+ * The inputs of the nodes in a run. Their replay does the work of the production code without network, disks, clients
+ * and checkers, so no simulator can run that seed faster. New keys and the tasks of stolen nodes are not recorded, so a
+ * replay may differ a little.
  */
 export class NodeInputs {
   /** Number of effects that the nodes returned in the run. */

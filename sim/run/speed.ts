@@ -79,6 +79,9 @@ export interface SeedsSpeed {
 export const seedsSpeed = (first: number, forMs: number): SeedsSpeed =>
   sumOfSeeds(first, forMs, (seed) => timed(() => ran(runSeed(seed))));
 
+/** A replay with more effects than this multiple of its run's has diverged, and is no lower bound. */
+const replayExcessMax = 1.05;
+
 /** Measures the lower bound of `seedsSpeed`: the time that the nodes alone need for the inputs of such seeds. */
 export const nodesAloneSpeed = (first: number, forMs: number): SeedsSpeed =>
   sumOfSeeds(first, forMs, (seed) => {
@@ -86,7 +89,9 @@ export const nodesAloneSpeed = (first: number, forMs: number): SeedsSpeed =>
     const inputs = new NodeInputs(simulation);
     const work = ran(runPlan(simulation.plan, simulation));
     return timed(() => {
-      inputs.replay();
+      const effects = inputs.replay();
+      if (effects > inputs.effects * replayExcessMax)
+        throw new Error(`the replay of seed ${seed} had ${effects} effects, and its run ${inputs.effects}`);
       return work;
     });
   });

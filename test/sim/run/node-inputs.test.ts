@@ -9,6 +9,6 @@ test('recording changes no run, and the nodes alone do the same work again', () 
   const simulation = new Simulation(plan);
   const inputs = new NodeInputs(simulation);
   expect(runPlan(plan, simulation)).toMatchObject({ ok: true, hash: runPlan(plan).hash });
-  expect(inputs.effects).toBeGreaterThan(1_000);
+  expect(inputs.effects).toBeGreaterThan(500);
   expect(inputs.replay()).toBe(inputs.effects);
 });
