@@ -181,10 +181,8 @@ export function powerOf(exponent: number): number {
 /** Cuts bytes into parts of nearly the same size, each with its own copy. */
 export function cut(bytes: Uint8Array, partBytesMax: number): StatePart[] {
   const count = Math.ceil(bytes.byteLength / partBytesMax);
-  const parts: StatePart[] = [];
-  for (let i = 0; i < count; i++) {
+  return Array.from({ length: count }, (_, i) => {
     const from = Math.floor((bytes.byteLength * i) / count);
-    parts.push(partOf(bytes.slice(from, Math.floor((bytes.byteLength * (i + 1)) / count))));
-  }
-  return parts;
+    return partOf(bytes.slice(from, Math.floor((bytes.byteLength * (i + 1)) / count)));
+  });
 }
