@@ -20,7 +20,7 @@ interface Incarnation extends Expected {
   index: number;
   /** A task or a conversion may have changed the state. */
   hasMoved: boolean;
-  /** Its holders have dropped its results, while a host that lags may still start it. */
+  /** The log has deleted the agent. Its results may be gone from all disks, and a lagging host may still start it. */
   isDeleted?: boolean;
 }
 
