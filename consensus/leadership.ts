@@ -37,7 +37,7 @@ export class Leadership {
   /** Last index of the leader's own log that is on its disk. */
   #durableIndex: number;
   #heartbeatAtMs: number;
-  /** When the last request was sent whose round trip to a majority was measured. */
+  /** When the last request was sent whose round trip was measured. */
   #measuredMs: number;
   #backlogBytes = 0;
   /** The last result of `quorumAckMs`, which runs several times for each event, and what it was made of. */
@@ -199,9 +199,13 @@ export class Leadership {
     this.#advanceCommit();
   }
 
+  /**
+   * Measures the round trip to the quickest voter, since a queue at the leader delays the answers of all. The round trip to
+   * a majority may be that of one slow disk. A leader that depends on this disk has to step down, not to wait longer.
+   */
   #measureRoundTrip(): void {
-    const { nowMs, patience } = this.#state;
-    const askedMs = this.quorumAckMs();
+    const { nowMs, patience, otherVoters } = this.#state;
+    const askedMs = Math.max(...otherVoters.map((voter) => this.#ackMsOf(voter)));
     if (askedMs <= this.#measuredMs) return;
     this.#measuredMs = askedMs;
     patience.answeredAfter(nowMs - askedMs, nowMs);

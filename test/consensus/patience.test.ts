@@ -187,6 +187,29 @@ describe('patience in a large cluster', () => {
     expect(patienceAfter(voter, patienceFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
   });
 
+  it.each([
+    ['every voter answers late: it waits longer', 600, 'leader'],
+    ['only one slow disk delays its majority: it steps down', 0, 'follower'],
+  ])('a leader that two of five voters do not hear, when %s', (_, quickerMs, role) => {
+    const { heartbeatIntervalMs } = defaultOptions;
+    const leader = single('a', logOf([...abc, 'd', 'e'], []), 1, { largeClusterAbove: 2 });
+    const beganMs = leader.deadlineMs();
+    const outputs = [elect(leader, ['b', 'c'], beganMs)];
+    for (let beat = 1; beat <= 40 && leader.role === 'leader'; beat += 1) {
+      const nowMs = beganMs + beat * heartbeatIntervalMs;
+      leader.tick(nowMs);
+      outputs.push(settle(leader));
+      for (const [voter, lastMs] of Object.entries({ b: quickerMs, c: 2 * electionTimeoutMsMin })) {
+        // The delay grows by a heartbeat at a time, so that the leader can measure it before its majority lapses.
+        const asked = outputs[beat - Math.min(Math.floor(beat / 4), lastMs / heartbeatIntervalMs)];
+        if (asked && saidTo(asked, voter, 'appendRequest').length > 0)
+          leader.receive(voter, success(asked, voter, 2), nowMs);
+      }
+      settle(leader);
+    }
+    expect(leader.role).toBe(role);
+  });
+
   /** The factor after these round trips, each with the time at which it ended. */
   function factorAfter(...roundTrips: [endMs: number, ms: number][]): number {
     const patience = new Patience(defaultOptions, () => true);
