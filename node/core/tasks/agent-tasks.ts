@@ -107,7 +107,7 @@ export class AgentTasks {
   submit(task: QueuedTask): void {
     if (this.isAsked(task)) return;
     const known = this.#results.known(task);
-    const isDone = known !== undefined && isAnswered(task, known);
+    const isDone = known !== undefined && isAnswered(task, known) && !this.#isRetrying(task);
     const full = !isDone && this.#results.isFullFor(task.task) ? {} : this.#answers.whatIsFull(task, isDone);
     if (full !== undefined) {
       const afterMs = retryAfterMs(this.length, this.#runningTasks.meanTaskMs);
@@ -127,6 +127,13 @@ export class AgentTasks {
     else this.#queue.push(queued);
     this.#recall(false);
     this.pump();
+  }
+
+  /** Whether this retry is under way for another node. Its record looks like that of a retry that has failed. */
+  #isRetrying({ task, retry }: QueuedTask): boolean {
+    if (retry === '') return false;
+    const held = this.#heldTask?.task;
+    return (held?.task === task ? held : this.running(task))?.retry === retry;
   }
 
   /** Refuses a task that this instance does not run; it can be sent again. */

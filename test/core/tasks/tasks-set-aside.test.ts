@@ -152,6 +152,17 @@ describe('a dead-lettered task', () => {
     expect(text(stage.answers[1]?.value ?? toBytes(''))).toBe('42');
   });
 
+  test.each(['is recorded', 'runs'])('a second node that asks while the retry %s gets its outcome', (moment) => {
+    const stage = withPoison();
+    stage.submit('poison', { retry: 'wish' });
+    if (moment === 'runs') stage.settle();
+    stage.submit('poison', { retry: 'wish', origin: 'n2' });
+    stage.settle();
+    stage.done();
+    expect(stage.begun).toHaveLength(1);
+    expect(stage.told).toEqual(['poison done', 'poison done']);
+  });
+
   test('a failed retry dead-letters the task again, and it is never retried automatically', () => {
     const stage = withPoison();
     stage.submit('poison', { retry: 'wish' });
