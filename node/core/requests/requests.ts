@@ -88,8 +88,8 @@ interface PendingOperation {
   /** The latest deadline of all requests. */
   deadlineMs: number;
   /**
-   * Different tasks with the same id, by request id. They are sent when this one has ended, and refused if it has a
-   * result.
+   * Different tasks with the same id and other retries, by request id. They are sent when this one has ended, and a
+   * different task is refused if this one has a result.
    */
   others: Map<string, { operation: TaskOperation; asker: Asker }>;
   /** Agent and key by which the task is kept in order; undefined for everything else. */
@@ -215,15 +215,15 @@ export class Requests {
     const known = this.#tasks.get(`${agent}/${task}`);
     if (known === undefined) return this.#enter(request, operation, asker);
     const before = known.operation as TaskOperation;
-    const isOther = isOtherContent(before.contentHash, contentHash);
+    const isOther = isOtherContent(before.contentHash, contentHash) || (before.retry ?? '') !== retry;
     const meant = isOther ? known.others : known.askers;
-    const hasRoom = meant.size < askersMax || meant.has(request);
-    if (hasRoom && isOther) this.#putBehind(known, request, operation, asker);
-    else if (hasRoom && (before.retry ?? '') === retry) this.#join(known, request, operation, asker);
-    else asker.done(refusal(errors.backlogFull({ what: `requests for task "${task}"`, max: askersMax })));
+    if (meant.size >= askersMax && !meant.has(request))
+      asker.done(refusal(errors.backlogFull({ what: `requests for task "${task}"`, max: askersMax })));
+    else if (isOther) this.#putBehind(known, request, operation, asker);
+    else this.#join(known, request, operation, asker);
   }
 
-  /** Keeps a different task with the same id until the known one has ended. */
+  /** Keeps a different task with the same id, or another retry of the task, until the known one has ended. */
   #putBehind({ others }: PendingOperation, request: string, operation: TaskOperation, asker: Asker): void {
     const full = others.has(request) ? undefined : this.#room.whatIsFull(operation);
     if (full !== undefined) return asker.done(refusal(errors.backlogFull(full)));

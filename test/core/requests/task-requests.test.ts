@@ -109,6 +109,20 @@ test('a different task under a known id is sent after the first has ended, and i
   ]);
 });
 
+test('another retry of a task is sent after the pending one has ended', () => {
+  const entry = new EntryNode();
+  entry.ask('first', { task: 't', retry: 'first' });
+  entry.ask('second', { task: 't', retry: 'second' });
+  expect(entry.take()).toEqual(['taskAsk to host']);
+  entry.answer('t');
+  expect(entry.take()).toEqual(['taskAsk to host']);
+  entry.answer('t');
+  expect([...entry.outcomes]).toEqual([
+    ['first', 'ok'],
+    ['second', 'ok'],
+  ]);
+});
+
 test('each request for a task ends at its own deadline', () => {
   const entry = new EntryNode();
   entry.ask('long', { task: 't' });
