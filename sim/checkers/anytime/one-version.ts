@@ -81,7 +81,10 @@ export class OneVersion implements Checker {
 
   /** Forgets an agent that was deleted, or replaced by a restore: another one has its name then. */
   #forget(agent: unknown): void {
-    for (const going of this.#rollouts.values()) if (going.watched === agent) going.watched = undefined;
+    for (const going of this.#rollouts.values()) {
+      going.placed.delete(String(agent));
+      if (going.watched === agent) going.watched = undefined;
+    }
   }
 
   #onPlaced({ agent: placed, version }: Details): void {
