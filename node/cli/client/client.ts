@@ -64,6 +64,7 @@ const silenceMsMax = 60_000;
 /** What to do when no node answers. */
 const startNodes = '"conclave up" with the number of nodes starts those that are down.';
 const checkAddresses = 'Check the address, and whether the nodes run there.';
+const timeWasUp = 'the time limit was reached; --timeout allows more';
 
 /** Returns the addresses of `--admin` or CONCLAVE_ADMIN, if the user gave any. Throws `UsageError`. */
 export function givenAddresses({ admin }: Pick<ClientOptions, 'admin'>): string[] | undefined {
@@ -409,16 +410,18 @@ export class Client {
     const effect = isUnsure ? 'It is not known whether the request took effect' : 'Nothing was changed';
     if (failure instanceof CertificateRefused)
       return new ClusterUnreachable(`The connection is not trusted: ${failure.message}. ${effect}. ${trustAdvice}`);
+    const admins = this.#admins.join(', ');
+    // The nodes may be up and busy: the advice to start them would mislead.
+    if (wasCutShort(failure))
+      return new ClusterUnreachable(`No answer came from ${admins} (${timeWasUp}). ${effect}. The nodes may be busy.`);
     const code = codeOf(failure);
-    const cause = wasCutShort(failure)
-      ? 'the time limit was reached; --timeout allows more'
-      : (code ?? failure.message);
+    const cause = code ?? failure.message;
     const mayNeedTls = code === 'ECONNRESET' && this.#admins.some((admin) => admin.startsWith('http:'));
     const why =
       code === 'EPROTO'
         ? 'no TLS there: try http://'
         : `${cause}${mayNeedTls ? '; if the node has HTTPS, use https://' : ''}`;
-    return new ClusterUnreachable(`No node answers at ${this.#admins.join(', ')} (${why}). ${effect}. ${this.#advice}`);
+    return new ClusterUnreachable(`No node answers at ${admins} (${why}). ${effect}. ${this.#advice}`);
   }
 }
 

@@ -223,6 +223,7 @@ describe('requests of a command', () => {
     first.node.answers.state = () => new Promise(() => {});
     const { code, err } = await run([first.url], 'state', 'x', '--timeout', '1');
     expect([code, err]).toEqual([3, expect.stringMatching(/\(the time limit was reached; --timeout allows more\)/)]);
+    expect(err).toMatch(/^No answer came from .* The nodes may be busy\./);
   });
 
   it('the exit code is 3 if no node knows a leader, and 1 if only the agent is not ready', async () => {
