@@ -68,8 +68,8 @@ export class Ledger implements Observer {
   leader: NodeId | undefined;
   /** The term of that leader; 0 before the first. */
   term = 0;
-  /** For each name, the log index at which its last agent was deleted, and the holders of that agent's active epoch. */
-  readonly deletions = new Map<string, { index: number; holders: readonly NodeId[] }>();
+  /** For each name, how its last agent was deleted or replaced. */
+  readonly deletions = new Map<string, LedgerDeletion>();
   /** The indexes that are skipped in total after each entry that skips some. */
   readonly #skipped = new Map<number, number>();
   #index = 0;
@@ -163,6 +163,15 @@ export class Ledger implements Observer {
     this.members.set(node, { ...known, ...changes });
   }
 
+  /** An agent without a state may have replaced another, whose holders still have to be sealed. */
+  #delete(agent: string, index: number): void {
+    const holders = this.agents.get(agent)?.active?.holders;
+    const before = holders === undefined ? this.deletions.get(agent) : undefined;
+    const earlier = before === undefined ? [] : [...before.earlier, before.index];
+    this.deletions.set(agent, { index, earlier, holders: holders ?? before?.holders ?? [] });
+    this.agents.delete(agent);
+  }
+
   /** An agent was preempted and is on no node. */
   #leave(agent: string): void {
     const record = this.agents.get(agent);
@@ -202,7 +211,10 @@ export class Ledger implements Observer {
           active: undefined,
         });
     },
-    agentsRestoring: (details, index) => this.#enter['agentsCreated']?.(details, index),
+    agentsRestoring: (details, index) => {
+      for (const agent of details.replaced ?? []) if (details.agents?.includes(agent)) this.#delete(agent, index);
+      this.#enter['agentsCreated']?.(details, index);
+    },
     agentRestored: ({ agent, epoch, holders }) => {
       const record = this.agents.get(agent);
       if (record !== undefined) record.active = { epoch, host: holders[0] ?? '', holders };
@@ -242,11 +254,16 @@ export class Ledger implements Observer {
       if (since !== undefined) this.rollouts.add(type);
     },
     rolloutEnded: ({ type }) => void this.rollouts.delete(type),
-    agentDeleted: ({ agent }, index) => {
-      this.deletions.set(agent, { index, holders: this.agents.get(agent)?.active?.holders ?? [] });
-      this.agents.delete(agent);
-    },
+    agentDeleted: ({ agent }, index) => this.#delete(agent, index),
   };
+}
+
+export interface LedgerDeletion {
+  index: number;
+  /** The holders of the name's last active epoch. */
+  holders: readonly NodeId[];
+  /** The indexes of earlier deletions since that epoch. */
+  earlier: readonly number[];
 }
 
 /** Fields of the reports about log entries; each kind of report has some of them. */
@@ -257,6 +274,7 @@ export interface LoggedDetails {
   voters: NodeId[];
   nodes?: NodeId[];
   agents?: string[];
+  replaced?: string[];
   gaveWay?: string[];
   group: string;
   replicas: number;

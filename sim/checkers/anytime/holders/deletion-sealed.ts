@@ -18,8 +18,8 @@ interface Times {
 }
 
 /**
- * A leader calls a deleted agent gone only when its unsealed holders are no majority, so that a host that missed the
- * deletion cannot acknowledge a task, or when such a host has had the time to stop.
+ * A leader calls a deleted or replaced agent gone only when its unsealed holders are no majority, so that a host that
+ * missed the deletion cannot acknowledge a task, or when such a host has had the time to stop.
  */
 export class DeletionSealed implements Checker {
   readonly name = 'anytime-deletion-sealed';
@@ -51,10 +51,11 @@ export class DeletionSealed implements Checker {
     if (deletion?.index !== deletedAt) return;
     const { proposedMs, fenceMs } = this.#times;
     const goneMs = proposedMs(index);
-    if (goneMs - proposedMs(deletedAt) >= clockShare * fenceMs) return;
-    const sealedMs = (node: NodeId): number =>
-      this.#sealedMs.get(`${node} ${keys.holder(agent)} ${deletedAt}`) ?? Number.POSITIVE_INFINITY;
-    const unsealed = deletion.holders.filter((node) => sealedMs(node) > goneMs);
+    if (goneMs - proposedMs(deletion.earlier[0] ?? deletedAt) >= clockShare * fenceMs) return;
+    const isSealed = (node: NodeId, epoch: number): boolean =>
+      (this.#sealedMs.get(`${node} ${keys.holder(agent)} ${epoch}`) ?? Number.POSITIVE_INFINITY) <= goneMs;
+    const epochs = [...deletion.earlier, deletedAt];
+    const unsealed = deletion.holders.filter((node) => !epochs.some((epoch) => isSealed(node, epoch)));
     if (2 * unsealed.length <= deletion.holders.length) return;
     const text = `entry ${index} calls ${agent} gone while ${unsealed.join(', ')}, a majority of its holders, are not sealed`;
     throw new Violation(this.name, text);
