@@ -344,6 +344,14 @@ export class Peers {
       known.lostMs = this.#context.nowMs;
       known.triedMs = this.#context.nowMs;
     }
+    if (this.#growsTo > 0 && known?.joinsOnly === false) this.#onFounderLost();
+  }
+
+  /** The remaining peers of a node that waits for a batch may all wait as well, and pass on no request to join. */
+  #onFounderLost(): void {
+    const peers = this.peers();
+    if (this.#isOnePeerEnough && peers.length > 0 && peers.every(({ joinsOnly }) => joinsOnly))
+      this.#singlePeerUntilMs = this.#context.nowMs;
   }
 
   /**
@@ -595,9 +603,12 @@ export class Peers {
    * their ids.
    */
   #reachedAddresses(): Set<string> {
-    const { profile } = this.#context;
-    const met =
+    const { profile, nowMs } = this.#context;
+    const recent =
       this.#connectedNodes.size === 0 ? [] : this.#recent().flatMap((node) => this.#knownPeers.get(node) ?? []);
+    // A node that waits for a batch dials few ids. When one peer is no longer enough, it dials those that it has lost.
+    const needsMore = this.#growsTo > 0 && nowMs >= (this.#singlePeerUntilMs ?? Number.POSITIVE_INFINITY);
+    const met = needsMore ? recent.filter(({ name }) => name === '') : recent;
     const peers = this.peers().map((peer) => peer.profile);
     return new Set([profile, ...peers, ...met].flatMap(({ addresses }) => addresses));
   }

@@ -208,6 +208,23 @@ describe('join addresses in a cluster of twenty', () => {
     expect(dialledBy([2, 3, 4, 5])).toEqual([6, 7, 8].map(addressOf));
   });
 
+  test.each([
+    ['dials the founder again if its other peer waits as well', true, [addressOf(1)]],
+    ['is content with another founder', false, []],
+  ])('a node that waits for a batch and loses a founder %s', (_, joinsOnly, dialled) => {
+    const out = new Outbox();
+    const context = { self: 'n9', boot: 1, profile: profileOf(9), settings: defaultSettings, out, nowMs: 0 };
+    const peers = new Peers(context as unknown as Context, [addressOf(1)], facts, true, 20);
+    for (const number of [1, 2]) {
+      peers.onConnected(`n${number}`);
+      const hello = { boot: 1, profile: profileOf(number), known: [], wants: false, incarnation: 0 };
+      peers.onHello(`n${number}`, 'cluster', { ...hello, joinsOnly: joinsOnly && number === 2 });
+    }
+    peers.onDisconnected('n1');
+    peers.tick();
+    expect(out.take().flatMap((effect) => (effect.type === 'dialAddress' ? [effect.address] : []))).toEqual(dialled);
+  });
+
   test('a member with any connection dials no join address', () => {
     expect(dialledBy([2], true)).toEqual([]);
   });
