@@ -54,10 +54,15 @@ export class Inbox {
     this.#isPaused = true;
   }
 
-  /** Returns the work that waited, in order of arrival. */
+  /** Returns the work that waited, in order of arrival. If there is a backlog, that work goes to its front instead. */
   resume(): Work[] {
     this.#isPaused = false;
-    return this.#waitingWork.splice(0);
+    const waited = this.#waitingWork.splice(0);
+    const [served, ...rest] = this.#backlog;
+    if (served === undefined || waited.length === 0) return waited;
+    // The processor time of the first item is being spent already.
+    this.#backlog = [...waited, { ...served, ms: 0 }, ...rest];
+    return [];
   }
 
   clear(): void {
