@@ -88,8 +88,8 @@ interface PendingOperation {
   /** The latest deadline of all requests. */
   deadlineMs: number;
   /**
-   * Different tasks with the same id and other retries, by request id. They are sent when this one has ended, and a
-   * different task is refused if this one has a result.
+   * What waits until this operation has ended, by request id: other retries of the task, and different tasks with its
+   * id. The latter are refused if it has a result.
    */
   others: Map<string, { operation: TaskOperation; asker: Asker }>;
   /** Agent and key by which the task is kept in order; undefined for everything else. */
@@ -590,6 +590,8 @@ export class Requests {
     const { agent, task, refusal: code } = answer;
     const pending = this.#tasks.get(`${agent}/${task}`);
     if (pending === undefined) return;
+    // That an earlier try has failed says nothing about this retry.
+    if (answer.retry !== undefined && answer.retry !== ((pending.operation as TaskOperation).retry ?? '')) return;
     const over = outcomeOf(answer);
     if (over !== undefined) {
       // The result may belong to a different task with the same id, which arrived at another node.

@@ -132,8 +132,8 @@ export class AgentTasks {
   /** Whether this retry is under way for another node. Its record looks like that of a retry that has failed. */
   #isRetrying({ task, retry }: QueuedTask): boolean {
     if (retry === '') return false;
-    const held = this.#heldTask?.task;
-    return (held?.task === task ? held : this.running(task))?.retry === retry;
+    const open = [this.#heldTask?.task, this.running(task), ...this.#queue.all()];
+    return open.some((other) => other?.task === task && other.retry === retry);
   }
 
   /** Refuses a task that this instance does not run; it can be sent again. */
@@ -371,9 +371,11 @@ export class AgentTasks {
     const answerTo = task.answerTo ?? this.#results.get(task.task)?.aside?.answerTo;
     const waits = answerTo !== undefined && { answerTo };
     const aside = { payload, key, priority, tries, reason: shortReason, retriedBy: task.retry, ...waits };
-    const result = this.#record({ task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) }, [
-      task,
-    ]);
+    // The record names only the last retry, so a request for this one must not wait behind another.
+    const isSame = (other: QueuedTask): boolean => other.task === task.task && other.retry === task.retry;
+    const answered = task.retry === '' ? [task] : [task, ...this.#queue.remove(isSame)];
+    const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
+    const result = this.#record(step, answered);
     if (result === undefined) return;
     this.#reportSetAside(task.task, tries, shortReason, before);
   }

@@ -163,7 +163,8 @@ export class TaskAnswers {
     this.#remove(task, refusal || (ok ? undefined : 'taskFailed'));
     const answerValue = aside === undefined ? value : reasonBytes(aside.reason, { tries: aside.tries });
     const answer = { task: task.task, agent: this.#agent, ok: ok && refusal === '', value: answerValue, refusal };
-    this.#send(task, contentHash === undefined ? answer : { ...answer, contentHash });
+    const named = aside === undefined ? answer : { ...answer, retry: task.retry };
+    this.#send(task, contentHash === undefined ? named : { ...named, contentHash });
   }
 
   #send(task: QueuedTask, answer: MessageOf<'taskAnswer'>): void {

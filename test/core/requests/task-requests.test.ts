@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
@@ -114,11 +114,14 @@ test('another retry of a task is sent after the pending one has ended', () => {
   entry.ask('first', { task: 't', retry: 'first' });
   entry.ask('second', { task: 't', retry: 'second' });
   expect(entry.take()).toEqual(['taskAsk to host']);
-  entry.answer('t');
+  const failed = { ok: false, value: reasonBytes('broken', { tries: 4 }), refusal: 'taskSetAside', retry: 'first' };
+  entry.answer('t', failed);
   expect(entry.take()).toEqual(['taskAsk to host']);
+  // The host answers twice if the request was repeated.
+  entry.answer('t', failed);
   entry.answer('t');
   expect([...entry.outcomes]).toEqual([
-    ['first', 'ok'],
+    ['first', 'taskSetAside'],
     ['second', 'ok'],
   ]);
 });

@@ -163,6 +163,20 @@ describe('a dead-lettered task', () => {
     expect(stage.told).toEqual(['poison done', 'poison done']);
   });
 
+  test('a retry that a second node asks for runs once, although another retry came between', () => {
+    const stage = withPoison();
+    stage.submit('poison', { retry: 'first' });
+    stage.submit('poison', { retry: 'second', origin: 'n2' });
+    stage.submit('poison', { retry: 'first', origin: 'n3' });
+    for (let i = 0; i < 2; i++) {
+      stage.settle();
+      stage.fail();
+    }
+    stage.settle();
+    expect(stage.begun).toHaveLength(2);
+    expect(stage.answers.map(({ retry }) => retry)).toEqual(['first', 'first', 'second']);
+  });
+
   test('a failed retry dead-letters the task again, and it is never retried automatically', () => {
     const stage = withPoison();
     stage.submit('poison', { retry: 'wish' });
