@@ -140,6 +140,7 @@ export class Peers {
   patience = 1;
   /** Until when this node keeps only one connection, ms; undefined before a member has answered it. */
   #singlePeerUntilMs: number | undefined;
+  #hasLostPeer = false;
 
   /** `joinsOnly`: this node founds no cluster. `growsTo`: see `NodeInit`. */
   constructor(context: Context, join: readonly string[], facts: PeerFacts, joinsOnly = false, growsTo = 0) {
@@ -344,14 +345,18 @@ export class Peers {
       known.lostMs = this.#context.nowMs;
       known.triedMs = this.#context.nowMs;
     }
-    if (this.#growsTo > 0 && known?.joinsOnly === false) this.#onFounderLost();
+    this.#hasLostPeer = true;
+    this.#reviewSinglePeer();
   }
 
-  /** The remaining peers of a node that waits for a batch may all wait as well, and pass on no request to join. */
-  #onFounderLost(): void {
+  /**
+   * Ends the time with a single peer if, after a lost connection, all peers of a node that waits for a batch may be
+   * waiting as well. Such peers pass on no request to join.
+   */
+  #reviewSinglePeer(): void {
+    if (this.#growsTo === 0 || !this.#hasLostPeer) return;
     const peers = this.peers();
-    if (this.#isOnePeerEnough && peers.length > 0 && peers.every(({ joinsOnly }) => joinsOnly))
-      this.#singlePeerUntilMs = this.#context.nowMs;
+    if (peers.length > 0 && peers.every(({ joinsOnly }) => joinsOnly)) this.#singlePeerUntilMs = this.#context.nowMs;
   }
 
   /**
@@ -377,6 +382,7 @@ export class Peers {
     if (cluster !== '' && this.#growsTo > 0) this.#singlePeerUntilMs ??= nowMs + singlePeerMs;
     const { boot, profile, joinsOnly = false, closesIdle = false } = hello;
     this.#introducedPeers.set(from, { node: from, boot, profile, cluster, joinsOnly, closesIdle });
+    this.#reviewSinglePeer();
     this.learn(from, hello.profile.addresses, hello.boot, joinsOnly);
     const known = this.#knownPeers.get(from);
     if (known !== undefined) known.name = hello.profile.name;
@@ -606,7 +612,8 @@ export class Peers {
     const { profile, nowMs } = this.#context;
     const recent =
       this.#connectedNodes.size === 0 ? [] : this.#recent().flatMap((node) => this.#knownPeers.get(node) ?? []);
-    // A node that waits for a batch dials few ids. When one peer is no longer enough, it dials those that it has lost.
+    // A node that waits for a batch dials few ids. When one peer is no longer enough, it dials the peers that it has
+    // lost, which are those whose names it knows.
     const needsMore = this.#growsTo > 0 && nowMs >= (this.#singlePeerUntilMs ?? Number.POSITIVE_INFINITY);
     const met = needsMore ? recent.filter(({ name }) => name === '') : recent;
     const peers = this.peers().map((peer) => peer.profile);

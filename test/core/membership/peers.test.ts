@@ -209,18 +209,22 @@ describe('join addresses in a cluster of twenty', () => {
   });
 
   test.each([
-    ['dials the founder again if its other peer waits as well', true, [addressOf(1)]],
-    ['is content with another founder', false, []],
-  ])('a node that waits for a batch and loses a founder %s', (_, joinsOnly, dialled) => {
+    ['dials it again if its other peer waits as well', true, 'before', [addressOf(1)]],
+    ['dials it again if its next peer waits as well', true, 'afterwards', [addressOf(1)]],
+    ['is content with another founder', false, 'before', []],
+  ])('a node that waits for a batch and loses a founder %s', (_, joinsOnly, whenMet, dialled) => {
     const out = new Outbox();
     const context = { self: 'n9', boot: 1, profile: profileOf(9), settings: defaultSettings, out, nowMs: 0 };
     const peers = new Peers(context as unknown as Context, [addressOf(1)], facts, true, 20);
-    for (const number of [1, 2]) {
+    const meet = (number: number): void => {
       peers.onConnected(`n${number}`);
       const hello = { boot: 1, profile: profileOf(number), known: [], wants: false, incarnation: 0 };
       peers.onHello(`n${number}`, 'cluster', { ...hello, joinsOnly: joinsOnly && number === 2 });
-    }
+    };
+    meet(1);
+    if (whenMet === 'before') meet(2);
     peers.onDisconnected('n1');
+    if (whenMet === 'afterwards') meet(2);
     peers.tick();
     expect(out.take().flatMap((effect) => (effect.type === 'dialAddress' ? [effect.address] : []))).toEqual(dialled);
   });
