@@ -200,8 +200,8 @@ export class Leadership {
   }
 
   /**
-   * Measures the round trip to the quickest voter, since a queue at the leader delays the answers of all. The round trip to
-   * a majority may be that of one slow disk. A leader that depends on this disk has to step down, not to wait longer.
+   * Measures the round trip to the quickest voter, since a queue at the leader delays the answers of all. The round
+   * trip to a majority may be that of one slow disk, and a leader that depends on this disk has to step down.
    */
   #measureRoundTrip(): void {
     const { nowMs, patience, otherVoters } = this.#state;

@@ -43,9 +43,9 @@ export class Patience {
   }
 
   /**
-   * Records how long the quickest voter took to answer this leader. Its timers may be on time while the answers wait behind many
-   * other messages. As in CoDel, only the shortest round trip of an interval counts: a queue delays all of them, an outage
-   * of the network only the first.
+   * Records how long the quickest voter took to answer this leader. Its timers may be on time while the answers wait
+   * behind many other messages. As in CoDel, only the shortest round trip of an interval counts: a queue delays all of
+   * them, an outage of the network only the first.
    */
   answeredAfter(roundTripMs: number, nowMs: number): void {
     const shortestMs = Math.min(this.#roundTrips.shortestMs, roundTripMs);

@@ -163,7 +163,7 @@ export class Ledger implements Observer {
     this.members.set(node, { ...known, ...changes });
   }
 
-  /** An agent without a state may have replaced another, whose holders still have to be sealed. */
+  /** Records a deletion. An agent without a state may have replaced another, whose holders still have to be sealed. */
   #delete(agent: string, index: number): void {
     const holders = this.agents.get(agent)?.active?.holders;
     const before = holders === undefined ? this.deletions.get(agent) : undefined;
