@@ -56,10 +56,12 @@ function restoreOlderCopy(scene: Scene): void {
   else world.act('fault', node, 'its disk is copied while it goes on');
   const copy = world.host(node).disk.copy();
   const canTell = witnesses(scene, node, copy.batch);
+  // The copy of an only voter is a majority by itself, and leads before it has met a node that can tell.
+  const isOnlyVoter = losses.ledger.configurations.some((voters) => voters.length === 1 && voters[0] === node);
   const copiedMs = isPaused ? random.between(600, 2_000) : messageKeptMs;
   if (isPaused) mend(copiedMs, () => world.resume(node));
   mend(copiedMs + lastsMs, () => {
-    if (!losses.mayLose(node) || !isKnownToBeOlder(scene, node, canTell)) return;
+    if (isOnlyVoter || !losses.mayLose(node) || !isKnownToBeOlder(scene, node, canTell)) return;
     world.crash(node);
     losses.damage(node);
     world.host(node).disk.putBack(copy);
