@@ -23,6 +23,8 @@ export interface LedgerAgent {
   version?: number;
   /** The placement before the latest one. */
   before?: LedgerPlacement | undefined;
+  /** The holders of that placement. A preempted agent loses its host, but keeps these. */
+  holdersBefore?: readonly NodeId[];
   /** The latest placement; undefined before the first one, and after the agent was preempted. */
   placement: LedgerPlacement | undefined;
   /** Since the latest placement the log reported that no node can take the agent: its host gave it up, or is gone. */
@@ -227,6 +229,7 @@ export class Ledger implements Observer {
       this.placements.set(`${agent}#${epoch}`, placement);
       if (record === undefined) return;
       record.version = version;
+      record.holdersBefore = (record.placement ?? record.before)?.holders ?? [];
       record.before = record.placement;
       record.placement = placement;
       record.waits = undefined;

@@ -43,11 +43,11 @@ export class SoundPlacement implements Checker {
     if (new Set(holders).size !== holders.length) return `the holders are not distinct: ${holders.join(', ')}`;
     const lost = holders.find((holder) => membership(holder) !== 'alive');
     if (lost !== undefined) return `its holder ${lost} is ${membership(lost)}`;
-    const { before, active } = this.#ledger.agents.get(agent) ?? {};
+    const { before, holdersBefore = [], active } = this.#ledger.agents.get(agent) ?? {};
     const isDraining = (node: NodeId): boolean => this.#ledger.members.get(node)?.draining === true;
     // An agent that is on a draining node already may stay there, and so may its state.
     if (isDraining(host) && before?.host !== host) return 'the host is draining';
-    const there = [...(before?.holders ?? []), ...(active?.holders ?? [])];
+    const there = [...holdersBefore, ...(active?.holders ?? [])];
     const taken = holders.find((holder) => isDraining(holder) && !there.includes(holder));
     if (taken !== undefined) return `its new holder ${taken} is draining`;
     const others = this.#ledger.othersOn(host, agent).map((other) => this.#capacities.needs(other));
