@@ -34,9 +34,8 @@ describe('the ledger of decisions in the log', () => {
     ]);
     const old = { epoch: 4, host: 'n1', holders: ['n1', 'n2'], version: 1 };
     const now = { epoch: 7, host: 'n2', holders: ['n2'], version: 1 };
-    expect([...ledger.agents]).toEqual([
-      ['a', { type: 'counter', version: 1, createdAt: 3, before: old, placement: now, active: old, waits: undefined }],
-    ]);
+    const placements = { before: old, holdersBefore: old.holders, placement: now, active: old };
+    expect([...ledger.agents]).toEqual([['a', { type: 'counter', version: 1, createdAt: 3, ...placements }]]);
     expect(ledger.placement('a', 4)).toEqual(old);
     expect(ledger.placement('a', 5)).toBeUndefined();
     expect(ledger.index).toBe(10);
