@@ -50,3 +50,7 @@ test.each([
   seal('n2', 30, ends.at(-1)?.index);
   callGone(30);
 });
+
+test('the fence of a replaced agent is counted from the replacement, not from a later deletion', () => {
+  expect(() => deleted([replacement, deletion(6)]).callGone(8_000)).not.toThrow();
+});
