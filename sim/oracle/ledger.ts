@@ -23,7 +23,7 @@ export interface LedgerAgent {
   version?: number;
   /** The placement before the latest one. */
   before?: LedgerPlacement | undefined;
-  /** The holders of that placement. A preempted agent loses its host, but keeps these. */
+  /** The holders before the latest placement. Unlike `before`, they outlast a preemption, as they do in the log. */
   holdersBefore?: readonly NodeId[];
   /** The latest placement; undefined before the first one, and after the agent was preempted. */
   placement: LedgerPlacement | undefined;

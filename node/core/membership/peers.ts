@@ -612,8 +612,8 @@ export class Peers {
     const { profile, nowMs } = this.#context;
     const recent =
       this.#connectedNodes.size === 0 ? [] : this.#recent().flatMap((node) => this.#knownPeers.get(node) ?? []);
-    // A node that waits for a batch dials few ids. When one peer is no longer enough, it dials the peers that it has
-    // lost, which are those whose names it knows.
+    // A node in a mass join dials few peers by id, so it redials lost ones by their join addresses. Only a peer that
+    // was connected once has a name.
     const needsMore = this.#growsTo > 0 && nowMs >= (this.#singlePeerUntilMs ?? Number.POSITIVE_INFINITY);
     const met = needsMore ? recent.filter(({ name }) => name === '') : recent;
     const peers = this.peers().map((peer) => peer.profile);
