@@ -245,14 +245,19 @@ export class Peers {
     return this.#context.nowMs < (this.#singlePeerUntilMs ?? Number.NEGATIVE_INFINITY);
   }
 
-  /** Dials a node for which `canCall` is true, unless a dial is in progress. */
+  /**
+   * Dials a node for which `canCall` is true. The first dial on demand is repeated within `connectWithinMs`: the
+   * transport may have merged it with a dial from the time when the node was away, which is about to time out.
+   */
   call(node: NodeId): void {
     const { nowMs, settings } = this.#context;
     const known = this.#knownPeers.get(node);
-    if (known === undefined || nowMs - known.calledMs < settings.connectWithinMs) return;
-    known.calls += 1;
-    known.calledMs = nowMs;
-    this.#dial(node);
+    if (known === undefined) return;
+    if (nowMs - known.calledMs >= settings.connectWithinMs) {
+      known.calls += 1;
+      known.calledMs = nowMs;
+      this.#dial(node);
+    } else if (known.calls === 1 && nowMs - known.triedMs >= settings.rejoinIntervalMs) this.#dial(node);
   }
 
   /** How many nodes are connected. */

@@ -8,7 +8,7 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Message } from '../../../node/core/wire/message.ts';
 
 const members = Array.from({ length: 40 }, (_, at) => `m${String(at).padStart(2, '0')}`);
-const { connectionIdleMs, connectWithinMs } = defaultSettings;
+const { connectionIdleMs, connectWithinMs, rejoinIntervalMs } = defaultSettings;
 const ask = (sequence: number): Message => ({ type: 'confirm', body: { agent: 'a', epoch: 1, round: sequence } });
 const profile = { name: 'm', addresses: ['/ip4/10.0.0.1/tcp/1'], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
@@ -100,6 +100,13 @@ describe('a message to a member without a connection', () => {
     stage.after(connectWithinMs);
     expect(stage.peers.canReach(far)).toBe(true);
     expect(stage.send(far)).toContain(`dial ${far}`);
+  });
+
+  test('the first dial is repeated before the member counts as out of reach, and later dials are not', () => {
+    const stage = new Stage();
+    const dialsAfter = (ms: number): boolean => [...stage.after(ms), ...stage.send(far)].includes(`dial ${far}`);
+    expect([0, rejoinIntervalMs - 1, 1, 1].map(dialsAfter)).toEqual([true, false, true, false]);
+    expect([2 * connectWithinMs, rejoinIntervalMs].map(dialsAfter)).toEqual([true, false]);
   });
 
   test('a member that joined again is dialled, whatever happened before', () => {
