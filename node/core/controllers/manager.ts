@@ -228,10 +228,10 @@ export class Manager {
     this.rebalancer = rebalancer;
     this.drains = new DrainController(context, decisions, placer, holders, init.branches);
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
-    this.rollouts = new RolloutController(context, decisions, migrations, {
-      isStuck,
-      whyGivenUp: (agent) => this.#whyGivenUp(agent),
-    });
+    const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
+    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, (node) =>
+      this.voters.beingRemoved.has(node),
+    );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
     this.#groups = new GroupController(context, decisions, placer, migrations);
     const planParts = { loads, holders, migrations, placer, isSilent, isAvoided };

@@ -48,6 +48,7 @@ export class RolloutController {
   readonly #migrations: MigrationController;
   /** Why the host of an agent gave up its placement, if it did. */
   readonly #whyGivenUp: (agent: AgentRecord) => string | undefined;
+  readonly #isBeingRemoved: (node: NodeId) => boolean;
   readonly #watches = new Map<string, Watch>();
   /** What hosts last reported about the tasks of watched agents. */
   readonly #refusalReports = new Map<string, MessageOf<'refusing'>>();
@@ -60,7 +61,14 @@ export class RolloutController {
   /** Since when no node can take an agent that has to go back to its earlier version. */
   readonly #withoutPlace = new Map<string, { rollout: number; sinceMs: number }>();
 
-  constructor(context: Context, decisions: Decisions, migrations: MigrationController, reasons: AwayReasons) {
+  constructor(
+    context: Context,
+    decisions: Decisions,
+    migrations: MigrationController,
+    reasons: AwayReasons,
+    isBeingRemoved: (node: NodeId) => boolean,
+  ) {
+    this.#isBeingRemoved = isBeingRemoved;
     this.#context = context;
     this.#decisions = decisions;
     this.#migrations = migrations;
@@ -309,7 +317,13 @@ export class RolloutController {
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#turnBack(type.type, rollout, next.id, lacking);
     else if (this.#isFailing(next)) this.#direct.set(type.type, next.id);
-    else this.#migrations.begin(next, next.placement?.host ?? '', rolledOut(to), { version: to });
+    else this.#beginUpgrade(next, to, rolledOut(to));
+  }
+
+  /** The entry of a removal may be ahead in the log, and no later entry may name the removed node as its target. */
+  #beginUpgrade(agent: AgentRecord, version: number, reason: string): void {
+    const host = agent.placement?.host ?? '';
+    if (!this.#isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
   }
 
   #whatHostLacks(agent: AgentRecord, version: number): string | undefined {
@@ -386,8 +400,7 @@ export class RolloutController {
       this.#withoutPlace.delete(next.id);
       return void this.#direct.set(type, next.id);
     }
-    const reason = `the rollout of ${type} goes back`;
-    this.#migrations.begin(next, placement.host, reason, { version: upgrade.from });
+    this.#beginUpgrade(next, upgrade.from, `the rollout of ${type} goes back`);
   }
 
   #mayGoBack(agent: AgentRecord): boolean {
