@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { flowLimits } from '../../node/flows/model/limits.ts';
 import { traceOf } from '../../sdk/flow/failures.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
@@ -213,6 +214,33 @@ test('a run that keeps crashing its executor fails, and the runs beside it go on
   const poison = await cluster.start('work', true, 'poison');
   expect(await cluster.end(poison)).toBe('The run has crashed its executor 5 times: out of memory');
   expect(await cluster.end(innocent)).toBe('fine');
+});
+
+test('crashes do not count for a run that waits for its holders before it gets to the executor', async () => {
+  const cluster = new SmallCluster();
+  let tries = 0;
+  cluster.deploy('work', [flow('work', (run) => run.step('step', () => (++tries === 1 ? never() : 'fine')))]);
+  const run = await cluster.start('work');
+  await cluster.until(() => tries === 1);
+  cluster.isDiskStalled = true;
+  for (let crash = 0; crash < 2 * flowLimits.crashesMax; crash++) {
+    for (const executor of [...cluster.executors]) executor.broken('it was killed');
+    await cluster.pass(1_000);
+  }
+  cluster.isDiskStalled = false;
+  expect(await cluster.end(run)).toBe('fine');
+});
+
+test('a run whose executor crashes as it starts fails', async () => {
+  const cluster = new SmallCluster();
+  cluster.openExecutor = (_code, events) => {
+    queueMicrotask(() => events.broken('no such runtime'));
+    return { send() {}, close() {} };
+  };
+  cluster.deploy('work', [flow('work', () => 1)]);
+  expect(await cluster.end(await cluster.start('work'))).toBe(
+    'The run has crashed its executor 5 times: no such runtime',
+  );
 });
 
 test('a misspelled option of a step fails the run before the work begins', async () => {

@@ -50,6 +50,7 @@ export class Execution {
   #outcomeCount = 0;
   #orderCount = 0;
   #isIdle = false;
+  #hasBegun = false;
   #isDropped = false;
   readonly #retries: number;
 
@@ -65,6 +66,11 @@ export class Execution {
       .map(({ key, kind, name, closed }) => ({ key, kind, name, isClosed: closed !== undefined }));
     const about = { run: id, flow, input, startedMs, keyPrefix: keyPrefixOf(run), isBudgeted: run.isBudgeted };
     this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
+  }
+
+  /** Whether the executor has been told of this run. That waits for the holders, like every order. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
   }
 
   /** Whether the function waits, and nothing is on its way to it. */
@@ -134,7 +140,7 @@ export class Execution {
 
   drop(reason: string): void {
     this.#isDropped = true;
-    this.executor.send({ type: 'drop', execution: this.number, reason });
+    if (this.#hasBegun) this.executor.send({ type: 'drop', execution: this.number, reason });
   }
 
   #request(step: Operation): void {
@@ -153,6 +159,11 @@ export class Execution {
   }
 
   #sendWhenDurable(order: ExecutorOrder): void {
-    this.#parts.flushes.whenDurable(() => this.#isDropped || this.executor.send(order));
+    this.#parts.flushes.whenDurable(() => this.#isDropped || this.#send(order));
+  }
+
+  #send(order: ExecutorOrder): void {
+    this.#hasBegun = true;
+    this.executor.send(order);
   }
 }

@@ -138,10 +138,12 @@ export class Executions {
       if (unused === undefined) return undefined;
       this.#close(unused);
     }
-    const executor = this.#init.ports.openExecutor(code, {
-      report: (report) => this.#onReport(open, report),
-      broken: (reason) => this.#onBroken(open, reason),
-    });
+    const executor = openedOnDemand(() =>
+      this.#init.ports.openExecutor(code, {
+        report: (report) => this.#onReport(open, report),
+        broken: (reason) => this.#onBroken(open, reason),
+      }),
+    );
     const open: OpenExecutor = { key, executor, executions: new Set(), cancelTimer: undefined };
     this.#executors.set(key, open);
     return open;
@@ -202,6 +204,10 @@ export class Executions {
     for (const execution of open.executions) {
       const { run, isIdle } = execution;
       this.#drop(execution, reason);
+      if (!execution.hasBegun) {
+        this.review(run);
+        continue;
+      }
       journal.write(run, { t: isIdle ? 'suspended' : 'crashed' });
       if (run.crashes < flowLimits.crashesMax) continue;
       const message = `The run has crashed its executor ${run.crashes} times: ${reason}`.slice(
@@ -217,4 +223,10 @@ export class Executions {
     });
     settle(true);
   }
+}
+
+/** The process starts with the first order, so one that crashes as it starts has a run to which the crash counts. */
+function openedOnDemand(open: () => Executor): Executor {
+  let executor: Executor | undefined;
+  return { send: (order) => (executor ??= open()).send(order), close: () => executor?.close() };
 }

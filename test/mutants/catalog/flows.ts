@@ -22,8 +22,8 @@ export const flows: readonly Mutant[] = [
     file: `${hosting}/execution.ts`,
     edits: [
       {
-        from: 'this.#parts.flushes.whenDurable(() => this.#isDropped || this.executor.send(order));',
-        to: 'this.#parts.flushes.request();\n    this.executor.send(order);',
+        from: 'this.#parts.flushes.whenDurable(() => this.#isDropped || this.#send(order));',
+        to: 'this.#parts.flushes.request();\n    this.#send(order);',
       },
     ],
     foundAfter: 1,
