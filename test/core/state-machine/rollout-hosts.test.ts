@@ -26,7 +26,7 @@ class Scene {
     const migrations = { isProposed: () => false, mayBegin: () => true } as unknown as MigrationController;
     const reasons = { isStuck: () => false, whyGivenUp: () => undefined };
     const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
-    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons);
+    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, () => false);
     for (const [node, images] of [
       ['n1', ['box:1', 'box:2']],
       ['n2', ['box:2']],
