@@ -425,6 +425,7 @@ export class Simulation {
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
     this.#healing.heal(world.nodes);
+    const begun = new Set(this.#runningTasks());
     this.#speakTo(undefined);
     this.#undoDrains();
     const all = new Set(world.nodes);
@@ -437,12 +438,20 @@ export class Simulation {
     // A rollout also ends when some of its agents cannot be recovered: it leaves them out.
     const isRolledOut = (): boolean => this.ledger.rollouts.size === 0;
     world.runUntil(isRolledOut, rolledOutWithinMs, 'the end of every rollout', 'eventually-rolled-out');
+    // A task that hangs or is slow stays so after the healing, and holds up the later tasks of its agent.
+    const haveEnded = (): boolean => !this.#runningTasks().some((task) => begun.has(task));
+    world.runUntil(haveEnded, settleWithinMs, 'the end of the tasks that began during faults', 'eventually-progress');
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
     this.#awaitCrew();
     this.#settleAll();
     this.#prompt.begin();
+  }
+
+  #runningTasks(): string[] {
+    const busy = this.world.instances().filter(({ task }) => task !== undefined);
+    return busy.map(({ node, agent, epoch, task }) => `${node}/${agent}/${epoch}/${task}`);
   }
 
   /**
