@@ -451,7 +451,8 @@ export class Simulation {
 
   #runningTasks(): string[] {
     const busy = this.world.instances().filter(({ task }) => task !== undefined);
-    return busy.map(({ node, agent, epoch, task }) => `${node}/${agent}/${epoch}/${task}`);
+    // The epoch is left out: a renewal changes it while the task goes on.
+    return busy.map(({ node, agent, task }) => `${node}/${agent}/${task}`);
   }
 
   /**
