@@ -320,7 +320,10 @@ export class RolloutController {
     else this.#beginUpgrade(next, to, rolledOut(to));
   }
 
-  /** The entry of a removal may be ahead in the log, and no later entry may name the removed node as its target. */
+  /**
+   * The entry of a removal may be ahead in the log, and no later entry may name the removed node as its target. The
+   * leader checks this, since nodes of all versions must apply an entry alike.
+   */
   #beginUpgrade(agent: AgentRecord, version: number, reason: string): void {
     const host = agent.placement?.host ?? '';
     if (!this.#isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });

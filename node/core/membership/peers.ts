@@ -246,8 +246,8 @@ export class Peers {
   }
 
   /**
-   * Dials a node for which `canCall` is true. The first dial on demand is repeated within `connectWithinMs`: the
-   * transport may have merged it with a dial from the time when the node was away, which is about to time out.
+   * Dials a node for which `canCall` is true. Further calls within `connectWithinMs` repeat the first dial on demand:
+   * the transport may have merged it with a dial from the time when the node was away, which is about to time out.
    */
   call(node: NodeId): void {
     const { nowMs, settings } = this.#context;

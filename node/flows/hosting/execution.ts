@@ -68,7 +68,7 @@ export class Execution {
     this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
   }
 
-  /** Whether the executor has been told of this run. That waits for the holders, like every order. */
+  /** Whether the first order of this run went to the executor's queue. That waits for the holders, like every order. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
