@@ -13,20 +13,25 @@ const decision = { strategy: 'least_loaded', node: undefined, ranked: [], reject
 const imageOf = (image: string) => ({ image, memoryMb: 64, cpus: 1, pids: 64 });
 
 /**
- * Two agents that were upgraded to `box:2`, moved to n2, which has only that image, and are rolled back. Node n1 has
- * both images.
+ * Two agents that were upgraded to `box:2`, moved to `lastHost`, and are rolled back. Node n1 has both images, n2 only
+ * the newer one.
  */
 class Scene {
   readonly state = new ClusterState();
   readonly context = { nowMs: 0, settings: defaultSettings };
   readonly rollouts: RolloutController;
+  /** The agents for which a change of version was begun. */
+  readonly begun: string[] = [];
 
-  constructor() {
+  constructor({ lastHost = 'n2', beingRemoved = new Set<string>() } = {}) {
     const { state } = this;
-    const migrations = { isProposed: () => false, mayBegin: () => true } as unknown as MigrationController;
+    const begin = ({ id }: AgentRecord): number => this.begun.push(id);
+    const migrations = { isProposed: () => false, mayBegin: () => true, begin } as unknown as MigrationController;
     const reasons = { isStuck: () => false, whyGivenUp: () => undefined };
     const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
-    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, () => false);
+    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, (node) =>
+      beingRemoved.has(node),
+    );
     for (const [node, images] of [
       ['n1', ['box:1', 'box:2']],
       ['n2', ['box:2']],
@@ -44,7 +49,7 @@ class Scene {
     for (const agent of ['a', 'b']) {
       const epoch = this.place(agent, 'n1', 2);
       this.#commit({ kind: 'rolloutSettled', type: 't', since, agent, epoch });
-      this.place(agent, 'n2');
+      this.place(agent, lastHost);
     }
     this.#commit({ kind: 'rolloutTurn', type: 't', since, agent: undefined, reason: 'an operator cancelled it' });
     this.rollouts.tick();
@@ -122,4 +127,13 @@ test('an agent stays on the newer version after no node could take it for long',
   context.nowMs += 1;
   expect(rollouts.overrideOf(agent)).toMatchObject({ version: 2, stays: 'no node can take it with version 1' });
   expect(rollouts.overrideOf(agent)).toMatchObject({ isHostFit: true });
+});
+
+test('no change of version begins on a host while its removal is under way', () => {
+  const beingRemoved = new Set(['n1']);
+  const { rollouts, begun } = new Scene({ lastHost: 'n1', beingRemoved });
+  expect(begun).toEqual([]);
+  beingRemoved.clear();
+  rollouts.tick();
+  expect(begun).toEqual(['a']);
 });
