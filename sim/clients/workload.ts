@@ -95,6 +95,7 @@ export class Workload {
   #isDeployed = false;
   /** The agent of each task that has no answer yet, by serial. */
   readonly #openTasks = new Map<number, string>();
+  #openCancellations = 0;
   /** Nodes to which clients connect; all nodes when undefined. */
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. */
@@ -124,6 +125,11 @@ export class Workload {
   /** Whether every sent task has its answer. */
   get isDrained(): boolean {
     return this.#openTasks.size === 0;
+  }
+
+  /** Whether a client is yet to cancel a task, or waits for the answer to that. The task itself may have ended. */
+  get isCancelling(): boolean {
+    return this.#openCancellations > 0;
   }
 
   /** Number of unanswered tasks of these agents. */
@@ -384,15 +390,21 @@ export class Workload {
       this.slowestMs = Math.max(this.slowestMs, this.#world.nowMs - firstMs);
       then(total);
     });
-    if (isCancelled) this.#world.timeline.after(client.random.between(0, 300), () => this.#cancel(sent));
+    if (!isCancelled) return;
+    this.#openCancellations += 1;
+    this.#world.timeline.after(client.random.between(0, 300), () => this.#cancel(sent));
   }
 
   /** Asks any node once to cancel a task; the answer of the task shows whether that succeeded. */
   #cancel({ client, agent, serial }: SentTask): void {
     const node = this.#anyNode(client.random);
-    if (node === undefined) return;
+    if (node === undefined) {
+      this.#openCancellations -= 1;
+      return;
+    }
     const { ttlMs } = this.#settings;
     this.#world.request(node, { type: 'taskCancel', agent, task: `task-${serial}`, ttlMs }, ({ outcome }) => {
+      this.#openCancellations -= 1;
       if (outcome?.ok === true) this.#oracle.refused(agent, serial);
     });
   }

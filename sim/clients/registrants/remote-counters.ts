@@ -30,8 +30,8 @@ export class RemoteCounters extends Workload {
   finish(withinMs: number): void {
     this.poke(this.agents);
     this.stop();
-    const what = 'an answer to every task of the remote agents';
-    this.#world.runUntil(() => this.isDrained, withinMs, what, 'eventually-progress');
+    const what = 'an answer to every task and cancellation of the remote agents';
+    this.#world.runUntil(() => this.isDrained && !this.isCancelling, withinMs, what, 'eventually-progress');
     this.judge(withinMs);
   }
 }
