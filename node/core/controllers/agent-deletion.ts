@@ -68,9 +68,10 @@ export class AgentDeletion {
     this.#endIfSealed(agent, end);
   }
 
-  #endIfSealed(agent: string, { index, holders }: DeletedAgent): void {
+  #endIfSealed(agent: string, { index, holders, awaitsFormerHost }: DeletedAgent): void {
     if (!this.#decisions.isReady()) return;
     const isFenced = this.#isFenced(agent, index);
+    if (awaitsFormerHost && !isFenced) return;
     const sealed = holders.filter(
       (node) => this.#sealedHolders.get(agent)?.has(node) || (isFenced && this.#hasStopped(node)),
     );

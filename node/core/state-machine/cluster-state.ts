@@ -2,6 +2,7 @@ import { Sessions } from '../../../consensus/sessions.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
+import { isOvertaken } from '../model/agent-loss.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { ClusterRestore } from '../model/backup/restore.ts';
 import type { ScheduledBackups } from '../model/backup/schedule.ts';
@@ -54,6 +55,11 @@ export interface DeletedAgent {
   index: number;
   /** Holders of the agent's last active epoch; empty if the agent never was active. */
   holders: NodeId[];
+  /**
+   * The agent was waiting for its former host after an accepted loss. `holders` then names only the replica that the
+   * operator chose, so sealing does not fence that host.
+   */
+  awaitsFormerHost?: true;
 }
 
 /** The value of a key in the key-value space. */
@@ -207,8 +213,10 @@ export class ClusterState {
   /** Deletes an agent. One that never had a state may have replaced another, whose holders are still to be fenced. */
   deleteAgent(agent: AgentRecord, index: number): void {
     this.removeAgent(agent);
-    const holders = agent.active?.holders ?? this.deletedAgents.get(agent.id)?.holders ?? [];
-    this.deletedAgents.set(agent.id, { index, holders });
+    const replaced = agent.active === undefined ? this.deletedAgents.get(agent.id) : undefined;
+    const holders = agent.active?.holders ?? [];
+    const own = isOvertaken(agent) ? { holders, awaitsFormerHost: true as const } : { holders };
+    this.deletedAgents.set(agent.id, { ...(replaced ?? own), index });
   }
 
   /** Whether the placement's host is alive and has not restarted since, and a remote agent has its registrant. */

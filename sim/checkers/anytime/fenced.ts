@@ -18,8 +18,8 @@ export interface Living {
 /**
  * When an operator accepts the loss of most holders of an agent, and the agent is placed again, no earlier host
  * acknowledges any of its tasks: there is no quorum left to seal against that host. A host of the last epoch may
- * acknowledge tasks for as long as it may run without a heartbeat from a leader. Until then the agent is not placed,
- * unless that host has ended it.
+ * acknowledge tasks for as long as it may run without a heartbeat from a leader. Until then the agent is not placed, and
+ * its deletion does not free its name, unless that host has ended it.
  */
 export class Fenced implements Checker {
   readonly name = 'anytime-fenced';
@@ -54,18 +54,18 @@ export class Fenced implements Checker {
     if (kind === 'agentRecovered') {
       const epoch = this.#ledger.agents.get(agent)?.active?.epoch;
       this.#acceptedLosses.set(agent, { sinceMs: this.#world.nowMs, epoch });
-    } else if (kind === 'agentPlaced') this.#onPlaced(agent);
-    else if (kind === 'agentDeleted') this.#acceptedLosses.delete(agent);
+    } else if (kind === 'agentPlaced') this.#onWaitEnded(agent, 'placed anew');
+    else if (kind === 'agentGone') this.#onWaitEnded(agent, 'gone');
   }
 
-  #onPlaced(agent: string): void {
+  #onWaitEnded(agent: string, how: string): void {
     const { sinceMs, epoch } = this.#acceptedLosses.get(agent) ?? {};
     this.#acceptedLosses.delete(agent);
     if (sinceMs === undefined) return;
     const passedMs = Math.round(this.#world.nowMs - sinceMs);
     const old = this.#world.instances().find((other) => other.agent === agent && other.epoch === epoch);
     if (old === undefined || passedMs >= defaultSettings.hostSilentMs) return;
-    const what = `${agent} is placed anew ${passedMs} ms after an operator let it go on`;
+    const what = `${agent} is ${how} ${passedMs} ms after an operator let it go on`;
     throw new Violation(this.name, `${what}, and ${old.node} still runs it in epoch ${epoch}`);
   }
 

@@ -59,6 +59,14 @@ describe('placement after an accepted loss', () => {
       `a is placed anew ${hostSilentMs - 10} ms after an operator let it go on, and n1 still runs it`,
     );
   });
+
+  test('freeing the name of the deleted agent while its former host may still answer is a violation', () => {
+    const { letGoOn, later, say } = scene();
+    letGoOn();
+    say(report(6, 'agentDeleted', { agent: 'a' }));
+    later(10);
+    expect(() => say(report(7, 'agentGone', { agent: 'a', index: 6 }))).toThrow('a is gone 10 ms after an operator');
+  });
 });
 
 describe('a step that was given up', () => {

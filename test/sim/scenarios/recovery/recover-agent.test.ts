@@ -272,6 +272,19 @@ describe('an agent that lost most of its holders', () => {
     expect(valueOf(scene.task(20_000))).toEqual({ total: 6 });
   });
 
+  test('a deletion after the decision waits for the former host as well', () => {
+    const scene = new Scene('cut off');
+    const { world } = scene.cluster;
+    const [, other = ''] = scene.others;
+    world.partition([[scene.host, other]]);
+    world.runFor(30_000);
+    const [survivor] = scene.stuck().survivors;
+    expect(scene.recover(survivor?.epoch ?? 0, survivor?.sequence ?? 0)).toMatchObject({ ok: true });
+    const sinceMs = world.nowMs;
+    expect(scene.ask({ type: 'delete', agent })).toMatchObject({ ok: true });
+    expect(world.nowMs - sinceMs).toBeGreaterThanOrEqual(fenceMs);
+  });
+
   test('the agent continues at once when its former host confirms the decision', () => {
     const scene = new Scene('old host is there');
     const { world } = scene.cluster;
