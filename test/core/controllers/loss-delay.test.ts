@@ -5,6 +5,7 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
+import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
@@ -164,5 +165,28 @@ describe('an agent after an accepted loss', () => {
     expect(scene.place('c', ['c'], { loss: index })).toMatchObject({ ok: true });
     expect(scene.apply({ kind: 'agentActive', agent: 'x', epoch: scene.index })).toMatchObject({ ok: true });
     expect(scene.agent.active?.holders).toEqual(['c']);
+  });
+});
+
+describe('the deletion of an agent after an accepted loss', () => {
+  test('the deletion awaits the former host, also after a snapshot and when the replacement is deleted in turn', () => {
+    const scene = new Scene();
+    scene.recover();
+    const replacement = { ...scene.agent, placement: undefined, active: undefined, loss: undefined };
+    scene.apply({ kind: 'agentDelete', agent: 'x' });
+    const loaded = new ClusterState();
+    loadState(loaded, encodeState(scene.state));
+    expect(loaded.deletedAgents.get('x')).toEqual({ index: scene.index, holders: ['b'], awaitsFormerHost: true });
+    loaded.changeAgent(replacement, {});
+    loaded.deleteAgent(replacement, 99);
+    expect(loaded.deletedAgents.get('x')).toEqual({ index: 99, holders: ['b'], awaitsFormerHost: true });
+  });
+
+  test('the deletion does not await the former host once the agent was placed again', () => {
+    const scene = new Scene();
+    scene.recover();
+    scene.place('c', ['c'], { loss: scene.index });
+    scene.apply({ kind: 'agentDelete', agent: 'x' });
+    expect(scene.state.deletedAgents.get('x')).toEqual({ index: scene.index, holders: ['b'] });
   });
 });
