@@ -8,7 +8,8 @@ import type { MessageOf, NodeId } from '../wire/message.ts';
 /**
  * AgentDeletion fences a deleted agent, on the leader: it seals holders of the last active epoch at the log index of
  * the deletion, until the others are no majority. From then on no host, however late it learns of the deletion, can
- * acknowledge anything for that agent, and the agent's name is free again.
+ * acknowledge anything for that agent, and the agent's name is free again. Where sealing cannot achieve that, it waits
+ * until such a host must have stopped.
  */
 export class AgentDeletion {
   readonly #context: Context;
