@@ -1,4 +1,4 @@
-/** A task that was asked to give up may exceed its limit by this share. */
+/** The share of its limit that a task may use in addition once it is asked to give up. */
 const marginShare = 0.25;
 /** Memory above the limit is a danger to others, so a task has less time to give it back than to end after its time. */
 const memoryGraceMs = 1_000;
@@ -14,7 +14,7 @@ export const memoryIsOver = (mbMax: number, of: 'memory' | 'buffers'): string =>
 /** Judges the measurements of one limit, so that a running task is asked to give up before its instance is ended. */
 export class Overrun {
   readonly #kind: 'cpu' | 'memory';
-  #asked: { task: string; atMs: number } | undefined;
+  #asked: { task: string; atMs: number; usedAfter?: number } | undefined;
 
   constructor(kind: 'cpu' | 'memory') {
     this.#kind = kind;
@@ -27,13 +27,16 @@ export class Overrun {
       return 'goOn';
     }
     const isMemory = this.#kind === 'memory';
-    const isBeyondMargin = used > max * (1 + marginShare);
-    if (task === undefined || (isMemory && isBeyondMargin)) return 'end';
+    const margin = max * marginShare;
+    if (task === undefined || (isMemory && used > max + margin)) return 'end';
     if (this.#asked === undefined) {
       this.#asked = { task, atMs: nowMs };
       return 'ask';
     }
-    const isOver = this.#asked.task !== task || (isMemory && nowMs - this.#asked.atMs >= memoryGraceMs);
-    return isBeyondMargin || isOver ? 'end' : 'goOn';
+    if (this.#asked.task !== task) return 'end';
+    if (isMemory) return nowMs - this.#asked.atMs >= memoryGraceMs ? 'end' : 'goOn';
+    // A busy node measures and asks late. Only the time that the task has used since the request counts against it.
+    this.#asked.usedAfter ??= used;
+    return used > this.#asked.usedAfter + margin ? 'end' : 'goOn';
   }
 }

@@ -8,9 +8,17 @@ const verdicts = (kind: 'cpu' | 'memory', ...measured: Measured[]): string => {
   return measured.map(([used, task, nowMs]) => overrun.judge(used, 100, task, nowMs)).join(' ');
 };
 
-test('a task is asked once at its limit of processor time, and ended a quarter beyond it', () => {
-  expect(verdicts('cpu', [100, 't', 0], [101, 't', 0], [125, 't', 9_000], [126, 't', 9_000])).toBe('goOn ask goOn end');
-  expect(verdicts('cpu', [900, 't', 0], [900, 't', 0])).toBe('ask end');
+const ofTask = (...usedMs: number[]): string => verdicts('cpu', ...usedMs.map((used): Measured => [used, 't', 0]));
+
+test('a task is asked once at its limit of processor time, and ended after a quarter more', () => {
+  expect(ofTask(100, 101, 101, 126, 127)).toBe('goOn ask goOn goOn end');
+  expect(verdicts('cpu', [101, undefined, 0])).toBe('end');
+});
+
+test('a task that is asked late still has its quarter of processor time to give up', () => {
+  expect(ofTask(900, 900, 925, 926)).toBe('ask goOn goOn end');
+  // The task went on between the first measurement and the request.
+  expect(ofTask(101, 900, 925, 926)).toBe('ask goOn goOn end');
 });
 
 test('a task has a second to give memory back, and may exceed the limit again later', () => {
