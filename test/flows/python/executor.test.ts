@@ -64,9 +64,11 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     // The opening of a step becomes durable with a later flush.
     await cluster.pass(1_000);
     const [before] = cluster.processes;
+    const grace = Promise.withResolvers<void>();
+    cluster.grace = grace.promise;
     cluster.crash('python-1');
     expect(await cluster.end(run)).toBe(42);
-    await printed(/^signal: .*moved, upgraded or deleted/);
+    await printed(/^signal: .*moved, upgraded or deleted/).finally(grace.resolve);
     await printed(/^second 2/);
     const steps = cluster.printed.filter((line) => /^(first|second)/.test(line));
     const key = steps[1]?.split(' ')[2];

@@ -33,6 +33,8 @@ export const specsOf = async (folder: string): Promise<FlowSpec[]> =>
 /** Flow agents whose executors are real processes of Python. The clock cannot know when those rest, so it never jumps. */
 export class PythonCluster extends SmallCluster {
   readonly processes = new Set<ChildProcessWithoutNullStreams>();
+  /** The input of a closed executor ends after this. A node waits a fixed time there, which a test cannot rely on. */
+  grace: Promise<void> = Promise.resolve();
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
 
   /** Deploys the folder as the type `python`, and returns its flows. `directory` takes the packed program. */
@@ -51,7 +53,8 @@ export class PythonCluster extends SmallCluster {
           createInterface(child.stderr).on('line', print);
           child.stdin.on('error', () => {});
           child.on('close', () => this.processes.delete(child) && broken('it has ended'));
-          return { send: (lines) => child.stdin.write(`${lines}\n`), end: () => child.stdin.end() };
+          const end = (): void => void this.grace.then(() => child.stdin.end());
+          return { send: (lines) => child.stdin.write(`${lines}\n`), end };
         },
         blobs: undefined as never,
         events,
