@@ -214,7 +214,7 @@ export class Node {
     this.#founding = new Founding(context, peers, init.expect, restored.pledge, this.#foundingEvents);
     const decisions = new Decisions(context, restored.log, this.#decisionEvents);
     this.#decisions = decisions;
-    this.#disks = new KnownDisks(context, peers, decisions, { disks: restored.disks, batch: init.batch });
+    this.#disks = new KnownDisks(context, peers, decisions, { ...restored, batch: init.batch });
     const detector = new Detector(context, peers, this.#detectorEvents);
     this.#detector = detector;
     const loads = new LoadBoard(context);
@@ -725,7 +725,7 @@ export class Node {
       const { self } = this.#context;
       return this.#manager.drains.progress([self]).get(self)?.waitsFor ?? [];
     },
-    foundBatch: (): number | undefined => this.#disks.foundBatch,
+    disk: () => this.#disks.inJoin(),
   };
 
   /** Number of tasks that wait for an agent, as far as this node knows. */

@@ -1,3 +1,5 @@
+import { keys } from '../../node/core/log/records.ts';
+import { fromBytes } from '../../node/core/primitives/text.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Disk, DiskCopy, DiskTrouble } from '../engine/disk.ts';
 import { anyRunning, type Fault, fault, type Scene } from './fault.ts';
@@ -8,6 +10,8 @@ const holderReplacedMs = 4_000;
 const pokeEveryMs = 100;
 /** Time after which a node with an older disk has been refused, if it reaches any other node, ms. */
 const refusedMs = 8_000;
+/** A supervisor starts an older copy again this often at most, and at this interval. */
+const crashLoop = { startsMax: 40, everyMs: 100 };
 
 /**
  * Replaces a holder of an agent while the agent's host is busy and its disk is slow, so that the host is the last one
@@ -56,6 +60,7 @@ function restoreOlderCopy(scene: Scene): void {
   else world.act('fault', node, 'its disk is copied while it goes on');
   const copy = world.host(node).disk.copy();
   const canTell = witnesses(scene, node, copy.batch);
+  const confirmedStart = confirmedStartOn(world.host(node).disk);
   // The copy of an only voter is a majority by itself, and leads before it has met a node that can tell.
   const isOnlyVoter = losses.ledger.configurations.some((voters) => voters.length === 1 && voters[0] === node);
   const copiedMs = isPaused ? random.between(600, 2_000) : messageKeptMs;
@@ -64,11 +69,38 @@ function restoreOlderCopy(scene: Scene): void {
     if (isOnlyVoter || !losses.mayLose(node) || !isKnownToBeOlder(scene, node, canTell)) return;
     world.crash(node);
     losses.damage(node);
-    world.host(node).disk.putBack(copy);
+    const { disk } = world.host(node);
+    const { batch } = disk;
+    // A copy can catch up with what unconfirmed starts have written: no majority relies on that.
+    const mayLoop = confirmedStart !== undefined && confirmedStart === confirmedStartOn(disk);
+    disk.putBack(copy);
     world.act('fault', node, 'an operator puts an older copy of its disk in the place of what is there');
     world.restart(node);
+    if (mayLoop) startUntilAt(scene, node, batch);
     mend(refusedMs, () => world.replace(node));
   });
+}
+
+/** Returns the number of the last start on a disk, if enough voters have compared the disk since. */
+function confirmedStartOn(disk: Disk): string | undefined {
+  const boot = disk.read(keys.boot);
+  return boot === undefined || disk.read(keys.unconfirmed) !== undefined ? undefined : fromBytes(boot);
+}
+
+/** Starts a node again and again until its disk has as many batches, if it lacks so few that this can succeed. */
+function startUntilAt({ world, mend }: Scene, node: NodeId, batch: number): void {
+  const { disk } = world.host(node);
+  if (batch - disk.batch > crashLoop.startsMax) return;
+  let hasCaughtUp = false;
+  for (let starts = 1; starts <= crashLoop.startsMax; starts++) {
+    mend(starts * crashLoop.everyMs, () => {
+      if (hasCaughtUp || world.gone.has(node)) return;
+      world.crash(node);
+      hasCaughtUp = disk.batch >= batch;
+      if (hasCaughtUp) world.act('fault', node, 'its older copy has caught up by its starts');
+      world.restart(node);
+    });
+  }
 }
 
 /**

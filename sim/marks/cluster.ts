@@ -48,6 +48,8 @@ export const clusterMarks = new MarkTable()
   .on('leader struck', described(/its disk is lost for good/))
   .mark('older-disk-refused', 'A node ended because its disk had been replaced by an older copy.')
   .on('acted', described(/^ended with code 65: .*older copy/))
+  .mark('older-disk-caught-up', 'An older copy was started until it had as many batches as the disk that it replaced.')
+  .on('acted', described(/^its older copy has caught up/))
 
   .mark('snapshot-installed-in-steps', 'A node installed a snapshot from its leader that it had written part by part.')
   .remember('received snapshotChunk', (_, { node }) => node)

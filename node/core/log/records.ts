@@ -20,6 +20,8 @@ export const keys = {
   pledge: 'meta/pledge',
   /** What this node knows of another node's disk. */
   disk: (node: string) => `meta/disk/${node}`,
+  /** Present from a start until enough voters have compared the disk with what they know of it. */
+  unconfirmed: 'meta/unconfirmed',
   /** Written each time after the process stood still. */
   woke: 'meta/woke',
   /** Written by disaster recovery: the cluster that this one was recovered from. */
@@ -51,6 +53,14 @@ export const keys = {
 export interface KnownDisk extends DiskOfStart {
   /** Cluster that the node belonged to at that time: a disaster recovery makes a new cluster, also from older disks. */
   cluster: string;
+}
+
+/** The latest starts on a disk, if none of them was confirmed. */
+export interface UnconfirmedStarts {
+  /** Number of the last of them. */
+  boot: number;
+  /** Last batch that the first of them found. */
+  found: number;
 }
 
 export const writeJson = (key: string, value: unknown): Write => ({ key, value: briefText(toJson(value)) });

@@ -2,10 +2,10 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { DiskMark } from '../interface/codec.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import type { KnownDisk } from '../log/records.ts';
+import type { KnownDisk, UnconfirmedStarts } from '../log/records.ts';
 import { keys, writeJson } from '../log/records.ts';
 import { limits } from '../model/settings.ts';
-import type { MessageOf, NodeId, Profile } from '../wire/message.ts';
+import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { Introduction, Peers } from './peers.ts';
 import { isReplaced, Rivals, whereElse, whyReplaced, whyRival } from './rivals.ts';
 
@@ -22,7 +22,10 @@ export interface FoundDisk {
   disks: ReadonlyMap<NodeId, KnownDisk>;
   /** Number of the last batch that was written; undefined when the store does not count batches. */
   batch: number | undefined;
+  unconfirmed: UnconfirmedStarts | undefined;
 }
+
+export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'unconfirmedFrom'>;
 
 /**
  * Detects that a node's disk was replaced by an older copy of itself, which the node alone cannot notice.
@@ -34,14 +37,21 @@ export interface FoundDisk {
  * - after the process stood still, as it does while a virtual machine is copied, until so many voters have stored a
  *   batch number from after the pause that every such group of voters includes one of them.
  * Both waits are bounded, since an unreachable node must not stop a cluster (docs/adr/0043).
+ *
+ * A start is confirmed once so many voters have compared its disk. Unconfirmed starts write batches too. These do not
+ * count against what is known of a confirmed start, or a copy would catch up by being started again and again.
  */
 export class KnownDisks {
   readonly #context: Context;
   readonly #peers: Peers;
   readonly #decisions: Decisions;
-  /** Number of the last batch that this start found on its disk; undefined when the store does not count batches. */
-  readonly foundBatch: number | undefined;
+  readonly #countsBatches: boolean;
+  /** Number of the last batch that this start found on its disk. */
   readonly #foundBatch: number;
+  /** The same without the batches of the unconfirmed starts that directly preceded this one. */
+  readonly #firstFoundBatch: number;
+  /** Whether the disk records this start as unconfirmed. */
+  #isMarked: boolean;
   readonly #disks: Map<NodeId, KnownDisk>;
   /** Nodes whose record on this node's disk is out of date. */
   readonly #outdatedRecords = new Set<NodeId>();
@@ -85,14 +95,27 @@ export class KnownDisks {
     this.#decisions = decisions;
     this.#rivals = new Rivals(context, peers);
     this.#disks = new Map(found.disks);
-    this.foundBatch = found.batch;
+    this.#countsBatches = found.batch !== undefined;
     this.#foundBatch = found.batch ?? 0;
+    // An earlier version may have run since the record was written, and has left it as it was.
+    this.#firstFoundBatch = found.unconfirmed?.boot === context.boot - 1 ? found.unconfirmed.found : this.#foundBatch;
     this.#batch = this.#foundBatch;
     this.#startedMs = context.nowMs;
     this.#writtenMs = context.nowMs;
     this.#isStarting = this.#others().length > 0;
     this.#isConfirmed = this.#knowsAll();
+    this.#isMarked = !this.#isConfirmed && this.#foundBatch > 0;
+    const mark: UnconfirmedStarts = { boot: context.boot, found: this.#firstFoundBatch };
+    if (this.#isMarked) context.out.persist([writeJson(keys.unconfirmed, mark)]);
     if (this.#isStarting) context.out.withhold();
+  }
+
+  inJoin(): DiskInJoin {
+    return { ...(this.#countsBatches && { foundBatch: this.#foundBatch }), ...this.#unconfirmed };
+  }
+
+  get #unconfirmed(): { unconfirmedFrom?: number } {
+    return this.#isMarked ? { unconfirmedFrom: this.#firstFoundBatch } : {};
   }
 
   /**
@@ -105,6 +128,7 @@ export class KnownDisks {
       start: this.#context.start,
       votes: this.#voters.includes(this.#context.self),
       ...(known && { knownDisk: known }),
+      ...this.#unconfirmed,
     };
   }
 
@@ -118,12 +142,14 @@ export class KnownDisks {
    * this node may never have met that start. If the node is within reach, such a request is late: it comes from an
    * earlier start, which needs no answer any more.
    */
-  refusesJoin(from: NodeId, { node, start, boot, profile, foundBatch: found }: MessageOf<'join'>): boolean {
+  refusesJoin(from: NodeId, join: MessageOf<'join'>): boolean {
+    const { node, start, foundBatch: found } = join;
     const known = this.#knownOf(node);
-    if (known === undefined || found === undefined || known.start === start || found >= known.batch) return false;
+    if (known === undefined || found === undefined || known.start === start) return false;
+    if (comparedBatch(known, found, join.unconfirmedFrom) >= known.batch) return false;
     if (this.#replacedStarts.get(node) === start) return false;
     const isLate = from !== node && this.#peers.canReach(node);
-    if (!isLate) this.#reportRefused(node, { boot, profile }, found, known);
+    if (!isLate) this.#reportRefused(node, join, found, known);
     return true;
   }
 
@@ -178,15 +204,26 @@ export class KnownDisks {
       if (wasReplaced) return true;
       this.#rivals.answered(from);
     } else if (known !== undefined) {
-      if (disk.found < known.batch) {
+      if (comparedBatch(known, disk.found, hello.unconfirmedFrom) < known.batch) {
         this.#refuse(from, hello, disk, known);
         return false;
       }
       if (this.#rivals.isRival(from, disk, known)) return false;
     }
     if (this.#refusedStarts.get(from) === disk.found) this.#refusedStarts.delete(from);
-    if (known === undefined || known.start !== start || disk.batch > known.batch)
-      this.#remember(from, { cluster, start, ...disk });
+    const before = known?.start === start ? known : undefined;
+    const batch = Math.max(disk.batch, before?.batch ?? 0);
+    const { unconfirmedFrom } = hello;
+    const confirmed = before?.confirmed === true || unconfirmedFrom === undefined;
+    if (before?.batch !== batch || before.confirmed !== confirmed)
+      this.#remember(from, {
+        cluster,
+        start,
+        found: disk.found,
+        batch,
+        confirmed,
+        ...(!confirmed && { unconfirmedFrom }),
+      });
     // The node may rely on the answer, so its record must be on disk before the answer leaves.
     if (this.#outdatedRecords.has(from)) this.#write([from]);
     return true;
@@ -259,15 +296,16 @@ export class KnownDisks {
 
   #reportRefused(
     node: NodeId,
-    { boot, profile }: { boot: number; profile?: Profile | undefined },
+    { boot, profile, unconfirmedFrom }: Pick<MessageOf<'hello'>, 'boot' | 'profile' | 'unconfirmedFrom'>,
     found: number,
     known: KnownDisk,
   ): void {
     if (this.#refusedStarts.get(node) === found) return;
     this.#refusedStarts.set(node, found);
     const name = profile?.name ?? node;
-    const why = whyOlder(name, found, this.#context.profile.name, known.batch);
-    const details = { node, name, boot, batch: found, knownBatch: known.batch };
+    const batch = comparedBatch(known, found, unconfirmedFrom);
+    const why = whyOlder(name, batch, this.#context.profile.name, known.batch);
+    const details = { node, name, boot, batch, knownBatch: known.batch };
     reportLocally(this.#context, 'joinRefused', `${name} is not admitted: ${why}`, details);
   }
 
@@ -278,12 +316,13 @@ export class KnownDisks {
     const { start, profile } = this.#context;
     const { knownDisk: known, profile: witness } = hello;
     if (known === undefined) return this.#releaseIfKnown();
+    const batch = comparedBatch(known, this.#foundBatch, this.#firstFoundBatch);
     if (known.start === start) {
       if (this.#wokeBatch !== undefined && known.batch >= this.#wokeBatch) this.#informedNodes.add(from);
     } else if (isReplaced(this.#context, hello)) this.#end(exitCodeOutdated, whyReplaced(this.#context, hello));
     else if (hello.knownRuns === true) this.#end(exitCodeRunsAlready, whyRival(this.#context, hello));
-    else if (known.batch > this.#foundBatch && !this.#isCopied(known)) {
-      const why = whyOlder(profile.name, this.#foundBatch, witness?.name ?? from, known.batch);
+    else if (known.batch > batch && !this.#isCopied(known)) {
+      const why = whyOlder(profile.name, batch, witness?.name ?? from, known.batch);
       this.#end(exitCodeOutdated, why + whereElse(this.#context, hello));
     }
     this.#releaseIfKnown();
@@ -323,10 +362,18 @@ export class KnownDisks {
     out.withhold();
   }
 
+  /** The `hello` waits for the write, so no node takes this start for confirmed while the next one would not. */
+  #unmark(): void {
+    this.#isMarked = false;
+    this.#context.out.persist([{ key: keys.unconfirmed, value: undefined }]);
+    for (const node of this.#others()) if (this.#peers.isConnected(node)) this.#peers.introduce(node);
+  }
+
   #releaseIfKnown(): void {
     const { nowMs, settings, out } = this.#context;
     if (this.#isOver) return;
     this.#isConfirmed ||= this.#knowsAll();
+    if (this.#isConfirmed && this.#isMarked) this.#unmark();
     if (!out.isWithholding) return;
     const others = this.#others();
     const heardMin = this.#partnersMin();
@@ -366,6 +413,15 @@ export class KnownDisks {
     const voters = this.#voters;
     return majorityOf(voters.length) - (voters.includes(this.#context.self) ? 1 : 0);
   }
+}
+
+/**
+ * The last batch of a disk that counts against `known`. The batches of its latest, unconfirmed starts count only against
+ * those of unconfirmed starts, since these may be the same starts.
+ */
+function comparedBatch(known: Omit<KnownDisk, 'cluster'>, found: number, unconfirmedFrom = found): number {
+  const confirmedBatch = known.confirmed === true ? known.batch : (known.unconfirmedFrom ?? 0);
+  return unconfirmedFrom < confirmedBatch ? unconfirmedFrom : found;
 }
 
 const whyOlder = (name: string, batch: number, witness: string, knownBatch: number): string =>

@@ -13,7 +13,7 @@ import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
 import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
-import { exitCodeOutdated, howToRejoin } from './known-disks.ts';
+import { type DiskInJoin, exitCodeOutdated, howToRejoin } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
 import type { LogUpgrade } from './log-upgrade.ts';
 import type { Peers } from './peers.ts';
@@ -51,8 +51,7 @@ export class Membership {
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
-  /** Number of the last batch that this start found on its disk; undefined when the store does not count batches. */
-  readonly #foundBatch: () => number | undefined;
+  readonly #disk: () => DiskInJoin;
   #askedMs = Number.NEGATIVE_INFINITY;
   #lookMs = Number.NEGATIVE_INFINITY;
   #leavingSinceMs: number | undefined;
@@ -79,7 +78,7 @@ export class Membership {
     peers: Peers,
     hosting: Hosting,
     logUpgrade: Pick<LogUpgrade, 'raise'>,
-    of: { cluster: () => string; waitsFor: () => readonly string[]; foundBatch: () => number | undefined },
+    of: { cluster: () => string; waitsFor: () => readonly string[]; disk: () => DiskInJoin },
   ) {
     this.#context = context;
     this.#decisions = decisions;
@@ -91,7 +90,7 @@ export class Membership {
     this.#logUpgrade = logUpgrade;
     this.#cluster = of.cluster;
     this.#waitsFor = of.waitsFor;
-    this.#foundBatch = of.foundBatch;
+    this.#disk = of.disk;
   }
 
   /** Whether the log lists this very start of the node as a living member. */
@@ -183,14 +182,13 @@ export class Membership {
 
   #join(): MessageOf<'join'> {
     const { self, boot, start, profile, settings } = this.#context;
-    const foundBatch = this.#foundBatch();
     const { growsTo } = this.#peers;
     return {
       node: self,
       boot,
       start,
       profile: { ...profile, logVersion: logVersionOf(settings) },
-      ...(foundBatch !== undefined && { foundBatch }),
+      ...this.#disk(),
       ...(growsTo > 0 && { growsTo }),
     };
   }

@@ -50,7 +50,10 @@ const dialFailureTexts: Record<DialFailure, (address: string) => string> = {
 };
 
 /** What a node tells a peer about its incarnation and about the disks of both. */
-export type Introduction = Pick<MessageOf<'hello'>, 'incarnation' | 'start' | 'votes' | 'knownDisk'>;
+export type Introduction = Pick<
+  MessageOf<'hello'>,
+  'incarnation' | 'start' | 'votes' | 'knownDisk' | 'unconfirmedFrom'
+>;
 
 /** What other parts of this node know about its peers. */
 export interface PeerFacts {

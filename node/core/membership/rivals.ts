@@ -96,13 +96,8 @@ export class Rivals {
     out.push({ type: 'sendBeside', to: node, message, cluster: out.cluster });
   }
 
-  #helloWith(
-    { start, found, batch }: KnownDisk,
-    knownRuns: boolean,
-    known: Contact[],
-  ): { type: 'hello'; body: MessageOf<'hello'> } {
+  #helloWith(knownDisk: KnownDisk, knownRuns: boolean, known: Contact[]): { type: 'hello'; body: MessageOf<'hello'> } {
     const { boot, profile } = this.#context;
-    const knownDisk = { start, found, batch };
     return { type: 'hello', body: { boot, profile, known, wants: false, incarnation: 0, knownDisk, knownRuns } };
   }
 }

@@ -1,5 +1,5 @@
 import { readLog, type StoredLog } from '../log/log-records.ts';
-import type { KnownDisk } from '../log/records.ts';
+import type { KnownDisk, UnconfirmedStarts } from '../log/records.ts';
 import { keys, tableOf } from '../log/records.ts';
 import type { Settings } from '../model/settings.ts';
 import { fromBytes, fromJson } from '../primitives/text.ts';
@@ -22,6 +22,7 @@ export interface Restored {
   pledge: string;
   /** What other nodes reported about their disks. */
   disks: Map<NodeId, KnownDisk>;
+  unconfirmed: UnconfirmedStarts | undefined;
   log: StoredLog;
   holders: Map<string, RestoredHolder>;
   /** Branches by their keys. */
@@ -48,6 +49,7 @@ export function restore(records: ReadonlyMap<string, Uint8Array>): Restored {
     cluster: json(keys.cluster, ''),
     pledge: json(keys.pledge, ''),
     disks: readDisks(records),
+    unconfirmed: json(keys.unconfirmed, undefined),
     log: readLog(records),
     holders,
     branches: readBranches(records),

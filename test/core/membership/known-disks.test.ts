@@ -88,6 +88,33 @@ describe('a node that comes back', () => {
     expect([forwarded(12), forwarded(11)]).toEqual([[], ['joinRefused']]);
   });
 
+  test.each([
+    ['a confirmed start', undefined, 11, ['joinRefused']],
+    ['a confirmed start', undefined, 12, []],
+    ['an unconfirmed start after write 5', 5, 4, ['joinRefused']],
+    ['an unconfirmed start after write 5', 5, 5, []],
+  ])('against %s (%s), unconfirmed starts after write %i lead to %j', (_known, knownFrom, unconfirmedFrom, kinds) => {
+    const join = { node: 'n2', boot: 2, start: 'b', profile: profileOf('n2'), foundBatch: 20, unconfirmedFrom };
+    const forwarded: Event = { type: 'message', from: 'n3', cluster, message: { type: 'join', body: join } };
+    for (const event of [saying('b', 20, 21, { unconfirmedFrom }), forwarded]) {
+      const handle = meeting();
+      handle(saying('a', 8, 12, knownFrom === undefined ? {} : { unconfirmedFrom: knownFrom }));
+      handle({ type: 'disconnected', node: 'n2' });
+      if (event !== forwarded) handle({ type: 'connected', node: 'n2' });
+      expect(kindsOf(handle(event))).toEqual(kinds);
+    }
+  });
+
+  test.each([
+    ['ends if it has caught up by unconfirmed starts', 3, true, [65]],
+    ['goes on if an earlier version has run since its unconfirmed starts', 2, true, []],
+    ['goes on if the other node does not record which starts are confirmed', 3, undefined, []],
+  ])('a node %s', (_what, boot, confirmed, codes) => {
+    const handle = meeting([writeJson(keys.boot, 3), writeJson(keys.unconfirmed, { boot, found: 7 })]);
+    const knownDisk = { start: 'before', found: 2, batch: 9, ...(confirmed && { confirmed }) };
+    expect(exitsOf(handle(saying('a', 0, 12, { knownDisk }))).map(({ code }) => code)).toEqual(codes);
+  });
+
   test('a late join request from a member of a large cluster is no sign of an older disk, even without a connection', () => {
     // On the ring of ids, n2 is far from n1.
     const members = ['n1', 'n10', 'n11', 'n12', 'n13', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8'];

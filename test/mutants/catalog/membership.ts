@@ -144,8 +144,8 @@ export const membership: readonly Mutant[] = [
     what: 'A node continues with an older copy of its disk, and the others accept it: a restored snapshot undoes votes and entries.',
     file: 'node/core/membership/known-disks.ts',
     edits: [
-      { from: 'disk.found < known.batch', to: 'disk.found < 0' },
-      { from: 'known.batch > this.#foundBatch && ', to: 'known.batch < 0 && ' },
+      { from: 'hello.unconfirmedFrom) < known.batch', to: 'hello.unconfirmedFrom) < 0' },
+      { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
     foundAfter: 1,
   },

@@ -77,6 +77,51 @@ test('a copy of an idle disk is refused by a node that was away for the only wri
   expect(ask(absent, { type: 'kvGet', key: 'a', consistency: 'linearizable' })).toBe(true);
 });
 
+test.each(['refused each time', 'cut off'])('an older copy does not catch up by starts that are %s', (how) => {
+  const cluster = new Cluster('started again and again', { nodes: 3 }).begin();
+  const { leader, world } = cluster;
+  const node = world.nodes.find((one) => one !== leader) ?? '';
+  const { disk } = world.host(node);
+  const copy = disk.copy();
+  // The others know a later start than the one that was copied.
+  world.crash(node);
+  world.restart(node);
+  world.runFor(3_000);
+  expect(cluster.ask(node, put('a')).ok).toBe(true);
+  world.runFor(1_000);
+  world.crash(node);
+  const { batch } = disk;
+  disk.putBack(copy);
+
+  const others = world.nodes.filter((one) => one !== node);
+  if (how === 'cut off') for (const other of others) world.pause(other);
+  while (disk.batch <= batch) {
+    world.restart(node);
+    world.runFor(300);
+    world.crash(node);
+  }
+  if (how === 'cut off') for (const other of others) world.resume(other);
+  world.restart(node);
+  world.runUntil(() => !world.running.includes(node), 20_000, 'its end');
+  expect(world.exits.at(-1)).toMatchObject({ node, code: 65, reason: expect.stringContaining(`write ${copy.batch},`) });
+});
+
+test('a complete disk is accepted after starts that only a minority has met', () => {
+  const cluster = new Cluster('met by a minority', { nodes: 5, settings: { votersMax: 5 } }).begin();
+  const { world } = cluster;
+  const [node = '', , ...away] = world.nodes;
+  for (const other of away) world.crash(other);
+  for (let starts = 0; starts < 3; starts++) {
+    world.crash(node);
+    world.restart(node);
+    world.runFor(7_000);
+  }
+  for (const other of away) world.restart(other);
+  world.runFor(5_000);
+  expect(cluster.ask(node, put('a')).ok).toBe(true);
+  expect(world.exits).toEqual([]);
+});
+
 test('a disk that is replaced by an older copy, as in simulator runs, costs nothing that was acknowledged', () => {
   const cluster = new Cluster('older copy as a fault').begin();
   const { world, simulation } = cluster;
