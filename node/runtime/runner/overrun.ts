@@ -35,7 +35,7 @@ export class Overrun {
     }
     if (this.#asked.task !== task) return 'end';
     if (isMemory) return nowMs - this.#asked.atMs >= memoryGraceMs ? 'end' : 'goOn';
-    // A busy node measures and asks late. Only the time that the task has used since the request counts against it.
+    // A busy node measures and asks late, so the margin begins at the first measurement after the request.
     this.#asked.usedAfter ??= used;
     return used > this.#asked.usedAfter + margin ? 'end' : 'goOn';
   }
