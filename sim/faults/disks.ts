@@ -71,7 +71,7 @@ function restoreOlderCopy(scene: Scene): void {
     losses.damage(node);
     const { disk } = world.host(node);
     const { batch } = disk;
-    // A copy can catch up with what unconfirmed starts have written: no majority relies on that.
+    // A copy that lacks only writes of unconfirmed starts can catch up, which is a documented limit (docs/adr/0043).
     const mayLoop = confirmedStart !== undefined && confirmedStart === confirmedStartOn(disk);
     disk.putBack(copy);
     world.act('fault', node, 'an operator puts an older copy of its disk in the place of what is there');

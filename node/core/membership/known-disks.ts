@@ -25,7 +25,7 @@ export interface FoundDisk {
   unconfirmed: UnconfirmedStarts | undefined;
 }
 
-export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'unconfirmedFrom'>;
+export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'firstFound'>;
 
 /**
  * Detects that a node's disk was replaced by an older copy of itself, which the node alone cannot notice.
@@ -38,7 +38,7 @@ export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'unconfirmedFrom
  *   batch number from after the pause that every such group of voters includes one of them.
  * Both waits are bounded, since an unreachable node must not stop a cluster (docs/adr/0043).
  *
- * A start is confirmed once so many voters have compared its disk. Unconfirmed starts write batches too. These do not
+ * A start is confirmed once it has heard the voters of the first wait. Unconfirmed starts write batches too. These do not
  * count against what is known of a confirmed start, or a copy would catch up by being started again and again.
  */
 export class KnownDisks {
@@ -97,7 +97,7 @@ export class KnownDisks {
     this.#disks = new Map(found.disks);
     this.#countsBatches = found.batch !== undefined;
     this.#foundBatch = found.batch ?? 0;
-    // An earlier version may have run since the record was written, and has left it as it was.
+    // A record with another boot number is stale: an earlier version has run since, and has not deleted it.
     this.#firstFoundBatch = found.unconfirmed?.boot === context.boot - 1 ? found.unconfirmed.found : this.#foundBatch;
     this.#batch = this.#foundBatch;
     this.#startedMs = context.nowMs;
@@ -105,17 +105,12 @@ export class KnownDisks {
     this.#isStarting = this.#others().length > 0;
     this.#isConfirmed = this.#knowsAll();
     this.#isMarked = !this.#isConfirmed && this.#foundBatch > 0;
-    const mark: UnconfirmedStarts = { boot: context.boot, found: this.#firstFoundBatch };
-    if (this.#isMarked) context.out.persist([writeJson(keys.unconfirmed, mark)]);
+    if (this.#isMarked) this.#mark();
     if (this.#isStarting) context.out.withhold();
   }
 
   inJoin(): DiskInJoin {
-    return { ...(this.#countsBatches && { foundBatch: this.#foundBatch }), ...this.#unconfirmed };
-  }
-
-  get #unconfirmed(): { unconfirmedFrom?: number } {
-    return this.#isMarked ? { unconfirmedFrom: this.#firstFoundBatch } : {};
+    return this.#countsBatches ? { foundBatch: this.#foundBatch, firstFound: this.#firstFoundBatch } : {};
   }
 
   /**
@@ -128,7 +123,8 @@ export class KnownDisks {
       start: this.#context.start,
       votes: this.#voters.includes(this.#context.self),
       ...(known && { knownDisk: known }),
-      ...this.#unconfirmed,
+      firstFound: this.#firstFoundBatch,
+      ...(this.#isMarked && { unconfirmed: true }),
     };
   }
 
@@ -146,7 +142,7 @@ export class KnownDisks {
     const { node, start, foundBatch: found } = join;
     const known = this.#knownOf(node);
     if (known === undefined || found === undefined || known.start === start) return false;
-    if (comparedBatch(known, found, join.unconfirmedFrom) >= known.batch) return false;
+    if (comparedBatch(known, found, join.firstFound) >= known.batch) return false;
     if (this.#replacedStarts.get(node) === start) return false;
     const isLate = from !== node && this.#peers.canReach(node);
     if (!isLate) this.#reportRefused(node, join, found, known);
@@ -204,7 +200,7 @@ export class KnownDisks {
       if (wasReplaced) return true;
       this.#rivals.answered(from);
     } else if (known !== undefined) {
-      if (comparedBatch(known, disk.found, hello.unconfirmedFrom) < known.batch) {
+      if (comparedBatch(known, disk.found, hello.firstFound) < known.batch) {
         this.#refuse(from, hello, disk, known);
         return false;
       }
@@ -213,8 +209,7 @@ export class KnownDisks {
     if (this.#refusedStarts.get(from) === disk.found) this.#refusedStarts.delete(from);
     const before = known?.start === start ? known : undefined;
     const batch = Math.max(disk.batch, before?.batch ?? 0);
-    const { unconfirmedFrom } = hello;
-    const confirmed = before?.confirmed === true || unconfirmedFrom === undefined;
+    const confirmed = before?.confirmed === true || hello.unconfirmed !== true;
     if (before?.batch !== batch || before.confirmed !== confirmed)
       this.#remember(from, {
         cluster,
@@ -222,7 +217,7 @@ export class KnownDisks {
         found: disk.found,
         batch,
         confirmed,
-        ...(!confirmed && { unconfirmedFrom }),
+        firstFound: hello.firstFound ?? disk.found,
       });
     // The node may rely on the answer, so its record must be on disk before the answer leaves.
     if (this.#outdatedRecords.has(from)) this.#write([from]);
@@ -296,14 +291,14 @@ export class KnownDisks {
 
   #reportRefused(
     node: NodeId,
-    { boot, profile, unconfirmedFrom }: Pick<MessageOf<'hello'>, 'boot' | 'profile' | 'unconfirmedFrom'>,
+    { boot, profile, firstFound }: Pick<MessageOf<'hello'>, 'boot' | 'profile' | 'firstFound'>,
     found: number,
     known: KnownDisk,
   ): void {
     if (this.#refusedStarts.get(node) === found) return;
     this.#refusedStarts.set(node, found);
     const name = profile?.name ?? node;
-    const batch = comparedBatch(known, found, unconfirmedFrom);
+    const batch = comparedBatch(known, found, firstFound);
     const why = whyOlder(name, batch, this.#context.profile.name, known.batch);
     const details = { node, name, boot, batch, knownBatch: known.batch };
     reportLocally(this.#context, 'joinRefused', `${name} is not admitted: ${why}`, details);
@@ -323,6 +318,8 @@ export class KnownDisks {
     else if (hello.knownRuns === true) this.#end(exitCodeRunsAlready, whyRival(this.#context, hello));
     else if (known.batch > batch && !this.#isCopied(known)) {
       const why = whyOlder(profile.name, batch, witness?.name ?? from, known.batch);
+      // Voters that were away may have confirmed this start.
+      this.#mark();
       this.#end(exitCodeOutdated, why + whereElse(this.#context, hello));
     }
     this.#releaseIfKnown();
@@ -362,11 +359,16 @@ export class KnownDisks {
     out.withhold();
   }
 
-  /** The `hello` waits for the write, so no node takes this start for confirmed while the next one would not. */
+  #mark(): void {
+    const { out, boot } = this.#context;
+    out.persist([writeJson(keys.unconfirmed, { boot, found: this.#firstFoundBatch } satisfies UnconfirmedStarts)]);
+  }
+
+  /** The `hello` leaves only after the deletion is durable. Otherwise the next start could be taken for a copy. */
   #unmark(): void {
     this.#isMarked = false;
     this.#context.out.persist([{ key: keys.unconfirmed, value: undefined }]);
-    for (const node of this.#others()) if (this.#peers.isConnected(node)) this.#peers.introduce(node);
+    this.#peers.introduceToAll();
   }
 
   #releaseIfKnown(): void {
@@ -416,12 +418,13 @@ export class KnownDisks {
 }
 
 /**
- * The last batch of a disk that counts against `known`. The batches of its latest, unconfirmed starts count only against
- * those of unconfirmed starts, since these may be the same starts.
+ * Returns the batch number to compare with `known.batch`. If the disk's unconfirmed starts began before a batch that a
+ * confirmed start has written, the disk is a copy, and their batches are ignored. Otherwise they count: the known start
+ * may be one of them. Records of earlier versions name no confirmed batch.
  */
-function comparedBatch(known: Omit<KnownDisk, 'cluster'>, found: number, unconfirmedFrom = found): number {
-  const confirmedBatch = known.confirmed === true ? known.batch : (known.unconfirmedFrom ?? 0);
-  return unconfirmedFrom < confirmedBatch ? unconfirmedFrom : found;
+function comparedBatch(known: Omit<KnownDisk, 'cluster'>, found: number, firstFound = found): number {
+  const confirmedBatch = known.confirmed === true ? known.batch : (known.firstFound ?? 0);
+  return firstFound < confirmedBatch ? firstFound : found;
 }
 
 const whyOlder = (name: string, batch: number, witness: string, knownBatch: number): string =>

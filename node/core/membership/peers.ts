@@ -52,7 +52,7 @@ const dialFailureTexts: Record<DialFailure, (address: string) => string> = {
 /** What a node tells a peer about its incarnation and about the disks of both. */
 export type Introduction = Pick<
   MessageOf<'hello'>,
-  'incarnation' | 'start' | 'votes' | 'knownDisk' | 'unconfirmedFrom'
+  'incarnation' | 'start' | 'votes' | 'knownDisk' | 'firstFound' | 'unconfirmed'
 >;
 
 /** What other parts of this node know about its peers. */
@@ -329,7 +329,7 @@ export class Peers {
     this.#sendHello(node, wants, known);
   }
 
-  /** Tells all connected nodes that this node belongs to a cluster now. They were sent its contacts before. */
+  /** Tells all connected nodes of a change, such as that this node has a cluster. They were sent its contacts before. */
   introduceToAll(): void {
     for (const node of this.#connectedNodes) this.#sendHello(node, !this.#introducedPeers.has(node), []);
   }

@@ -93,12 +93,12 @@ describe('a node that comes back', () => {
     ['a confirmed start', undefined, 12, []],
     ['an unconfirmed start after write 5', 5, 4, ['joinRefused']],
     ['an unconfirmed start after write 5', 5, 5, []],
-  ])('against %s (%s), unconfirmed starts after write %i lead to %j', (_known, knownFrom, unconfirmedFrom, kinds) => {
-    const join = { node: 'n2', boot: 2, start: 'b', profile: profileOf('n2'), foundBatch: 20, unconfirmedFrom };
+  ])('against %s (%s), unconfirmed starts after write %i lead to %j', (_known, knownFrom, firstFound, kinds) => {
+    const join = { node: 'n2', boot: 2, start: 'b', profile: profileOf('n2'), foundBatch: 20, firstFound };
     const forwarded: Event = { type: 'message', from: 'n3', cluster, message: { type: 'join', body: join } };
-    for (const event of [saying('b', 20, 21, { unconfirmedFrom }), forwarded]) {
+    for (const event of [saying('b', 20, 21, { firstFound }), forwarded]) {
       const handle = meeting();
-      handle(saying('a', 8, 12, knownFrom === undefined ? {} : { unconfirmedFrom: knownFrom }));
+      handle(saying('a', 8, 12, knownFrom === undefined ? {} : { firstFound: knownFrom, unconfirmed: true }));
       handle({ type: 'disconnected', node: 'n2' });
       if (event !== forwarded) handle({ type: 'connected', node: 'n2' });
       expect(kindsOf(handle(event))).toEqual(kinds);
@@ -142,6 +142,25 @@ describe('a node that comes back', () => {
     const knownDisk = known as MessageOf<'hello'>['knownDisk'];
     const exits = exitsOf(handle(saying('a', 0, 12, { ...(knownDisk && { knownDisk }) })));
     expect(exits.map((exit) => exit.type === 'exit' && exit.code)).toEqual(code === undefined ? [] : [code]);
+  });
+
+  test('a copy that a voter has confirmed by mistake is unconfirmed again when it ends', () => {
+    const founders = Raft.bootstrapEntries({ voters: ['n1', 'n2', 'n3'], learners: [] });
+    const starts = [writeJson(keys.boot, 3), writeJson(keys.unconfirmed, { boot: 3, found: 7 })];
+    const handle = meeting([...starts, writeJson(keys.hardState, { term: 1, vote: '' }), ...founders.map(writeEntry)]);
+    const persisting = (write: Write) => expect.objectContaining({ type: 'persist', writes: [write] });
+
+    const confirming = handle(saying('a', 0, 12, { votes: true }));
+    expect(confirming).toContainEqual(persisting({ key: keys.unconfirmed, value: undefined }));
+    const hello = confirming.findLast((effect) => effect.type === 'send' && effect.message.type === 'hello');
+    expect(hello).toHaveProperty('message.body.firstFound', 7);
+    expect(hello).not.toHaveProperty('message.body.unconfirmed');
+
+    const knownDisk = { start: 'before', found: 2, batch: 9, confirmed: true };
+    expect(handle(saying('a', 0, 12, { knownDisk })).slice(0, 2)).toEqual([
+      persisting(writeJson(keys.unconfirmed, { boot: 4, found: 7 })),
+      expect.objectContaining({ type: 'exit', code: 65 }),
+    ]);
   });
 
   test('a node whose disk was confirmed goes on when another start got a copy of it', () => {

@@ -144,7 +144,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node continues with an older copy of its disk, and the others accept it: a restored snapshot undoes votes and entries.',
     file: 'node/core/membership/known-disks.ts',
     edits: [
-      { from: 'hello.unconfirmedFrom) < known.batch', to: 'hello.unconfirmedFrom) < 0' },
+      { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
     foundAfter: 1,
