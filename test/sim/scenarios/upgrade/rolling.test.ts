@@ -6,7 +6,7 @@ import { Simulation } from '../../../../sim/run/simulation.ts';
 /** Runs with all checkers, those of acknowledged tasks included. Returns what the log said about programs. */
 function roll(upgrades: UpgradeSettings, strikes: Strike[] = []) {
   const workload = { agents: 2, clients: 2, thinkMsMin: 200, thinkMsMax: 600 };
-  const simulation = new Simulation(calmPlan('rolling', { nodes: 3, faultsMs: 12_000, workload, upgrades, strikes }));
+  const simulation = new Simulation(calmPlan('rolling', { nodes: 3, faultsMs: 20_000, workload, upgrades, strikes }));
   const refusals: string[] = [];
   const versions = new Set<unknown>();
   simulation.world.watch({
