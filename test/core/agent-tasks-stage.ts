@@ -28,6 +28,8 @@ export class Stage {
   durable: number;
   sequence: number;
   ready = true;
+  /** Whether the holders confirm the host before its epoch ends. */
+  isConfirmed = true;
   recalls = 0;
   /** The immediate effects of a step, before the code that recorded the step continues. */
   recorded: () => void = () => {};
@@ -44,7 +46,7 @@ export class Stage {
         mayBegin: () => this.ready,
         recordTask: (step) => this.record(step),
         durableSequence: () => this.durable,
-        confirm: (done) => done(),
+        confirm: (done, failed) => (this.isConfirmed ? done() : failed?.()),
         isWanted: ({ task }) => task !== 'unwanted',
       },
       runner: {

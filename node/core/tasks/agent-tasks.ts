@@ -439,8 +439,7 @@ export class AgentTasks {
     const known = this.#results.get(id);
     if (known !== undefined && isOver(known)) {
       const over: Cancelled = { ok: false, error: errors.taskOver({ agent: this.#agent, task: id }) };
-      this.afterStep(known.sequence, () => done(known.cancelled === true ? { ok: true, was: 'cancelled' } : over));
-      return;
+      return this.#answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
     }
     const running = this.#runningTasks.get(id);
     if (running === undefined) this.#cancelWaiting(id, known?.aside !== undefined, done, waitsElsewhere);
@@ -462,12 +461,15 @@ export class AgentTasks {
     const waiting = this.#takeWaiting(id);
     if (waiting.length === 0 && !isAside && !waitsElsewhere) {
       const error = errors.taskUnknown({ agent: this.#agent, task: id });
-      return this.#instance.confirm(() => done({ ok: false, error }));
+      return this.#instance.confirm(
+        () => done({ ok: false, error }),
+        () => this.#refuseCancels([done]),
+      );
     }
     const step = { task: id, ok: false, value: reasonBytes('it was cancelled'), cancelled: true };
     const result = this.#record(step, waiting);
     if (result === undefined) return this.#refuseCancels([done]);
-    this.afterStep(result.sequence, () => done({ ok: true, was: isAside ? 'setAside' : 'waiting' }));
+    this.#answerCancel(result, done, { ok: true, was: isAside ? 'setAside' : 'waiting' });
   }
 
   /** Tells the code to cancel the task that is first now: it could not be told before the task had started. */
@@ -491,7 +493,13 @@ export class AgentTasks {
     if (result === undefined) return this.#refuseCancels(cancels);
     const error = errors.taskOver({ agent: this.#agent, task: task.task });
     const cancelled: Cancelled = result.cancelled === true ? { ok: true, was: 'running' } : { ok: false, error };
-    for (const done of cancels) this.afterStep(result.sequence, () => done(cancelled));
+    for (const done of cancels) this.#answerCancel(result, done, cancelled);
+  }
+
+  /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again at once. */
+  #answerCancel({ sequence }: TaskResult, done: CancelDone, answer: Cancelled): void {
+    const refuse = (): void => this.#refuseCancels([done]);
+    this.#answers.afterStep(sequence, () => done(answer), refuse);
   }
 
   #refuseCancels(wishes: readonly CancelDone[]): void {

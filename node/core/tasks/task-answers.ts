@@ -15,6 +15,8 @@ interface Waiting {
   done: () => void;
   /** The task that is answered. It goes to the next host if this one ends first. */
   task: QueuedTask | undefined;
+  /** Called if this host ends first. */
+  failed?: (() => void) | undefined;
 }
 
 /** The limit that was reached, and its maximum. */
@@ -115,8 +117,8 @@ export class TaskAnswers {
   }
 
   /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
-  afterStep(sequence: number, done: () => void): void {
-    this.#waitingAnswers.push({ sequence, done, task: undefined });
+  afterStep(sequence: number, done: () => void, failed?: () => void): void {
+    this.#waitingAnswers.push({ sequence, done, task: undefined, failed });
   }
 
   /** Answers all tasks whose steps are durable on a majority of the holders. */
@@ -153,6 +155,7 @@ export class TaskAnswers {
     const waiting = this.#waitingAnswers;
     this.#waitingAnswers = [];
     for (const task of this.#unansweredTasks.values()) this.#remove(task, interrupted);
+    for (const { failed } of waiting) failed?.();
     return waiting.flatMap(({ task }) => task ?? []);
   }
 

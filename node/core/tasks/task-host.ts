@@ -15,8 +15,11 @@ export interface TaskHost {
   recordTask(step: StepDraft, changes?: StepChanges): TaskResult;
   /** The highest step that a majority of the holders has on disk, with all steps before it. */
   durableSequence(): number;
-  /** Calls `done` once a majority of the holders has confirmed that this node is the agent's host. */
-  confirm(done: () => void): void;
+  /**
+   * Calls `done` once a majority of the holders has confirmed that this node is the agent's host. Calls `failed` if they
+   * cannot be asked now, or the epoch ends first.
+   */
+  confirm(done: () => void, failed?: () => void): void;
   /** Whether a task that the agent gave itself is still needed. */
   isWanted(task: QueuedTask): boolean;
 }

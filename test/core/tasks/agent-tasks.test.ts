@@ -31,6 +31,27 @@ describe('cancelling a task', () => {
     expect(again.told).toBe('cancelled');
   });
 
+  test('a cancellation is refused at once if the epoch ends before the holders confirm the host', () => {
+    const stage = new Stage();
+    stage.isConfirmed = false;
+    expect(cancel(stage, 'elsewhere').told).toBe('agentNotReady');
+  });
+
+  test.each(['waiting', 'running', 'over'])(
+    'a cancellation of the task "%s" is refused if the host ends before its step is durable',
+    (task) => {
+      const stage = new Stage();
+      for (const id of ['over', 'running', 'waiting']) stage.submit(id, { key: 'k' });
+      stage.tasks.onRan('over', true, toBytes('1'));
+      stage.tasks.pump();
+      const outcome = cancel(stage, task);
+      if (task === 'running') stage.tasks.onRan(task, false, reasonBytes('stopped'));
+      expect(outcome.told).toBeUndefined();
+      stage.tasks.end();
+      expect(outcome.told).toBe('agentNotReady');
+    },
+  );
+
   test('cancelling a running task asks the code, which may give up', () => {
     const stage = new Stage();
     stage.submit('long');
