@@ -46,7 +46,7 @@ export class Stage {
         mayBegin: () => this.ready,
         recordTask: (step) => this.record(step),
         durableSequence: () => this.durable,
-        confirm: (done, failed) => (this.isConfirmed ? done() : failed?.()),
+        confirm: (done, failed) => (this.isConfirmed ? done() : failed()),
         isWanted: ({ task }) => task !== 'unwanted',
       },
       runner: {

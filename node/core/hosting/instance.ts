@@ -661,8 +661,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.read((read) => done(read && step));
   }
 
-  confirm(done: () => void, failed?: () => void): void {
-    if (!this.read((read) => (read ? done() : failed?.()))) failed?.();
+  confirm(done: () => void, failed: () => void): void {
+    if (!this.read((read) => (read ? done() : failed()))) failed();
   }
 
   readonly onConfirmed = (from: NodeId, confirmed: MessageOf<'confirmed'>): void => {

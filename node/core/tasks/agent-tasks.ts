@@ -118,7 +118,10 @@ export class AgentTasks {
     if (payload === undefined && !isDone) {
       // A host that was replaced may not know the task, so a majority of the holders first confirms that this is the
       // host.
-      this.#instance.confirm(() => this.#answers.refuse(task, 'taskUnknown'));
+      this.#instance.confirm(
+        () => this.#answers.refuse(task, 'taskUnknown'),
+        () => this.refuse(task),
+      );
       return;
     }
     const queued = { ...task, payload: payload ?? noBytes };
@@ -496,7 +499,7 @@ export class AgentTasks {
     for (const done of cancels) this.#answerCancel(result, done, cancelled);
   }
 
-  /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again at once. */
+  /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again. */
   #answerCancel({ sequence }: TaskResult, done: CancelDone, answer: Cancelled): void {
     const refuse = (): void => this.#refuseCancels([done]);
     this.#answers.afterStep(sequence, () => done(answer), refuse);

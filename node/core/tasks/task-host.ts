@@ -19,7 +19,7 @@ export interface TaskHost {
    * Calls `done` once a majority of the holders has confirmed that this node is the agent's host. Calls `failed` if they
    * cannot be asked now, or the epoch ends first.
    */
-  confirm(done: () => void, failed?: () => void): void;
+  confirm(done: () => void, failed: () => void): void;
   /** Whether a task that the agent gave itself is still needed. */
   isWanted(task: QueuedTask): boolean;
 }

@@ -31,10 +31,12 @@ describe('cancelling a task', () => {
     expect(again.told).toBe('cancelled');
   });
 
-  test('a cancellation is refused at once if the epoch ends before the holders confirm the host', () => {
+  test('a cancellation or a retry is refused if the epoch ends before the holders confirm the host', () => {
     const stage = new Stage();
     stage.isConfirmed = false;
     expect(cancel(stage, 'elsewhere').told).toBe('agentNotReady');
+    stage.submit('unknown', { retry: 'r1' });
+    expect(stage.told).toEqual(['unknown agentNotReady']);
   });
 
   test.each(['waiting', 'running', 'over'])(
