@@ -38,8 +38,8 @@ export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'firstFound'>;
  *   batch number from after the pause that every such group of voters includes one of them.
  * Both waits are bounded, since an unreachable node must not stop a cluster (docs/adr/0043).
  *
- * A start is confirmed once it has heard the voters of the first wait. Unconfirmed starts write batches too. These do not
- * count against what is known of a confirmed start, or a copy would catch up by being started again and again.
+ * A start is confirmed once enough voters for a majority have compared its disk. The batches of unconfirmed starts are
+ * left out of the comparison, or a copy in a restart loop would reach the number that the others remember.
  */
 export class KnownDisks {
   readonly #context: Context;
@@ -318,8 +318,9 @@ export class KnownDisks {
     else if (hello.knownRuns === true) this.#end(exitCodeRunsAlready, whyRival(this.#context, hello));
     else if (known.batch > batch && !this.#isCopied(known)) {
       const why = whyOlder(profile.name, batch, witness?.name ?? from, known.batch);
-      // Voters that were away may have confirmed this start.
-      this.#mark();
+      // Voters that were away may have confirmed this start by mistake. An unconfirmed start proves nothing, though: it
+      // may have run on a copy of this disk.
+      if (this.#firstFoundBatch < confirmedBatchOf(known)) this.#mark();
       this.#end(exitCodeOutdated, why + whereElse(this.#context, hello));
     }
     this.#releaseIfKnown();
@@ -417,15 +418,16 @@ export class KnownDisks {
   }
 }
 
+/** The last batch that a confirmed start is known to have written; 0 in a record of an earlier version. */
+const confirmedBatchOf = ({ confirmed, batch, firstFound = 0 }: Omit<KnownDisk, 'cluster'>): number =>
+  confirmed === true ? batch : firstFound;
+
 /**
- * Returns the batch number to compare with `known.batch`. If the disk's unconfirmed starts began before a batch that a
- * confirmed start has written, the disk is a copy, and their batches are ignored. Otherwise they count: the known start
- * may be one of them. Records of earlier versions name no confirmed batch.
+ * Returns the batch number to compare with `known.batch`. If the disk's unconfirmed starts began before a confirmed
+ * batch, the disk is a copy, and their batches are ignored. Otherwise they count: the known start may be one of them.
  */
-function comparedBatch(known: Omit<KnownDisk, 'cluster'>, found: number, firstFound = found): number {
-  const confirmedBatch = known.confirmed === true ? known.batch : (known.firstFound ?? 0);
-  return firstFound < confirmedBatch ? firstFound : found;
-}
+const comparedBatch = (known: Omit<KnownDisk, 'cluster'>, found: number, firstFound = found): number =>
+  firstFound < confirmedBatchOf(known) ? firstFound : found;
 
 const whyOlder = (name: string, batch: number, witness: string, knownBatch: number): string =>
   `the data directory of ${name} is an older copy: it ends with write ${batch}, but ${witness} knows that ${name} had ` +

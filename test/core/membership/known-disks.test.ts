@@ -163,6 +163,17 @@ describe('a node that comes back', () => {
     ]);
   });
 
+  test('a node that ends because of an unconfirmed start on its copy stays confirmed, so that a restart heals it', () => {
+    const founders = Raft.bootstrapEntries({ voters: ['n1', 'n2', 'n3'], learners: [] });
+    const handle = meeting([writeJson(keys.hardState, { term: 1, vote: '' }), ...founders.map(writeEntry)]);
+    handle(saying('a', 0, 12, { votes: true }));
+    const knownDisk = { start: 'copy', found: 10, firstFound: 10, batch: 11, confirmed: false };
+    const effects = handle(saying('a', 0, 12, { knownDisk }));
+    expect(exitsOf(effects)).toMatchObject([{ code: 65 }]);
+    const writes = effects.flatMap((effect) => (effect.type === 'persist' ? effect.writes : []));
+    expect(writes.map(({ key }) => key)).not.toContain(keys.unconfirmed);
+  });
+
   test('a node whose disk was confirmed goes on when another start got a copy of it', () => {
     const founders = Raft.bootstrapEntries({ voters: ['n1', 'n2', 'n3'], learners: [] });
     const handle = meeting([writeJson(keys.hardState, { term: 1, vote: '' }), ...founders.map(writeEntry)]);
