@@ -282,6 +282,11 @@ export class Peers {
     return this.#introducedPeers.get(node);
   }
 
+  /** The highest boot number of a node that this node has heard of; 0 when it knows none. */
+  bootOf(node: NodeId): number {
+    return this.#knownPeers.get(node)?.boot ?? 0;
+  }
+
   /** The name of a node for people; the end of its id when it never sent a `hello` to this node. */
   nameOf(node: NodeId): string {
     return this.#knownPeers.get(node)?.name || node.slice(-8);

@@ -115,6 +115,14 @@ describe('a node that comes back', () => {
     expect(exitsOf(handle(saying('a', 0, 12, { knownDisk }))).map(({ code }) => code)).toEqual(codes);
   });
 
+  test('a late join request of the start before the last one is no sign of an older disk', () => {
+    const handle = meeting();
+    for (const boot of [1, 2, 3]) handle(saying(`start ${boot}`, 10 * boot, 10 * boot + 5, { boot }));
+    handle({ type: 'disconnected', node: 'n2' });
+    const body = { node: 'n2', boot: 1, start: 'start 1', profile: profileOf('n2'), foundBatch: 10 };
+    expect(kindsOf(handle({ type: 'message', from: 'n3', cluster, message: { type: 'join', body } }))).toEqual([]);
+  });
+
   test('a late join request from a member of a large cluster is no sign of an older disk, even without a connection', () => {
     // On the ring of ids, n2 is far from n1.
     const members = ['n1', 'n10', 'n11', 'n12', 'n13', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8'];
