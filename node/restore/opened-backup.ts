@@ -2,9 +2,7 @@ import type { BackupHeader, BackupRecord } from '../backup/records.ts';
 import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
-import type { StepName } from '../core/model/branch.ts';
 import { putCommand } from '../core/model/gateway/secret.ts';
-import { decodeMailbox } from '../core/model/mailbox.ts';
 import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
 import { joined } from '../core/primitives/bytes.ts';
 import type { Fields } from '../core/primitives/plain-json.ts';
@@ -15,6 +13,8 @@ import {
   declarationsOf,
   lacksCheckpoint,
   recordBatches,
+  type SavedStep,
+  savedStepOf,
   tieBatches,
   withoutMessages,
 } from '../core/state-machine/backup/restore-plan.ts';
@@ -91,11 +91,11 @@ export class OpenedBackup {
   /** Throws `BackupUnusable`, and the errors of the reader. */
   static async read(records: AsyncIterable<BackupRecord>, chosen?: string): Promise<OpenedBackup> {
     const collector = new Collector();
-    const steps = new Map<string, StepName>();
+    const steps = new Map<string, SavedStep>();
     let kept: Checkpoint | undefined;
     for await (const { name, checkpoint } of checkpointsIn(records, (record) => collector.add(record))) {
-      decoded(`the state of ${name}`, () => decodeMailbox(checkpoint.state));
-      steps.set(name, { epoch: checkpoint.epoch, sequence: checkpoint.sequence });
+      const step = decoded(`the state of ${name}`, () => savedStepOf(checkpoint));
+      steps.set(name, step);
       if (name === chosen) kept = checkpoint;
     }
     const { header, tokenKeys, missing, stateParts } = collector;

@@ -2,7 +2,7 @@ import type { Results } from '../../../node/core/interface/operation.ts';
 import { indexAfterBackup } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
 import { joined } from '../../../node/core/primitives/bytes.ts';
-import { declarationOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationOf, savedStepOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
@@ -40,7 +40,8 @@ export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
   const state = new ClusterState();
   loadState(state, joined(cut.state));
   const source = { id: `backup-${index}-${takenMs}`, cluster, index, takenMs };
-  return { source, state, steps: checkpoints, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
+  const steps = new Map([...checkpoints].map(([agent, checkpoint]) => [agent, savedStepOf(checkpoint)]));
+  return { source, state, steps, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
 }
 
 /** An operator who takes backups, and restores a counter of each beside the original, or in place of the last copy. */

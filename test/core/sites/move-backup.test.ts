@@ -14,7 +14,12 @@ function create(side: Side, changes: Partial<AgentRecord>): void {
 /** For each agent that a restore would create, the move for which it would be sealed. */
 function restored({ state }: Side): (number | undefined)[] {
   const source = { id: 'b', cluster: 'c', index: state.index, takenMs: 0 };
-  const declarations = declarationsOf({ source, state, steps: new Map([['a', step]]), missing: new Set() });
+  const declarations = declarationsOf({
+    source,
+    state,
+    steps: new Map([['a', { ...step, version: 1 }]]),
+    missing: new Set(),
+  });
   return declarations.flatMap(({ agents }) => agents.map(({ marks }) => marks?.sealedFor));
 }
 

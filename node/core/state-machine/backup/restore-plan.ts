@@ -12,19 +12,31 @@ import { joined } from '../../primitives/bytes.ts';
 import { toJson } from '../../primitives/text.ts';
 import type { Checkpoint } from '../../wire/message.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import { versionOf } from '../type-version.ts';
+import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
 import { tiesOf } from './restored-ties.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
 const batchLengthMax = 128 * 1024;
 
+/** The step of a checkpoint, and the version of the agent's code that wrote it. */
+export interface SavedStep extends StepName {
+  version: number;
+}
+
+/** Throws if the checkpoint's state is malformed. */
+export const savedStepOf = ({ epoch, sequence, state }: Checkpoint): SavedStep => ({
+  epoch,
+  sequence,
+  version: decodeMailbox(state).version,
+});
+
 /** A backup without the checkpoints themselves. */
 export interface BackupIndex {
   source: RestoreSource;
   state: ClusterState;
   /** The step of each agent that has a checkpoint. */
-  steps: ReadonlyMap<string, StepName>;
+  steps: ReadonlyMap<string, SavedStep>;
   /** The agents whose checkpoints could not be read. */
   missing: ReadonlySet<string>;
 }
@@ -74,7 +86,8 @@ export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
-  const agents = [...state.agents.values()].filter(
+  const all = [...state.agents.values()].map((agent) => asRestored(backup, agent));
+  const agents = all.filter(
     (agent) =>
       !lacksCheckpoint(backup, agent) &&
       !state.groups.get(agent.group?.name ?? '')?.isLeaving &&
@@ -98,7 +111,8 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
 }
 
 /** The operation that creates one agent of a backup under a name. */
-export function declarationOf(backup: BackupIndex, record: AgentRecord, name: string): Declaration {
+export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
+  const record = asRestored(backup, saved);
   const agent = { ...restoredAgentOf(record, backup.steps.get(record.id)), name };
   return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
 }
@@ -111,6 +125,17 @@ export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
   const { length, mailbox, version } = decodeMailbox(checkpoint.state);
   const end = encodeMailbox({ letters: [], timers: mailbox.timers }, version);
   return { ...checkpoint, state: joined([checkpoint.state.subarray(0, length), end]) };
+}
+
+/**
+ * An agent that was being rolled back gets the newer version that wrote its checkpoint. The older one may be unable to
+ * read the state, and the rollout that would undo the attempt is not restored.
+ */
+function asRestored({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
+  const version = steps.get(agent.id)?.version ?? 0;
+  const type = state.types.get(agent.type);
+  if (version <= versionOf(agent) || type === undefined || codeOf(type, version) === undefined) return agent;
+  return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
 }
 
 function declaration(
