@@ -1,6 +1,9 @@
 import type { AgentView, Operation, Results } from '../../node/core/interface/operation.ts';
+import { keys } from '../../node/core/log/records.ts';
+import { instanceName } from '../../node/core/model/branch.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { HolderRecord } from '../../node/core/wire/messages.ts';
 import { readTally } from '../agents/tally.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
@@ -182,12 +185,18 @@ export class Tallies {
     this.#messages.check();
   }
 
-  /** Returns whether a node still keeps a branch that is not a fork according to the log. */
+  /**
+   * Returns whether a node still keeps a branch that is not a fork according to the log. One branch can have
+   * been continued under several numbers, and each of them ends by itself.
+   */
   #keepsOpen(node: NodeId, agent: string, branches: NonNullable<AgentView['branches']>): boolean {
     const prefix = `branch/${agent}~`;
-    return [...this.#world.host(node).disk.keys(prefix)].some((key) => {
+    const { disk } = this.#world.host(node);
+    return disk.keys(prefix).some((key) => {
       const id = key.slice(prefix.length);
-      return !branches.some((entry) => entry.id === id && entry.end?.outcome === 'forked');
+      const copy = disk.read(keys.holder(instanceName({ agent, branch: id })));
+      const number = copy && HolderRecord.decode(copy).epoch;
+      return !branches.some((entry) => entry.id === id && entry.number === number && entry.end?.outcome === 'forked');
     });
   }
 
