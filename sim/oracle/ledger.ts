@@ -119,6 +119,11 @@ export class Ledger implements Observer {
     return others;
   }
 
+  /** A new process replays the log, and its reports of the newest entry must not be recorded a second time. */
+  started(node: NodeId): void {
+    if (node === this.#reporter) this.#reporter = undefined;
+  }
+
   reported(node: NodeId, report: Report): void {
     const { index, kind } = report;
     const { skipped } = report.details;

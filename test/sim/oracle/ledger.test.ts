@@ -15,6 +15,17 @@ import {
 const none = (): undefined => undefined;
 
 describe('the ledger of decisions in the log', () => {
+  test('a preempted agent stays on no node when restarted nodes replay the log', () => {
+    const ledger = new Ledger();
+    const preemption = report(3, 'agentPlaced', { agent: 'b', host: 'n1', epoch: 3, holders: ['n1'], gaveWay: ['a'] });
+    const log = [created(1, 'a', 'b'), placed(2, 'a', 'n1', 2, ['n1']), preemption];
+    for (const node of ['n1', 'n1', 'n2']) {
+      ledger.started(node);
+      for (const entry of log) ledger.reported(node, entry);
+    }
+    expect(ledger.othersOn('n1', 'b')).toEqual([]);
+  });
+
   test('the ledger knows members, agents, every placement, and which one was active last', () => {
     const ledger = ledgerOf(
       joined(1, 'n1'),
