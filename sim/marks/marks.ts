@@ -105,6 +105,7 @@ export class Marks implements Observer {
 
   started(node: NodeId, wiped: boolean): void {
     this.#see('started', node, { wiped });
+    this.#scene.ledger.started(node);
   }
 
   acted(act: WorldAct): void {
