@@ -186,8 +186,8 @@ export class Tallies {
   }
 
   /**
-   * Returns whether a node still keeps a branch that is not a fork according to the log. One branch can have
-   * been continued under several numbers, and each of them ends by itself.
+   * Returns whether a node still keeps a branch that is not a fork according to the log. Two partitions can
+   * continue one branch, each under its own number (an epoch), and the log reconciles each number separately.
    */
   #keepsOpen(node: NodeId, agent: string, branches: NonNullable<AgentView['branches']>): boolean {
     const prefix = `branch/${agent}~`;

@@ -119,7 +119,7 @@ export class Ledger implements Observer {
     return others;
   }
 
-  /** A new process replays the log, and its reports of the newest entry must not be recorded a second time. */
+  /** A restarted node replays the log. Its report of the newest entry must not be recorded a second time. */
   started(node: NodeId): void {
     if (node === this.#reporter) this.#reporter = undefined;
   }
