@@ -725,7 +725,7 @@ export class Node {
       const { self } = this.#context;
       return this.#manager.drains.progress([self]).get(self)?.waitsFor ?? [];
     },
-    disk: () => this.#disks.inJoin(),
+    disks: () => this.#disks,
   };
 
   /** Number of tasks that wait for an agent, as far as this node knows. */

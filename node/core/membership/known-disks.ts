@@ -25,8 +25,6 @@ export interface FoundDisk {
   unconfirmed: UnconfirmedStarts | undefined;
 }
 
-export type DiskInJoin = Pick<MessageOf<'join'>, 'foundBatch' | 'firstFound'>;
-
 /**
  * Detects that a node's disk was replaced by an older copy of itself, which the node alone cannot notice.
  *
@@ -109,7 +107,12 @@ export class KnownDisks {
     if (this.#isStarting) context.out.withhold();
   }
 
-  inJoin(): DiskInJoin {
+  /** Whether this start still waits until enough voters for a majority have compared its disk. */
+  get awaitsComparison(): boolean {
+    return this.#isStarting;
+  }
+
+  inJoin(): Pick<MessageOf<'join'>, 'foundBatch' | 'firstFound'> {
     return this.#countsBatches ? { foundBatch: this.#foundBatch, firstFound: this.#firstFoundBatch } : {};
   }
 

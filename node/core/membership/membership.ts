@@ -13,7 +13,7 @@ import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
 import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
-import { type DiskInJoin, exitCodeOutdated, howToRejoin } from './known-disks.ts';
+import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
 import type { LogUpgrade } from './log-upgrade.ts';
 import type { Peers } from './peers.ts';
@@ -30,6 +30,8 @@ const askAmongManyMs = 1_000;
 const joinersPerEntryMax = 64;
 /** With more nodes for each core of its machine, a leader can be late in any burst of work, without a warning. */
 const calmNodesPerCore = 4;
+
+type DisksForJoin = Pick<KnownDisks, 'inJoin' | 'awaitsComparison'>;
 
 const nameOfStart = ({ node, start }: Pick<Joiner, 'node' | 'start'>): string => `${node}/${start}`;
 
@@ -51,7 +53,7 @@ export class Membership {
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
-  readonly #disk: () => DiskInJoin;
+  readonly #disks: () => DisksForJoin;
   #askedMs = Number.NEGATIVE_INFINITY;
   #lookMs = Number.NEGATIVE_INFINITY;
   #leavingSinceMs: number | undefined;
@@ -78,7 +80,7 @@ export class Membership {
     peers: Peers,
     hosting: Hosting,
     logUpgrade: Pick<LogUpgrade, 'raise'>,
-    of: { cluster: () => string; waitsFor: () => readonly string[]; disk: () => DiskInJoin },
+    of: { cluster: () => string; waitsFor: () => readonly string[]; disks: () => DisksForJoin },
   ) {
     this.#context = context;
     this.#decisions = decisions;
@@ -90,7 +92,7 @@ export class Membership {
     this.#logUpgrade = logUpgrade;
     this.#cluster = of.cluster;
     this.#waitsFor = of.waitsFor;
-    this.#disk = of.disk;
+    this.#disks = of.disks;
   }
 
   /** Whether the log lists this very start of the node as a living member. */
@@ -153,6 +155,9 @@ export class Membership {
   // ---- joining ----
 
   #askToJoin(): void {
+    // The leader's record of this node's disk may be outdated. In a large cluster the request cannot wait, though: it may
+    // be the only way to meet the current voters.
+    if (this.#disks().awaitsComparison && !this.#peers.overlay.isLarge) return;
     const { nowMs, out } = this.#context;
     this.#askedMs = nowMs;
     const join = this.#join();
@@ -188,7 +193,7 @@ export class Membership {
       boot,
       start,
       profile: { ...profile, logVersion: logVersionOf(settings) },
-      ...this.#disk(),
+      ...this.#disks().inJoin(),
       ...(growsTo > 0 && { growsTo }),
     };
   }

@@ -131,3 +131,24 @@ test('a disk that is replaced by an older copy, as in simulator runs, costs noth
   world.runUntil(() => world.gone.size === 1, 10_000, 'another machine in its place');
   cluster.finish();
 });
+
+test('a restarted non-voter is admitted only after a majority of the voters has compared its disk', () => {
+  const cluster = new Cluster('compared by the leader alone', { nodes: 4, settings: { votersMax: 3 } }).begin();
+  const { leader, world } = cluster;
+  const node = world.nodes.find((one) => !cluster.simulation.ledger.voters.includes(one)) ?? '';
+  const admissions = (): number =>
+    world.reports.get(leader)?.filter(({ kind, details }) => kind === 'memberJoined' && details.node === node).length ??
+    0;
+  const before = admissions();
+  world.crash(node);
+  for (const other of world.nodes.filter((one) => one !== leader && one !== node)) {
+    world.cut(node, other);
+    world.cut(other, node);
+  }
+  world.restart(node);
+  world.runFor(5_000);
+  expect(admissions()).toBe(before);
+
+  world.heal();
+  world.runUntil(() => admissions() > before, 10_000, 'its admission');
+});
