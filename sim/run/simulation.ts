@@ -363,10 +363,13 @@ export class Simulation {
 
   /**
    * Heals more nodes until they are a majority. A leader that had not yet noticed its losses may have changed the
-   * voters in the meantime, so that the chosen nodes are no longer a majority.
+   * voters in the meantime, so that the chosen nodes are no longer a majority. A removal that had to wait for a majority
+   * may also take one of the healed nodes.
    */
   #healUntilMajority(majority: NodeId[], healed: Set<NodeId>): void {
     const { world, losses } = this;
+    for (const node of this.admissions?.removed ?? [])
+      if (healed.delete(node)) majority.splice(majority.indexOf(node), 1);
     this.admissions?.spareNeededVoters();
     for (const node of world.nodes) {
       if (losses.isQuorum(healed)) return;
