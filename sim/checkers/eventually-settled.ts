@@ -227,13 +227,21 @@ class Picture {
     const orphan = instances.find(
       ({ agent }) => !this.#wantedAgents.includes(agent) && !this.#excusedAgents.includes(agent),
     );
-    for (const node of this.nodes) {
-      const [kept] = this.#world.host(node).runner?.prepared() ?? [];
-      if (kept !== undefined) return `${node} still has a runner prepared for ${kept}, which is not moving there`;
-    }
-    const stray = this.#strayState(view);
+    const stray = this.#strayRunner(view) ?? this.#strayState(view);
     if (stray !== undefined) return stray;
     return orphan && `an unexpected instance of ${orphan.agent} runs on ${orphan.node}`;
+  }
+
+  /** Finds a prepared runner. The move of an excused agent may last until its timeout, and keeps its runner so long. */
+  #strayRunner({ agents }: StatusView): string | undefined {
+    for (const node of this.nodes) {
+      for (const id of this.#world.host(node).runner?.prepared() ?? []) {
+        const isMovingHere = agents.find((agent) => agent.id === id)?.migration?.target === node;
+        if (!isMovingHere) return `${node} still has a runner prepared for ${id}, which is not moving there`;
+        if (!this.#excusedAgents.includes(id)) return `${node} is still prepared for the move of ${id}`;
+      }
+    }
+    return undefined;
   }
 }
 
