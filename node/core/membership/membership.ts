@@ -154,10 +154,16 @@ export class Membership {
 
   // ---- joining ----
 
+  /**
+   * Whether the join request waits for the voters, since the leader's record of this node's disk may be outdated. In a
+   * large cluster it cannot wait: it may be the only way to meet the current voters.
+   */
+  get #holdsJoin(): boolean {
+    return this.#disks().awaitsComparison && !this.#peers.overlay.isLarge;
+  }
+
   #askToJoin(): void {
-    // The leader's record of this node's disk may be outdated. In a large cluster the request cannot wait, though: it may
-    // be the only way to meet the current voters.
-    if (this.#disks().awaitsComparison && !this.#peers.overlay.isLarge) return;
+    if (this.#holdsJoin) return;
     const { nowMs, out } = this.#context;
     this.#askedMs = nowMs;
     const join = this.#join();
@@ -301,7 +307,10 @@ export class Membership {
   /** What a node that knows its cluster lacks to serve users, for its log; undefined when it is ready or stops. */
   awaited(): string | undefined {
     if (this.isLeaving) return undefined;
-    if (this.#decisions.hearsQuorum()) return this.isMember() ? undefined : 'the leader to admit it';
+    if (this.#decisions.hearsQuorum()) {
+      if (this.isMember()) return undefined;
+      return this.#holdsJoin ? 'a majority of the voters to check its data directory' : 'the leader to admit it';
+    }
     const { growsTo } = this.#peers;
     if (growsTo > 0)
       return `the leader to admit it in one batch with the other new nodes (CONCLAVE_GROWS_TO is ${growsTo})`;

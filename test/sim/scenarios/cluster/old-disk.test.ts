@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Node } from '../../../../node/core/node.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';
 
@@ -148,6 +149,7 @@ test('a restarted non-voter is admitted only after a majority of the voters has 
   world.restart(node);
   world.runFor(5_000);
   expect(admissions()).toBe(before);
+  expect((world.host(node).node as Node).waitsFor()).toBe('a majority of the voters to check its data directory');
 
   world.heal();
   world.runUntil(() => admissions() > before, 10_000, 'its admission');
