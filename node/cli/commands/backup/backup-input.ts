@@ -1,6 +1,6 @@
 import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Bytes } from '../../../backup/byte-source.ts';
 import { isS3, readStored } from '../../../backup/stores/location.ts';
 import { CommandRefused } from '../../output/command-error.ts';
@@ -46,7 +46,10 @@ async function openStream(bytes: Bytes, isReadTwice: boolean): Promise<BackupInp
 
 /** Opens a file or a named pipe. */
 async function openFile(path: string, isReadTwice: boolean): Promise<BackupInput> {
-  const file = await open(path).catch((error) => Promise.reject(unreadable('The backup cannot be read', error)));
+  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw unreadable('The backup cannot be read', error);
+    throw new CommandRefused(`There is no file ${resolve(path)}. Nothing was changed. Check the name of the backup.`);
+  });
   const kind = await file.stat();
   if (kind.isFile()) return inputOf(file);
   if (!kind.isDirectory()) return openStream(file.createReadStream(), isReadTwice);
