@@ -1,6 +1,15 @@
 import type { Command, CommanderError } from 'commander';
 import { type Console, exitCodes, print } from './output.ts';
 
+/** Commands of other tools. commander suggests by spelling alone, which leads to `state` and `top`. */
+const hintsByCommand = new Map([
+  ['start', '"conclave up 5" starts a cluster on this machine.'],
+  [
+    'stop',
+    '"conclave drain <node>" prepares a node to be switched off. "conclave down" removes the cluster with all its data.',
+  ],
+]);
+
 const withSubcommands = (command: Command): Command[] => [command, ...command.commands.flatMap(withSubcommands)];
 
 /**
@@ -23,6 +32,8 @@ export function completeUsageError(
   if (listOption !== undefined) {
     console.err.write(`${listOption} takes every word up to the next option: write the arguments before it.\n`);
   }
+  const hint = code === 'commander.unknownCommand' ? hintsByCommand.get(program.args[0] ?? '') : undefined;
+  if (hint !== undefined) console.err.write(`${hint}\n`);
   if (argv.includes('--json')) {
     // Without a command, commander prints the help, and its message is no sentence.
     const what = code === 'commander.help' ? 'a command is missing' : message.replace(/^error: /, '');

@@ -343,6 +343,13 @@ describe('errors', () => {
     }
   });
 
+  it.each([
+    ['start', '"conclave up 5" starts'],
+    ['stop', '"conclave down" removes the cluster with all its data'],
+  ])('the unknown command %s leads to the right one', async (word, hint) => {
+    expect(await conclave('--name', 'shop', word)).toMatchObject({ code: 2, err: expect.stringContaining(hint) });
+  });
+
   it('an option that took the argument with its list is named', async () => {
     const { code, err } = await conclave('deploy', '--capability', 'gpu', 'counter');
     expect([code, err]).toEqual([2, expect.stringMatching(/^--capability takes every word up to the next option/m)]);
