@@ -1,10 +1,21 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import type { Plan } from '../faults/plan.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
+
+/** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
+export function slownessOf({ settings, processor }: Plan): number {
+  const { stateFetchBytesMax, stateInlineBytes, stateChunkBytes } = { ...defaultSettings, ...settings };
+  // A step that is sent in chunks takes most of a second if only a few bytes are in flight. So it does if an inline
+  // state has many chunks: none of its parts is on the holder's disk, and each chunk is a write of its own.
+  const areCopiesSlow = stateFetchBytesMax < 100 || stateInlineBytes > 100 * stateChunkBytes;
+  return (areCopiesSlow ? 2 : 1) * (processor?.slowness ?? 1);
+}
 
 /**
  * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try

@@ -14,7 +14,7 @@ import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
-import { Prompt } from '../checkers/eventually-prompt.ts';
+import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
@@ -160,9 +160,7 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    // With a few bytes in flight, a step that is sent in chunks takes most of a second.
-    const copySlowness = (plan.settings?.stateFetchBytesMax ?? Number.POSITIVE_INFINITY) < 100 ? 2 : 1;
-    this.#prompt = new Prompt(() => world.nowMs, copySlowness * (plan.processor?.slowness ?? 1));
+    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan));
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
