@@ -34,6 +34,8 @@ const suspectPauseMs = 2_500;
 const foundersMet = 3;
 /** Longest time for which a node that could not be reached on demand counts as out of reach, ms. */
 const outOfReachMsMax = 10_000;
+/** Longest pause between two dials of a peer by a node that is not admitted yet, ms. */
+const redialPauseMsMax = 5_000;
 
 const dialFailureTexts: Record<DialFailure, (address: string) => string> = {
   unreachable: (address) =>
@@ -223,7 +225,7 @@ export class Peers {
     return Math.max(this.#join.length, this.#knownPeers.size, this.#growsTo) > this.#context.settings.fullMeshMax;
   }
 
-  /** The handshakes of a few nodes overload no machine, and members of a large cluster have pauses of their own. */
+  /** Nodes of a small cluster and members of a large one have pauses of their own. */
   #mayDial(): boolean {
     const isWaiting = this.#context.out.cluster === '' || this.#isReturning;
     return !isWaiting || !this.isAmongMany || this.#backoff.take();
@@ -491,7 +493,7 @@ export class Peers {
     const { nowMs, settings, self } = this.#context;
     const missing = this.#missing();
     const due = missing
-      .filter(([, { triedMs }]) => nowMs - triedMs >= settings.rejoinIntervalMs)
+      .filter(([node, known]) => nowMs - known.triedMs >= this.#redialPauseMs(node, known))
       .sort(([, a], [, b]) => a.triedMs - b.triedMs);
     if (due.length === 0) return;
     // The node with the lower id has to dial all the others as well, so each node that went missing lately gives it
@@ -502,6 +504,19 @@ export class Peers {
       if (self > node && nowMs - lostMs <= helpAfterMs) continue;
       if (this.#takeTurn(node)) this.#dial(node);
     }
+  }
+
+  /**
+   * Nodes that wait for their admission may have different network keys. Their refused handshakes can starve the leader
+   * that would give them the same key, so their pause grows while a peer stays missing. The pause stays short for a
+   * member, a node without any connection, and two voters, which an election may need. Nodes among many are left to
+   * `DialBackoff` and `#takeTurn`.
+   */
+  #redialPauseMs(node: NodeId, { lostMs }: KnownPeer): number {
+    const { nowMs, settings } = this.#context;
+    const isUrgent = this.isMember || this.#connectedNodes.size === 0 || this.overlay.areVoters(node);
+    if (isUrgent || this.isAmongMany) return settings.rejoinIntervalMs;
+    return Math.max(settings.rejoinIntervalMs, Math.min((nowMs - lostMs) / 4, redialPauseMsMax));
   }
 
   /**

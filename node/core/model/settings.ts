@@ -53,7 +53,7 @@ export interface Settings {
   disksWrittenMs: number;
   /** A connection to a suspected node is closed after this much silence. */
   hangUpAfterMs: number;
-  /** Interval between attempts to reach a node that should be connected. */
+  /** Shortest interval between attempts to reach a node that should be connected. */
   rejoinIntervalMs: number;
   /** Interval between attempts of a founding or joining node, and between retries of a request to the leader. */
   retryIntervalMs: number;

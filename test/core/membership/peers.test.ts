@@ -172,6 +172,29 @@ test('a lost node is dialled from both sides within seconds, however many others
   expect(dialled).toContain('n1');
 });
 
+test.each([
+  { who: 'a connected node that is not admitted', pauseMs: 5_000 },
+  { who: 'a member', isMember: true, pauseMs: 700 },
+  { who: 'a node without a connection', isConnected: false, pauseMs: 700 },
+  { who: 'a voter that misses a voter', voters: ['n1', 'n2'], pauseMs: 700 },
+])('$who ends up redialling every $pauseMs ms', ({ isMember = false, isConnected = true, voters = [], pauseMs }) => {
+  const profile = { name: 'n1', addresses: [] };
+  const context = { self: 'n1', boot: 2, nowMs: 0, settings: defaultSettings, out: new Outbox(), profile };
+  const peers = new Peers(context as unknown as Context, [], facts);
+  peers.isMember = isMember;
+  peers.learn('n2', ['/dns4/node-2/tcp/7000']);
+  peers.overlay.voters = voters;
+  if (isConnected) peers.onConnected('n3');
+  const pausesMs: number[] = [];
+  for (let lastMs = 0; context.nowMs < 50_000; context.nowMs += 100) {
+    peers.tick();
+    if (!context.out.take().some(({ type }) => type === 'dial')) continue;
+    pausesMs.push(context.nowMs - lastMs);
+    lastMs = context.nowMs;
+  }
+  expect([pausesMs[1], pausesMs.at(-1)]).toEqual([700, pauseMs]);
+});
+
 describe('join addresses in a cluster of twenty', () => {
   // With two digits, the addresses have the order of their numbers.
   const addressOf = (number: number): string => `/ip4/10.0.0.${number + 10}/tcp/7000`;
