@@ -12,7 +12,7 @@ const promptMs = 5_000;
 export function slownessOf({ settings, processor }: Plan): number {
   const { stateFetchBytesMax, stateInlineBytes, stateChunkBytes } = { ...defaultSettings, ...settings };
   // A step that is sent in chunks takes most of a second if only a few bytes are in flight. So it does if an inline
-  // state has many chunks: none of its parts is on the holder's disk, and each chunk is a write of its own.
+  // state may have many chunks: none of its parts is on the holder's disk, and each chunk is a write of its own.
   const areCopiesSlow = stateFetchBytesMax < 100 || stateInlineBytes > 100 * stateChunkBytes;
   return (areCopiesSlow ? 2 : 1) * (processor?.slowness ?? 1);
 }
