@@ -338,9 +338,10 @@ export class Simulation {
     awaitSettled(this.world, { ...settled, excused, mayFail }, settleWithinMs);
   }
 
-  /** Limits the entry nodes of clients and operators to these nodes; undefined allows all nodes. */
+  /** Limits the entry nodes of clients, operators and registrants to these nodes; undefined allows all nodes. */
   #speakTo(entryNodes: readonly NodeId[] | undefined): void {
-    for (const each of [this.workload, this.operators, ...this.#invited]) each.entryNodes = entryNodes;
+    const programs = this.registrants?.programs ?? [];
+    for (const each of [this.workload, this.operators, ...this.#invited, ...programs]) each.entryNodes = entryNodes;
     if (this.#backups !== undefined) this.#backups.operator.entryNodes = entryNodes;
   }
 

@@ -1,5 +1,6 @@
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RemoteSession } from '../../world/agents.ts';
 import type { World } from '../../world/world.ts';
@@ -15,6 +16,8 @@ export class RegistrantProgram {
   isUp = true;
   /** The program as the cluster last described it. */
   view: RegistrantView | undefined;
+  /** The nodes that the program may ask; undefined allows all nodes. */
+  entryNodes: readonly NodeId[] | undefined;
   /** The latest session of each agent. The program forgets them when it goes down. */
   readonly #sessions = new Map<string, { epoch: number }>();
   readonly #world: World;
@@ -73,7 +76,7 @@ export class RegistrantProgram {
   }
 
   #ask(operation: Operation): void {
-    const { running } = this.#world;
+    const running = this.#world.running.filter((node) => this.entryNodes?.includes(node) ?? true);
     if (running.length === 0) return;
     this.#world.request(this.#random.pick(running), operation, ({ outcome }) => this.#onOutcome(operation, outcome));
   }
