@@ -30,6 +30,14 @@ export class Healing {
     });
   }
 
+  /** Waits for the restart of healthy nodes that have just ended. Returns whether there were any. */
+  awaitRestarts(): boolean {
+    const world = this.#world;
+    if (!world.nodes.some((node) => this.#healthy.has(node) && world.host(node).state === 'off')) return false;
+    world.runFor(restartMs);
+    return true;
+  }
+
   reported(_node: NodeId, { kind, details }: EffectOf<'report'>['report']): void {
     if (kind === 'drainBegun') this.#drainedNodes.add(String(details['node']));
     const isDrainOver = kind === 'drainUndone' || (kind === 'memberJoined' && details['draining'] !== true);

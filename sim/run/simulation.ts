@@ -448,6 +448,8 @@ export class Simulation {
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
     this.#awaitCrew();
     this.#settleAll();
+    // The running nodes may settle while another one is between its exit and its restart.
+    if (this.#healing.awaitRestarts()) this.#settleAll();
     this.#prompt.begin();
   }
 
