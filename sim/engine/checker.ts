@@ -21,6 +21,8 @@ export interface Observer {
   happened?(node: NodeId, event: Event): void;
   /** A node decided to run a task: at once, or after the tasks that its agent instance already has. */
   decided?(node: NodeId, effect: EffectOf<'runTask'>): void;
+  /** A node decided to end its process. The exit itself waits for the writes before it. */
+  decidedToExit?(node: NodeId): void;
   /** The agent's code on a node began a task. */
   began?(node: NodeId, agent: string, task: string): void;
   /** An effect of a node was carried out: for example, a reply was sent, or an instance was started. */

@@ -36,6 +36,7 @@ export interface HostEvents {
   happened(node: NodeId, event: Event): void;
   /** The node decided to run a task. */
   decided(node: NodeId, effect: EffectOf<'runTask'>): void;
+  decidedToExit(node: NodeId): void;
   /** An agent's code began a task. */
   began(node: NodeId, agent: string, task: string): void;
   /** An effect was carried out. */
@@ -319,6 +320,7 @@ export class Host {
         continue;
       }
       if (effect.type === 'runTask') events.decided(this.id, effect);
+      if (effect.type === 'exit') events.decidedToExit(this.id);
       if (passesWrites(effect)) this.#run(effect);
       else this.#orderedEffects.push(effect);
     }

@@ -510,6 +510,7 @@ export class World {
         for (const happened of observers.happened) happened(node, event);
       },
       decided: (node, effect) => observers.decided.forEach((decided) => decided(node, effect)),
+      decidedToExit: (node) => observers.decidedToExit.forEach((decided) => decided(node)),
       began: (node, agent, task) => observers.began.forEach((began) => began(node, agent, task)),
       did: (node, effect) => {
         for (const did of observers.did) did(node, effect);

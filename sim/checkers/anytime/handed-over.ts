@@ -5,9 +5,6 @@ import { type Checker, Violation } from '../../engine/checker.ts';
 import { HostedEpochs } from '../../oracle/hosted-epochs.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 
-/** Longer than a decision to end waits for a slow disk before the process ends, ms. */
-const decidedWithinMs = 5_000;
-
 interface Stop {
   /** Time of the first request, by the clock of the node that has to stop. */
   askedMs: number;
@@ -25,8 +22,10 @@ export class HandedOver implements Checker {
   readonly #leaveTimeoutMs: number;
   readonly #hosted = new HostedEpochs();
   readonly #stops = new Map<NodeId, Stop>();
-  /** Open connections of each node, and since when they are open by its clock, ms. */
-  readonly #connectedNodes = new Map<NodeId, Map<NodeId, number>>();
+  /** The open connections of each node, without those that opened after its decision to exit. */
+  readonly #connectedNodes = new Map<NodeId, Set<NodeId>>();
+  /** Nodes whose exit is decided. It may wait for a slow disk for any time. */
+  readonly #exiting = new Set<NodeId>();
   /** Log index of the last decision about each member. */
   readonly #decisions = new Map<NodeId, number>();
   /** The last log index that each node has applied since its start, as far as its reports show. */
@@ -41,17 +40,22 @@ export class HandedOver implements Checker {
   started(node: NodeId): void {
     this.#hosted.started(node);
     this.#stops.delete(node);
-    this.#connectedNodes.set(node, new Map());
+    this.#connectedNodes.set(node, new Set());
+    this.#exiting.delete(node);
     this.#applied.delete(node);
   }
 
   happened(node: NodeId, event: Event): void {
-    if (event.type === 'connected') this.#connectedNodes.get(node)?.set(event.node, this.#clockMs(node));
+    if (event.type === 'connected' && !this.#exiting.has(node)) this.#connectedNodes.get(node)?.add(event.node);
     else if (event.type === 'disconnected') this.#connectedNodes.get(node)?.delete(event.node);
     else if (event.type === 'stop') {
       const { askedMs = this.#clockMs(node), count = 0 } = this.#stops.get(node) ?? {};
       this.#stops.set(node, { askedMs, count: count + 1 });
     }
+  }
+
+  decidedToExit(node: NodeId): void {
+    this.#exiting.add(node);
   }
 
   reported(node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
@@ -66,9 +70,7 @@ export class HandedOver implements Checker {
     if (effect.type !== 'exit' || effect.code !== 0 || stop === undefined || stop.count > 1) return;
     if (this.#clockMs(node) - stop.askedMs >= this.#leaveTimeoutMs) return;
     const left = [...this.#ledger.agents.keys()].find((agent) => this.#runsOn(node, agent));
-    const next = [...(this.#connectedNodes.get(node) ?? [])].find(
-      ([other, sinceMs]) => this.#clockMs(node) - sinceMs >= decidedWithinMs && this.#goesOn(other, node),
-    )?.[0];
+    const next = [...(this.#connectedNodes.get(node) ?? [])].find((other) => this.#goesOn(other, node));
     if (next === undefined) return;
     const text = `${node} was asked to stop and ended`;
     if (left !== undefined) throw new Violation(this.name, `${text} with ${left}, though ${next} goes on`);

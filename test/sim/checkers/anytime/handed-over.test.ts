@@ -25,13 +25,13 @@ function stopping() {
   say((at) => activated(at, 'a', 5));
   for (const node of ['n2', 'n3']) happened({ type: 'connected', node });
   const pass = (ms: number): void => void (nowMs += ms);
-  pass(6_000);
   happened({ type: 'stop' });
   return {
     say,
     did,
     happened,
     pass,
+    decide: () => checker.decidedToExit('n1'),
     drain: (node: string) => say((at) => report(at, 'drainBegun', { node })),
     exit: (code = 0) => did({ type: 'exit', code, reason: 'asked to stop' }),
   };
@@ -56,12 +56,19 @@ test('a node may end when its agent runs elsewhere and the leader let it go', ()
 });
 
 test('a node may end with its agent when others come back only after it decided to end', () => {
-  const { happened, pass, exit } = stopping();
+  const { happened, decide, pass, exit } = stopping();
+  for (const node of ['n2', 'n3']) happened({ type: 'disconnected', node });
+  decide();
+  happened({ type: 'connected', node: 'n2' });
+  pass(6_000);
+  exit();
+});
+
+test('a node that ends with its agent, though another came back just before the decision, is a violation', () => {
+  const { happened, decide, exit } = stopping();
   for (const node of ['n2', 'n3']) happened({ type: 'disconnected', node });
   happened({ type: 'connected', node: 'n2' });
-  pass(60);
-  exit();
-  pass(5_000);
+  decide();
   expect(() => exit()).toThrow('though n2 goes on');
 });
 
