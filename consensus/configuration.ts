@@ -82,12 +82,12 @@ export class ConfigurationHistory {
   #configurations: { index: number; configuration: Configuration }[] = [{ index: 0, configuration: noConfiguration }];
 
   get current(): Configuration {
-    return this.#last.configuration;
+    return this.#last().configuration;
   }
 
   /** Log index of the current configuration; 0 when the log holds none. */
   get index(): number {
-    return this.#last.index;
+    return this.#last().index;
   }
 
   /** Whether a node is a voter in any configuration that may be in force: the last committed one and all later ones. */
@@ -110,7 +110,7 @@ export class ConfigurationHistory {
   }
 
   truncated(fromIndex: number): void {
-    while (this.#configurations.length > 1 && this.#last.index >= fromIndex) this.#configurations.pop();
+    while (this.#configurations.length > 1 && this.#last().index >= fromIndex) this.#configurations.pop();
   }
 
   /** Forgets the configurations before the one in force at an applied index: applied entries are never truncated. */
@@ -131,7 +131,7 @@ export class ConfigurationHistory {
     this.appended(entries);
   }
 
-  get #last(): { index: number; configuration: Configuration } {
+  #last(): { index: number; configuration: Configuration } {
     const last = this.#configurations.at(-1);
     if (last === undefined) throw new Error('the configuration history is never empty');
     return last;

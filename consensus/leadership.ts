@@ -91,7 +91,7 @@ export class Leadership {
    * counts itself with `nowMs`.
    */
   quorumAckMs(nowMs = this.#state.nowMs): number {
-    const { voters } = this.#state.configuration;
+    const { voters } = this.#state;
     const { acks } = this.replication;
     if (this.#quorumAck.acks !== acks || this.#quorumAck.voters !== voters) {
       this.#quorumAck = { acks, voters, atMs: reachedByMajority(voters.map((voter) => this.#ackMsOf(voter))) };
@@ -239,8 +239,9 @@ export class Leadership {
    * along with it: an older entry on a majority of disks can still be replaced (paper, 5.4.2 and figure 8).
    */
   #advanceCommit(): void {
-    const { configuration, id, log, term, commitIndex } = this.#state;
-    const matches = configuration.voters.map((voter) =>
+    const { voters, id, log, term, commitIndex } = this.#state;
+    if (commitIndex === log.lastIndex) return;
+    const matches = voters.map((voter) =>
       voter === id ? this.#durableIndex : (this.replication.progress.get(voter)?.matchIndex ?? 0),
     );
     const index = reachedByMajority(matches);

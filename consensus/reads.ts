@@ -76,11 +76,11 @@ export class Reads {
   #end(): void {
     const round = this.#round;
     if (round === undefined) return;
-    const { configuration, id } = this.#state;
+    const { voters, id } = this.#state;
     const { progress } = this.#replication;
     const follows = (voter: string): boolean =>
       voter === id || (progress.get(voter)?.ackedRound ?? 0) > round.afterRound;
-    if (configuration.voters.filter(follows).length < majorityOf(configuration.voters.length)) return;
+    if (voters.filter(follows).length < majorityOf(voters.length)) return;
     for (const read of round.ids) this.#ready.push({ id: read, index: round.index });
     this.#round = undefined;
   }

@@ -33,7 +33,7 @@ export class Replication {
     this.#leader = leader;
   }
 
-  get #lastIndex(): number {
+  #lastIndex(): number {
     const { log, commitIndex } = this.#state;
     return this.#leader === '' ? log.lastIndex : commitIndex;
   }
@@ -99,7 +99,7 @@ export class Replication {
     const limits: FlightLimits = { messagesInFlightMax, bytesInFlightMax, heartbeatsInFlightMax };
     for (const member of members) {
       if (this.#progress.has(member)) continue;
-      const progress = new Progress(this.#lastIndex + 1, lastAckMs(member), limits);
+      const progress = new Progress(this.#lastIndex() + 1, lastAckMs(member), limits);
       this.#progress.set(member, progress);
       this.#direct.set(member, progress);
     }
@@ -108,7 +108,7 @@ export class Replication {
   /** Sends each follower the entries that it lacks, within the limits for messages in flight. */
   flush(): void {
     const { commitIndex, nowMs, options } = this.#state;
-    const lastIndex = this.#lastIndex;
+    const lastIndex = this.#lastIndex();
     // Entries carry the commit index as well, so it may wait for them. A relay has no timer and does not wait.
     const isDue = nowMs >= this.#commitDueMs || this.#leader !== '' || options.commitDelayMsMax === 0;
     let isCommitDelayed = false;
@@ -203,7 +203,7 @@ export class Replication {
   answered(from: string, reply: AppendReply): boolean {
     const progress = this.#progress.get(from);
     if (progress === undefined) return true;
-    if (reply.matchIndex > this.#lastIndex) return false;
+    if (reply.matchIndex > this.#lastIndex()) return false;
     const answer = progress.answered(reply.round);
     this.acks += 1;
     progress.reportedMs = reply.sentMs ?? 0;
@@ -234,7 +234,7 @@ export class Replication {
   chunkAnswered(from: string, reply: SnapshotReply): boolean {
     const progress = this.#progress.get(from);
     if (progress === undefined) return true;
-    if (reply.index > this.#lastIndex) return false;
+    if (reply.index > this.#lastIndex()) return false;
     if (reply.installed) {
       progress.matched(reply.index);
       if (progress.transfer && progress.transfer.snapshot.index <= reply.index) progress.replicate();
@@ -294,13 +294,13 @@ export class Replication {
       const { round } = this.#state;
       transfer.sent(round, nowMs, chunk.data.byteLength);
       const place = { term, index, snapshotTerm, configuration, length: whole.byteLength, checksum, round };
-      this.#state.sendEarly(to, { type: 'snapshotChunk', body: { ...place, ...chunk, ...this.#authority } });
+      this.#state.sendEarly(to, { type: 'snapshotChunk', body: { ...place, ...chunk, ...this.#authority() } });
     }
   }
 
   #entriesFor(progress: Progress): Entry[] {
     const { log, options } = this.#state;
-    const count = Math.min(options.entriesPerMessageMax, Math.max(0, this.#lastIndex - progress.nextIndex + 1));
+    const count = Math.min(options.entriesPerMessageMax, Math.max(0, this.#lastIndex() - progress.nextIndex + 1));
     return count === 0 ? [] : log.slice(progress.nextIndex, count, options.messageBytesMax);
   }
 
@@ -333,14 +333,25 @@ export class Replication {
     }
     progress.sentCommitIndex = Math.max(progress.sentCommitIndex, Math.min(this.#state.commitIndex, lastIndex));
     const answersMs = this.#answersMs(progress);
-    const body: AppendRequest = { term, previousIndex, previousTerm, entries, round, ...this.#authority, answersMs };
+    const { leader, ageMs, commitIndex } = this.#authority();
+    const body: AppendRequest = {
+      term,
+      previousIndex,
+      previousTerm,
+      entries,
+      round,
+      leader,
+      ageMs,
+      commitIndex,
+      answersMs,
+    };
     const patiencePercent = Math.floor(100 * this.#state.sharedPatience);
     if (patiencePercent > 100) body.patiencePercent = patiencePercent;
     this.#state.sendEarly(to, { type: 'appendRequest', body });
   }
 
   /** The leader in whose name messages are sent, the age of its last heartbeat, and its commit index. */
-  get #authority(): { leader: string; ageMs: number; commitIndex: number } {
+  #authority(): { leader: string; ageMs: number; commitIndex: number } {
     const { nowMs, heardLeaderMs, commitIndex, leaderCommitIndex } = this.#state;
     if (this.#leader === '') return { leader: '', ageMs: 0, commitIndex };
     const ageMs = Math.ceil(nowMs - heardLeaderMs);

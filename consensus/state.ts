@@ -38,6 +38,19 @@ export interface RaftInit {
   nowMs: number;
 }
 
+/** The voters of a configuration, for the questions of every event. V8 is slow with the configuration's frozen lists. */
+interface Voters {
+  configuration: Configuration;
+  all: readonly string[];
+  others: readonly string[];
+  includesSelf: boolean;
+}
+
+function votersOf(configuration: Configuration, self: string): Voters {
+  const all = [...configuration.voters];
+  return { configuration, all, others: all.filter((voter) => voter !== self), includesSelf: all.includes(self) };
+}
+
 /** The state of a node that all roles share. */
 export class State {
   readonly id: string;
@@ -83,8 +96,7 @@ export class State {
   /** The commit index on disk, and the time of the last batch for the disk. */
   #keptCommitIndex: number;
   #savedMs: number;
-  /** The other voters of the last configuration that was asked about: every event asks. */
-  #others: { voters: readonly string[]; list: readonly string[] } = { voters: [], list: [] };
+  #lastVoters: Voters | undefined;
   #early: Outgoing[] = [];
   #late: Outgoing[] = [];
 
@@ -189,7 +201,7 @@ export class State {
   }
 
   get isVoter(): boolean {
-    return this.configuration.voters.includes(this.id);
+    return this.#voters().includesSelf;
   }
 
   /**
@@ -200,7 +212,7 @@ export class State {
   get mayStand(): boolean {
     const { index, term } = this.#committedElsewhere;
     if (!this.log.isAtLeast(index, term)) return false;
-    return this.blocksCandidate || this.configurations.mayCount(this.id, this.commitIndex);
+    return this.isVoter || this.blocksCandidate || this.configurations.mayCount(this.id, this.commitIndex);
   }
 
   /**
@@ -212,14 +224,22 @@ export class State {
     else this.#committedElsewhere = entry;
   }
 
-  get #isMember(): boolean {
+  #isMember(): boolean {
     return this.isVoter || isLearner(this.configuration, this.id);
   }
 
+  get voters(): readonly string[] {
+    return this.#voters().all;
+  }
+
   get otherVoters(): readonly string[] {
-    const { voters } = this.configuration;
-    if (voters !== this.#others.voters) this.#others = { voters, list: voters.filter((voter) => voter !== this.id) };
-    return this.#others.list;
+    return this.#voters().others;
+  }
+
+  #voters(): Voters {
+    const { configuration, id } = this;
+    if (this.#lastVoters?.configuration !== configuration) this.#lastVoters = votersOf(configuration, id);
+    return this.#lastVoters;
   }
 
   /** Whether a write to disk has taken too long: this node's replies depend on it. */
@@ -273,7 +293,7 @@ export class State {
   #takeCommitted(isAlone: boolean): EntryName | undefined {
     const { commitIndex: index, nowMs, options } = this;
     if (index === this.#keptCommitIndex) return undefined;
-    if (isAlone && nowMs - this.#savedMs < options.commitKeptMsMax && this.#isMember) return undefined;
+    if (isAlone && nowMs - this.#savedMs < options.commitKeptMsMax && this.#isMember()) return undefined;
     this.#keptCommitIndex = index;
     return { index, term: this.log.termAt(index) as number };
   }
