@@ -16,7 +16,7 @@ const kinds = {
   uint64: { type: 'number', absent: '0', write: 'writeVarintField', read: 'r.readVarint()', wireType: 0 },
   bool: { type: 'boolean', absent: 'false', write: 'writeBooleanField', read: 'r.readBoolean()', wireType: 0 },
   double: { type: 'number', absent: '0', write: 'writeDoubleField', read: 'readDouble(r)', wireType: 1 },
-  string: { type: 'string', absent: "''", write: 'writeStringField', read: 'r.readString()', wireType: 2 },
+  string: { type: 'string', absent: "''", write: 'writeStringField', read: 'readText(r)', wireType: 2 },
   bytes: { type: 'Uint8Array', absent: 'nothing', write: 'writeBytesField', read: 'readBytes(r)', wireType: 2 },
 };
 
@@ -136,6 +136,7 @@ export const ${name} = codec(write${name}, read${name});
 const head = `// Generated from messages.proto: do not edit.
 import { PbfReader, PbfWriter } from 'pbf';
 import { briefBytes, briefBytesMax } from './brief-bytes.ts';
+import { readText } from './recent-texts.ts';
 
 const nothing = new Uint8Array(0);
 const newWriter = (): PbfWriter => new PbfWriter(new Uint8Array(64 * 1024));
@@ -159,7 +160,9 @@ function codec<T>(write: (m: Partial<T>, w: PbfWriter) => void, read: (r: PbfRea
       write(m, w);
       if (w.length > writerBytesMax) writer = newWriter();
       const bytes = briefBytes(w.pos);
-      bytes.set(w.buf.subarray(0, w.pos));
+      const { buf, pos } = w;
+      if (pos > loopBytesMax) bytes.set(buf.subarray(0, pos));
+      else for (let i = 0; i < pos; i++) bytes[i] = buf[i] as number;
       return bytes;
     },
     /** Throws a RangeError for bytes that are no such message. */

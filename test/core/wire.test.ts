@@ -120,3 +120,18 @@ test('a small value does not retain the buffer that it was read from', () => {
     expect([value, value.buffer.byteLength]).toEqual([new Uint8Array([1, 2, 3]), 3]);
   }
 });
+
+test('texts are read as they were written, whatever was read before', () => {
+  const { Profile } = messages;
+  // "Aa" and "BB" have the same hash, so these texts compete for the slots of recent texts.
+  const alike = fc.string({ unit: fc.constantFrom('Aa', 'BB', '\0'), maxLength: 3 });
+  const text = fc.oneof(
+    alike,
+    fc.string({ minLength: 60, maxLength: 140, size: 'max' }),
+    fc.string({ unit: 'grapheme' }),
+  );
+  const property = fc.property(fc.array(text), (capabilities) => {
+    expect(Profile.decode(Profile.encode({ capabilities })).capabilities).toEqual(capabilities);
+  });
+  fc.assert(property, { seed: 1, numRuns: 300 });
+});

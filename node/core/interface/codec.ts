@@ -42,11 +42,10 @@ export interface Decoded {
  */
 export function encode(cluster: string, message: Message, disk?: DiskMark): Uint8Array {
   checkParts(message.type, message.body);
-  const envelope: Envelope = { version: wireVersion, cluster, message };
-  if (disk !== undefined) {
-    envelope.batch = disk.batch;
-    envelope.foundBatch = disk.found;
-  }
+  const envelope: Envelope =
+    disk === undefined
+      ? { version: wireVersion, cluster, message }
+      : { version: wireVersion, cluster, message, batch: disk.batch, foundBatch: disk.found };
   const bytes = Envelope.encode(envelope);
   checkTexts(message, bytes);
   if (bytes.byteLength > frameBytesMax) {

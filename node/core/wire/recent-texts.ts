@@ -1,0 +1,37 @@
+import type { PbfReader } from 'pbf';
+
+/** A peer id has 52 characters. */
+const lengthMax = 64;
+/** A power of two. */
+const slots = 1_024;
+
+/** ASCII texts by the hash of their bytes. A new text replaces the one in its slot. */
+const recent: string[] = Array.from({ length: slots }, () => '');
+
+/**
+ * Reads a text like `reader.readString`. The ids of the cluster, of nodes and of agents recur in nearly every message. A
+ * string that is reused needs no decoding and no memory, and V8 has its hash for the maps in which it is looked up.
+ */
+export function readText(reader: PbfReader): string {
+  const { buf: bytes, pos } = reader;
+  // Such a length is a varint of one byte.
+  const length = bytes[pos] ?? 0;
+  const from = pos + 1;
+  if (length > lengthMax || from + length > bytes.length) return reader.readString();
+  let hash = 0;
+  for (let at = from; at < from + length; at++) {
+    const byte = bytes[at] as number;
+    if (byte > 0x7f) return reader.readString();
+    hash = (Math.imul(hash, 31) + byte) | 0;
+  }
+  const slot = hash & (slots - 1);
+  const known = recent[slot] as string;
+  if (known.length !== length || !isAt(known, bytes, from)) return (recent[slot] = reader.readString());
+  reader.pos = from + length;
+  return known;
+}
+
+function isAt(text: string, bytes: Uint8Array, from: number): boolean {
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) !== bytes[from + at]) return false;
+  return true;
+}
