@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { errorCodes, statusOf } from '../node/core/model/errors.ts';
+import { errorCodes, errors, statusOf } from '../node/core/model/errors.ts';
 
 const page = readFileSync(new URL('../docs/errors.md', import.meta.url), 'utf8');
 
@@ -20,4 +20,9 @@ it('every error is raised somewhere', () => {
     sources.flatMap((text) => [...text.matchAll(/\berrors\s*\.(\w+)\(/g)].map(([, code]) => code)),
   );
   expect(errorCodes.filter((code) => !raised.has(code))).toEqual([]);
+});
+
+it('a temporary refusal has no stack, and later errors have theirs', () => {
+  expect(errors.leaderUnknown({}).stack).not.toContain('errors.test.ts');
+  expect(errors.internal({ reason: 'a defect' }).stack).toContain('errors.test.ts');
 });

@@ -850,7 +850,11 @@ export class ConclaveError extends Error {
   readonly details: Record<string, unknown>;
 
   constructor(code: ErrorCode, status: number, message: string, details: Record<string, unknown>) {
+    // Timeouts and overload come in masses when a node is short of time, and their stack would be most of their cost.
+    const { stackTraceLimit } = Error;
+    if (status > 500) Error.stackTraceLimit = 0;
     super(message);
+    Error.stackTraceLimit = stackTraceLimit;
     this.name = 'ConclaveError';
     this.code = code;
     this.status = status;
