@@ -268,7 +268,8 @@ export class Detector {
     watched.probe = undefined;
     watched.indirectDeadlineMs = undefined;
     for (const [asker, sequence] of watched.askers) this.#vouch(asker, sequence, node, true);
-    watched.askers.clear();
+    // Clearing allocates a new table, and this runs for most messages.
+    if (watched.askers.size > 0) watched.askers.clear();
     if (watched.suspect) this.#markAlive(watched);
   }
 

@@ -48,7 +48,8 @@ function scores({ cpu, loopDelayMs, reach }: Condition): Record<keyof Condition,
 
 /** Fitness to lead, from 0 (only if no other node does) to 1. The worst measurement counts. */
 export function fitness(condition: Condition): number {
-  return Math.min(1, Math.max(0, Math.min(...Object.values(scores(condition)))));
+  const { cpu, loopDelayMs, reach } = scores(condition);
+  return Math.max(0, Math.min(1, cpu, loopDelayMs, reach));
 }
 
 /** The worst measurement of a node, as the end of a sentence that begins with its name. */
@@ -161,9 +162,15 @@ export class Fitness {
   #ownReach(): number {
     const alive = this.#decisions.state.alive();
     const count = Math.min(alive.length, reachSampleMax);
-    const sample = Array.from({ length: count }, (_, at) => alive[Math.floor((at * alive.length) / count)]?.node ?? '');
-    const others = sample.filter((node) => node !== this.#context.self);
-    return others.length === 0 ? 1 : others.filter((node) => this.#peers.canReach(node)).length / others.length;
+    let others = 0;
+    let reached = 0;
+    for (let at = 0; at < count; at++) {
+      const node = alive[Math.floor((at * alive.length) / count)]?.node ?? '';
+      if (node === this.#context.self) continue;
+      others += 1;
+      if (this.#peers.canReach(node)) reached += 1;
+    }
+    return others === 0 ? 1 : reached / others;
   }
 
   /** Fitness of another node by its last load report. It answers this node, so it counts as connected. */

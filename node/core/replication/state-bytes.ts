@@ -181,8 +181,10 @@ export function powerOf(exponent: number): number {
 /** Cuts bytes into parts of nearly the same size, each with its own copy. */
 export function cut(bytes: Uint8Array, partBytesMax: number): StatePart[] {
   const count = Math.ceil(bytes.byteLength / partBytesMax);
-  return Array.from({ length: count }, (_, i) => {
+  const parts: StatePart[] = [];
+  for (let i = 0; i < count; i++) {
     const from = Math.floor((bytes.byteLength * i) / count);
-    return partOf(bytes.slice(from, Math.floor((bytes.byteLength * (i + 1)) / count)));
-  });
+    parts.push(partOf(bytes.slice(from, Math.floor((bytes.byteLength * (i + 1)) / count))));
+  }
+  return parts;
 }
