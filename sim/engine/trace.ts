@@ -10,7 +10,7 @@ interface Line {
 }
 
 /** Lines kept per node, to be printed after a failure. */
-const linesMax = 200;
+const linesMax = 256;
 const lineLengthMax = 260;
 
 type Mixers<T extends string, V> = { [K in T]: (value: Extract<V, { type: K }>, frame: number) => void };
@@ -23,7 +23,8 @@ type Mixers<T extends string, V> = { [K in T]: (value: Extract<V, { type: K }>, 
 export class Trace {
   #high = 0x811c9dc5;
   #low = 0x01000193;
-  readonly #nodes = new Map<NodeId, { word: number; lines: Line[] }>();
+  /** `lines` is a ring buffer, to which `count` lines were written. */
+  readonly #nodes = new Map<NodeId, { word: number; lines: Line[]; count: number }>();
   readonly #words = new Map<string, number>();
   #steps = 0;
   /** Called with the number of each step and the hash after it, to compare two runs. */
@@ -65,6 +66,7 @@ export class Trace {
   /** Returns the last lines of a node, oldest first. */
   last(node: NodeId, count: number): string[] {
     return (this.#nodes.get(node)?.lines ?? [])
+      .toSorted((one, other) => one.step - other.step)
       .slice(-count)
       .map(({ atMs, mark, what }) => `${atMs.toFixed(3)} ${node} ${mark} ${show(what)}`.slice(0, lineLengthMax));
   }
@@ -192,13 +194,17 @@ export class Trace {
   #begin(atMs: number, node: NodeId, mark: Line['mark'], what: unknown): void {
     this.#steps += 1;
     let known = this.#nodes.get(node);
-    if (known === undefined) this.#nodes.set(node, (known = { word: hashText(node), lines: [] }));
+    if (known === undefined) this.#nodes.set(node, (known = { word: hashText(node), lines: [], count: 0 }));
     const { word, lines } = known;
     this.#mixNumber(atMs);
     this.#mixWord(word);
     this.#mixWord(mark.charCodeAt(0));
-    lines.push({ step: this.#steps, atMs, mark, what });
-    if (lines.length > 2 * linesMax) lines.splice(0, linesMax);
+    // Lines live long enough to be copied by the garbage collector, so they are reused.
+    const line = (lines[known.count++ % linesMax] ??= { step: 0, atMs, mark, what });
+    line.step = this.#steps;
+    line.atMs = atMs;
+    line.mark = mark;
+    line.what = what;
   }
 
   #end(): void {

@@ -294,19 +294,24 @@ export class Host {
   }
 
   feed(event: Event, frame = 0): void {
+    if (this.#gatheredEvents.length === 0) return this.#handle([event], [frame]);
     this.#gatheredEvents.push(event);
     this.#frames.push(frame);
     this.#handleGathered();
   }
 
   #handleGathered(): void {
-    const { trace, timeline, events } = this.#parts;
-    const node = this.#node;
     const gathered = this.#gatheredEvents;
     const frames = this.#frames;
     if (gathered.length === 0) return;
     this.#gatheredEvents = [];
     this.#frames = [];
+    this.#handle(gathered, frames);
+  }
+
+  #handle(gathered: readonly Event[], frames: readonly number[]): void {
+    const { trace, timeline, events } = this.#parts;
+    const node = this.#node;
     if (node === undefined) return;
     for (let i = 0; i < gathered.length; i++) {
       const event = gathered[i] as Event;
@@ -508,8 +513,7 @@ export class Host {
       frame: (from, bytes) =>
         this.#post(() => {
           const { cluster, disk, message } = decode(bytes);
-          const event = { type: 'message', from, cluster, message } as const;
-          this.#gather(disk === undefined ? event : { ...event, disk }, hashBytes(bytes));
+          this.#gather({ type: 'message', from, cluster, message, disk }, hashBytes(bytes));
         }),
       gossip: (from, topic, bytes) =>
         this.#post(
@@ -537,7 +541,6 @@ export class Host {
 /** Passes events to a node. Nearly always it is one, and a list of lists would take longer than small events. */
 function effectsOf(node: SimNode, events: readonly Event[], at: Instant): readonly Effect[] {
   if (node.handleAll !== undefined) return node.handleAll(events, at);
-  const [first] = events;
-  if (events.length === 1 && first !== undefined) return node.handle(first, at);
-  return events.flatMap((event) => node.handle(event, at));
+  const effects = node.handle(events[0] as Event, at);
+  return events.length === 1 ? effects : effects.concat(...events.slice(1).map((event) => node.handle(event, at)));
 }

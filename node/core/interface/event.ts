@@ -33,7 +33,7 @@ export type Event =
   /** A dial by address alone reached no other node. Without `cause`, nothing answered. */
   | { type: 'dialFailed'; address: string; cause?: DialFailure }
   /** `disk`: progress of the sender's disk when it sent the message. */
-  | { type: 'message'; from: NodeId; cluster: string; message: Message; disk?: DiskMark }
+  | { type: 'message'; from: NodeId; cluster: string; message: Message; disk?: DiskMark | undefined }
   | { type: 'gossip'; from: NodeId; cluster: string; topic: Topic; message: Message }
   /**
    * The `persist` effect with this id and all earlier ones are durable; `batch` is the number of the last durable

@@ -13,6 +13,20 @@ interface Committed {
   leaderTerm: number;
 }
 
+/** What all nodes must report alike for an entry. */
+interface Applied {
+  atMs: number;
+  kind: string;
+  text: string;
+  /** As JSON. */
+  details: string;
+}
+
+const isSame = (one: Applied, other: Applied): boolean =>
+  one.atMs === other.atMs && one.kind === other.kind && one.text === other.text && one.details === other.details;
+
+const show = ({ atMs, kind, text, details }: Applied): string => `${kind} "${text}" ${details} at ${atMs} ms`;
+
 interface Known {
   index: number;
   term: number;
@@ -39,7 +53,7 @@ export class SameLog implements Checker {
   readonly #currentTerms = new Map<NodeId, number>();
   /** For each disk, the last index that its snapshot covers. */
   readonly #snapshotIndexes = new Map<NodeId, number>();
-  readonly #reports = new Map<number, string[]>();
+  readonly #reports = new Map<number, Applied[]>();
   /** For each node since its last start, the last index that it reported, and the number of reports for that index. */
   readonly #lastReports = new Map<NodeId, { index: number; count: number }>();
   #commitIndex = 0;
@@ -126,14 +140,18 @@ export class SameLog implements Checker {
     const count = index === last.index ? last.count : 0;
     this.#lastReports.set(node, { index, count: count + 1 });
     // `isHistory` depends on when the node started, and `replaces` on what it reported itself before.
-    const { isHistory: _, replaces: _own, ...same } = report;
-    const text = JSON.stringify(same);
+    const applied = {
+      atMs: report.atMs,
+      kind: report.kind,
+      text: report.text,
+      details: JSON.stringify(report.details),
+    };
     let known = this.#reports.get(index);
     if (known === undefined) this.#reports.set(index, (known = []));
     const expected = known[count];
-    if (expected === undefined) known[count] = text;
-    else if (expected !== text)
-      throw new Violation(this.name, `${node} applied at ${index}: ${text}, others: ${expected}`);
+    if (expected === undefined) known[count] = applied;
+    else if (!isSame(applied, expected))
+      throw new Violation(this.name, `${node} applied at ${index}: ${show(applied)}, others: ${show(expected)}`);
   }
 
   #learn(node: NodeId, { index, term, kind, data }: Known): void {
