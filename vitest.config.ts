@@ -1,5 +1,6 @@
 import { configDefaults, defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { heapOptions } from './sim/run/pool.ts';
 
 const exclude = [...configDefaults.exclude, 'dist/**'];
 /** Tests of code without I/O. They leave no global state behind. */
@@ -19,8 +20,6 @@ const longest =
   /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients|quickest|two-sites)\.test\.ts$/;
 /** So are these, but they take half the time in a worker that has already simulated a while and compiled that code. */
 const simulated = /\/sim\/(regressions|fresh-seeds)\.test\.ts$/;
-/** The heap of the simulator's own threads (sim/run/pool.ts): most of the time of the pure tests is simulation. */
-const simulatorHeap = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--no-parallel-scavenge'];
 const minuteMs = 60_000;
 /** Some take a CI for a terminal with colours; the tests read plain text. */
 const env = { NO_COLOR: '1' };
@@ -94,7 +93,8 @@ export default defineConfig({
           name: 'pure',
           include: pure,
           exclude: [...exclude, ...simulator, ...withServices, ...timed],
-          execArgv: simulatorHeap,
+          // Most of the time of these tests is simulation.
+          execArgv: heapOptions,
           isolate: false,
         },
       },

@@ -2,11 +2,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { heapOptions } from '../sim/run/pool.ts';
 import type { Bench } from './figure.ts';
 
 const childMb = 8_192;
-/** Size of a semi-space, as in the simulator's own threads. */
-const semiSpaceMb = 64;
 
 const run = promisify(execFile);
 
@@ -20,15 +19,7 @@ export async function simulated<T>({ distDirectory, signal }: Bench, calls: read
     `const { speeds, largeCluster } = await import(${JSON.stringify(simulator)});`,
     `console.log(JSON.stringify([${calls.join(', ')}]));`,
   ].join('\n');
-  const args = [
-    `--max-old-space-size=${childMb}`,
-    `--max-semi-space-size=${semiSpaceMb}`,
-    `--min-semi-space-size=${semiSpaceMb}`,
-    '--no-parallel-scavenge',
-    '--input-type=module',
-    '-e',
-    code,
-  ];
+  const args = [`--max-old-space-size=${childMb}`, ...heapOptions, '--input-type=module', '-e', code];
   const { stdout } = await run(process.execPath, args, { signal, maxBuffer: 1024 * 1024 });
   return JSON.parse(stdout) as T[];
 }

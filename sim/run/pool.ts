@@ -77,6 +77,9 @@ const resourceLimits = { maxYoungGenerationSizeMb: 3 * semiSpaceMb, maxOldGenera
  */
 const heapFlags = [`--min-semi-space-size=${semiSpaceMb}`, '--no-parallel-scavenge'];
 
+/** Options of Node that give a process the heap of these threads. */
+export const heapOptions = [...heapFlags, `--max-semi-space-size=${semiSpaceMb}`];
+
 /** Marks a thread as a worker of the pool, as opposed to the main program. */
 export const workerMark = 'conclave-simulator';
 

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { heapOptions } from '../../sim/run/pool.ts';
 import type { Mutant } from './mutant.ts';
 
 /** The result of a swarm. `seeds`: how many of them were run. */
@@ -38,7 +39,9 @@ export function runSwarm(
   onSeed: (seeds: number) => void,
 ): Promise<SwarmResult> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [program, swarm, String(seedsMax)], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(process.execPath, [...heapOptions, program, swarm, String(seedsMax)], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     let seeds = 0;
     let found: SwarmResult | undefined;
     let hung = false;
