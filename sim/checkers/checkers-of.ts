@@ -15,6 +15,7 @@ import { AsInvited } from './anytime/access/as-invited.ts';
 import { ShutOut } from './anytime/access/shut-out.ts';
 import { SoundKeys } from './anytime/access/sound-keys.ts';
 import type { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
+import { AnsweringVoters } from './anytime/answering-voters.ts';
 import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
 import { Drained } from './anytime/drained.ts';
@@ -30,6 +31,7 @@ import { SealedHolder } from './anytime/holders/sealed-holder.ts';
 import { WholeState } from './anytime/holders/whole-state.ts';
 import { JustlyDead } from './anytime/justly-dead.ts';
 import { MajorityOnly } from './anytime/majority-only.ts';
+import { MatchedReply } from './anytime/matched-reply.ts';
 import { MessagesInOrder } from './anytime/messages-in-order.ts';
 import { MovedOnce } from './anytime/moved-once.ts';
 import { OlderDisk } from './anytime/older-disk.ts';
@@ -88,7 +90,9 @@ export function checkersOf(judged: Judged): Checker[] {
     new SameLog(),
     new CommittedByMajority(),
     new SoundRelay(),
+    new MatchedReply(),
     new EnoughVoters(),
+    new AnsweringVoters(clockMs),
     new AsInvited(),
     new ShutOut(),
     new DurableBeforeSaid(read),

@@ -21,8 +21,8 @@ export interface Observer {
   happened?(node: NodeId, event: Event): void;
   /** A node decided to run a task: at once, or after the tasks that its agent instance already has. */
   decided?(node: NodeId, effect: EffectOf<'runTask'>): void;
-  /** A node decided to end its process. The exit itself waits for the writes before it. */
-  decidedToExit?(node: NodeId): void;
+  /** A node decided on an effect that has to wait for its earlier writes, such as a write, a report or an exit. */
+  queued?(node: NodeId, effect: Effect): void;
   /** The agent's code on a node began a task. */
   began?(node: NodeId, agent: string, task: string): void;
   /** An effect of a node was carried out: for example, a reply was sent, or an instance was started. */

@@ -9,7 +9,7 @@ export class Observers implements Callbacks {
   readonly sent: Callback<'sent'>[] = [];
   readonly happened: Callback<'happened'>[] = [];
   readonly decided: Callback<'decided'>[] = [];
-  readonly decidedToExit: Callback<'decidedToExit'>[] = [];
+  readonly queued: Callback<'queued'>[] = [];
   readonly began: Callback<'began'>[] = [];
   readonly did: Callback<'did'>[] = [];
   readonly durable: Callback<'durable'>[] = [];

@@ -36,7 +36,8 @@ export interface HostEvents {
   happened(node: NodeId, event: Event): void;
   /** The node decided to run a task. */
   decided(node: NodeId, effect: EffectOf<'runTask'>): void;
-  decidedToExit(node: NodeId): void;
+  /** The node decided on an effect that has to wait for its earlier writes. */
+  queued(node: NodeId, effect: Effect): void;
   /** An agent's code began a task. */
   began(node: NodeId, agent: string, task: string): void;
   /** An effect was carried out. */
@@ -325,9 +326,11 @@ export class Host {
         continue;
       }
       if (effect.type === 'runTask') events.decided(this.id, effect);
-      if (effect.type === 'exit') events.decidedToExit(this.id);
       if (passesWrites(effect)) this.#run(effect);
-      else this.#orderedEffects.push(effect);
+      else {
+        events.queued(this.id, effect);
+        this.#orderedEffects.push(effect);
+      }
     }
     this.#pump();
   }

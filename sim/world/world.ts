@@ -510,7 +510,9 @@ export class World {
         for (const happened of observers.happened) happened(node, event);
       },
       decided: (node, effect) => observers.decided.forEach((decided) => decided(node, effect)),
-      decidedToExit: (node) => observers.decidedToExit.forEach((decided) => decided(node)),
+      queued: (node, effect) => {
+        for (const queued of observers.queued) queued(node, effect);
+      },
       began: (node, agent, task) => observers.began.forEach((began) => began(node, agent, task)),
       did: (node, effect) => {
         for (const did of observers.did) did(node, effect);

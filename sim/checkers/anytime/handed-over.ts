@@ -54,8 +54,8 @@ export class HandedOver implements Checker {
     }
   }
 
-  decidedToExit(node: NodeId): void {
-    this.#exiting.add(node);
+  queued(node: NodeId, { type }: Effect): void {
+    if (type === 'exit') this.#exiting.add(node);
   }
 
   reported(node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {

@@ -158,13 +158,12 @@ export const consensus: readonly Mutant[] = [
     area,
     what: 'The refusal of a request from an earlier term carries its round: if the same node leads again, that confirms a read of the new term.',
     file: 'consensus/following.ts',
-    alone: true,
     edits: [
       {
         from: 'conflictIndex: 0, conflictTerm: 0, round: 0 };',
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    test: 'test/consensus/snapshot.test.ts',
+    foundAfter: 10,
   },
 ];

@@ -136,7 +136,7 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
-    test: 'test/core/membership/voters.test.ts',
+    foundAfter: 59,
   },
   {
     name: 'older-disk-accepted',

@@ -31,7 +31,7 @@ function stopping() {
     did,
     happened,
     pass,
-    decide: () => checker.decidedToExit('n1'),
+    decide: () => checker.queued('n1', { type: 'exit', code: 0, reason: 'asked to stop' }),
     drain: (node: string) => say((at) => report(at, 'drainBegun', { node })),
     exit: (code = 0) => did({ type: 'exit', code, reason: 'asked to stop' }),
   };
