@@ -178,7 +178,6 @@ export class VoterChanges {
    */
   #stranger(node: NodeId): VoterCandidate {
     const { lastAckMs } = this.#decisions.raft.progress().get(node) ?? {};
-    const deadMs = this.#silentForMs(lastAckMs);
     return {
       node,
       name: nameOf(this.#decisions.state, node),
@@ -188,10 +187,10 @@ export class VoterChanges {
       suspect: true,
       mayVote: this.#mayVote(node),
       draining: false,
-      answers: deadMs < answeringMs,
+      answers: this.#answers(node, answeringMs),
       behind: undefined,
       stableMs: 0,
-      deadMs,
+      deadMs: this.#silentForMs(lastAckMs),
       silentMs: 0,
     };
   }
@@ -214,13 +213,19 @@ export class VoterChanges {
       suspect: this.#isSuspect(node),
       mayVote: this.#mayVote(node),
       draining: drain !== undefined,
-      answers: node === self || nowMs - (progress?.lastAckMs ?? Number.NEGATIVE_INFINITY) < answersWithinMs,
+      answers: this.#answers(node, answersWithinMs),
       behind: matched > 0 ? raft.lastIndex - matched : undefined,
       stableMs: stable?.boot === boot ? nowMs - stable.sinceMs : 0,
       deadMs: this.#deadForMs(node),
       silentMs:
         membership === 'alive' && node !== self ? this.#silentForMs(progress?.lastAckMs) / silenceFactor(raft) : 0,
     };
+  }
+
+  #answers(node: NodeId, withinMs: number): boolean {
+    const { self, nowMs } = this.#context;
+    const lastAckMs = this.#decisions.raft.progress().get(node)?.lastAckMs ?? Number.NEGATIVE_INFINITY;
+    return node === self || nowMs - lastAckMs < withinMs;
   }
 
   /** Time since a node last answered this leader, ms; since the beginning of the leadership if it never did. */

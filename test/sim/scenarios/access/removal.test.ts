@@ -45,6 +45,19 @@ describe('the removal of a node', () => {
     });
   });
 
+  test('a new leader refuses a removal that would leave it with a founder that never joined', () => {
+    const cluster = new Cluster('absent founder', { nodes: 3 }, idle);
+    const { world, simulation } = cluster;
+    let founder: string | undefined;
+    world.watch({ sent: (node, _cluster, { type }) => void (type === 'voteRequest' && (founder ??= node)) });
+    world.runUntil(() => founder !== undefined, 20_000, 'the first election');
+    const [second = '', absent = ''] = world.nodes.filter((node) => node !== founder);
+    world.crash(absent);
+    world.runUntil(() => simulation.ledger.members.size === 2, 20_000, 'that two founders are members');
+    expect(cluster.ask(cluster.leader, remove(second))).toMatchObject({ error: { code: 'removalLosesMajority' } });
+    expect(cluster.ask(second, { type: 'kvPut', key: 'k', value: new Uint8Array() }).ok).toBe(true);
+  });
+
   test('in an overlay all members shut a stolen node out within a second, and again when they start from snapshots', () => {
     const settings = { compactEntries: 5, keptEntries: 0 };
     const cluster = new Cluster('overlay', { nodes: 14, settings, ...stolen }, idle).begin();
