@@ -24,5 +24,6 @@ it('every error is raised somewhere', () => {
 
 it('a temporary refusal has no stack, and later errors have theirs', () => {
   expect(errors.leaderUnknown({}).stack).not.toContain('errors.test.ts');
+  expect(errors.backlogFull({ what: 'tasks', max: 1 }).stack).not.toContain('errors.test.ts');
   expect(errors.internal({ reason: 'a defect' }).stack).toContain('errors.test.ts');
 });

@@ -843,6 +843,9 @@ type Definitions = typeof definitions;
 export type ErrorCode = keyof Definitions;
 export type ErrorDetails<C extends ErrorCode> = Parameters<Definitions[C]['text']>[0];
 
+/** Too Many Requests, Service Unavailable and Gateway Timeout. */
+const temporaryStatuses: ReadonlySet<number> = new Set([429, 503, 504]);
+
 /** An error from the table: `code` is stable, `message` is for people, `details` for programs. */
 export class ConclaveError extends Error {
   readonly code: ErrorCode;
@@ -852,7 +855,7 @@ export class ConclaveError extends Error {
   constructor(code: ErrorCode, status: number, message: string, details: Record<string, unknown>) {
     // Timeouts and overload come in masses when a node is short of time, and their stack would be most of their cost.
     const { stackTraceLimit } = Error;
-    if (status > 500) Error.stackTraceLimit = 0;
+    if (temporaryStatuses.has(status)) Error.stackTraceLimit = 0;
     super(message);
     Error.stackTraceLimit = stackTraceLimit;
     this.name = 'ConclaveError';
