@@ -21,6 +21,8 @@ export class AnsweringVoters implements Checker {
   /** By receiver and sender: the time of the last reply. */
   readonly #heardMs = new Map<NodeId, Map<NodeId, number>>();
   #committed: { index: number; voters: readonly NodeId[] } = { index: 0, voters: [] };
+  /** A leader may propose its next configuration before it reports the commit of this one. */
+  #proposed: { term: number; voters: readonly NodeId[] } = { term: 0, voters: [] };
   /** The newest entry of any log. */
   #newest = { term: 0, index: 0 };
 
@@ -52,15 +54,16 @@ export class AnsweringVoters implements Checker {
       this.#committed = { index, voters: details.voters as NodeId[] };
   }
 
-  /** The first node that writes an entry has proposed it. */
+  /** The first node that writes an entry has proposed it. Entries of a replaced leader are not judged. */
   #onEntry(node: NodeId, { term, index, kind, data }: Entry): void {
     if (term < this.#newest.term || (term === this.#newest.term && index <= this.#newest.index)) return;
     this.#newest = { term, index };
-    if (kind === entryKinds.configuration) this.#judge(node, decodeConfiguration(data)?.voters ?? []);
+    if (kind === entryKinds.configuration) this.#judge(node, term, decodeConfiguration(data)?.voters ?? []);
   }
 
-  #judge(leader: NodeId, voters: readonly NodeId[]): void {
-    const before = this.#committed.voters;
+  #judge(leader: NodeId, term: number, voters: readonly NodeId[]): void {
+    const { voters: before } = this.#proposed.term === term ? this.#proposed : this.#committed;
+    this.#proposed = { term, voters };
     // A new voter may have answered through a relay so far.
     for (const voter of voters) if (!before.includes(voter)) this.#hear(leader, voter);
     const removed = before.find((voter) => !voters.includes(voter));
