@@ -38,7 +38,7 @@ export interface RaftInit {
   nowMs: number;
 }
 
-/** The voters of a configuration, for the questions of every event. V8 is slow with the configuration's frozen lists. */
+/** Cached lists of a configuration's voters. Every event reads them, and V8 is slow with the frozen originals. */
 interface Voters {
   configuration: Configuration;
   all: readonly string[];

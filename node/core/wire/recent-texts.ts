@@ -14,7 +14,7 @@ const recent: string[] = Array.from({ length: slots }, () => '');
  */
 export function readText(reader: PbfReader): string {
   const { buf: bytes, pos } = reader;
-  // Such a length is a varint of one byte.
+  // A length up to `lengthMax` is a varint of one byte.
   const length = bytes[pos] ?? 0;
   const from = pos + 1;
   if (length > lengthMax || from + length > bytes.length) return reader.readString();

@@ -24,7 +24,7 @@ export class HandedOver implements Checker {
   readonly #stops = new Map<NodeId, Stop>();
   /** The open connections of each node, without those that opened after its decision to exit. */
   readonly #connectedNodes = new Map<NodeId, Set<NodeId>>();
-  /** Nodes whose exit is decided. It may wait for a slow disk for any time. */
+  /** Nodes that have decided to exit. A slow disk can delay the exit without limit. */
   readonly #exiting = new Set<NodeId>();
   /** Log index of the last decision about each member. */
   readonly #decisions = new Map<NodeId, number>();

@@ -139,7 +139,7 @@ export class SameLog implements Checker {
     if (index < last.index) throw new Violation(this.name, `${node} reported index ${index} after ${last.index}`);
     const count = index === last.index ? last.count : 0;
     this.#lastReports.set(node, { index, count: count + 1 });
-    // `isHistory` depends on when the node started, and `replaces` on what it reported itself before.
+    // Two fields are left out: `isHistory` depends on the node's start, and `replaces` on its own earlier reports.
     const applied = {
       atMs: report.atMs,
       kind: report.kind,
