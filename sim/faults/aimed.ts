@@ -2,7 +2,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Cut } from '../engine/reach.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { crash } from './machines.ts';
-import type { Moment } from './moments.ts';
+import { type Moment, placementIn } from './moments.ts';
 
 /** Time between the moment and the fault, ms. With 0 the message is under way, and the write behind it as well. */
 const delaysMs = [0, 0, 0.3, 1, 3, 15];
@@ -55,22 +55,53 @@ const aimed = (moment: Moment, what: string): Fault =>
 
 /**
  * Holds back a host's request to activate an epoch, with everything behind it, and delivers it as the leader proposes its
- * next placement: mostly that of the same agent, whose host seems to be silent.
+ * next placement of any agent.
  */
 function delayActivation(scene: Scene): void {
-  const { world, lastsMs } = scene;
+  const { world } = scene;
   scene.next('activation', (host, leader) => {
     if (scene.isOver() || leader === undefined) return;
     world.act('fault', host, `its messages to ${leader} are held back from an activation on`);
-    // The cut cannot be scheduled, as it has to catch the message that is being sent.
-    let cut: Cut | undefined = world.network.cut([[host, leader]], true);
-    const deliver = (): void => {
-      if (cut !== undefined) world.mend(cut);
-      cut = undefined;
-    };
-    scene.mend(lastsMs, deliver);
+    const deliver = holdBack(scene, host, [leader]);
     scene.next('placement', () => scene.mend(0, deliver));
   });
+}
+
+/**
+ * Holds back all messages of a host from its request to activate an epoch on, so that it is declared dead. They arrive
+ * between the proposal and the commit of the agent's next placement.
+ */
+function overtakeActivation(scene: Scene): void {
+  const { world } = scene;
+  scene.next('activation', (host, _leader, message) => {
+    if (scene.isOver() || message?.type !== 'activate') return;
+    const { agent } = message.body;
+    world.act('fault', host, `all its messages are held back until ${agent} is placed again`);
+    const others = world.nodes.filter((node) => node !== host);
+    const deliver = holdBack(scene, host, others);
+    atPlacementOf(scene, agent, () => scene.mend(0, deliver));
+  });
+}
+
+function atPlacementOf(scene: Scene, agent: string, run: () => void): void {
+  scene.next('placement', (_leader, _follower, message) => {
+    const entries = message?.type === 'appendRequest' ? message.body.entries : [];
+    if (entries.some((entry) => placementIn(entry)?.agent === agent)) run();
+    else if (!scene.isOver()) atPlacementOf(scene, agent, run);
+  });
+}
+
+/** Holds back messages until the end of the strike. Returns a function that delivers them earlier. */
+function holdBack({ world, lastsMs, mend }: Scene, from: NodeId, receivers: readonly NodeId[]): () => void {
+  const directions: Cut = receivers.map((to) => [from, to]);
+  // The cut cannot be scheduled, as it has to catch the message that is being sent.
+  let cut: Cut | undefined = world.network.cut(directions, true);
+  const deliver = (): void => {
+    if (cut !== undefined) world.mend(cut);
+    cut = undefined;
+  };
+  mend(lastsMs, deliver);
+  return deliver;
 }
 
 /** Faults that wait for a critical moment, instead of striking at a time that has nothing to do with what happens. */
@@ -87,4 +118,14 @@ export const aimedFaults = {
     everyMsMax: 25_000,
     lastsMsMin: 5_500,
   }),
+  overtakenActivation: fault(
+    'aimed',
+    "a silent host's report arrives as its agent is placed elsewhere",
+    overtakeActivation,
+    {
+      everyMsMin: 5_000,
+      everyMsMax: 25_000,
+      lastsMsMin: 3_000,
+    },
+  ),
 } satisfies Record<string, Fault>;

@@ -1,7 +1,7 @@
-import { entryKinds } from '../../consensus/entry.ts';
+import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import type { Write } from '../../node/core/interface/effect.ts';
 import { keys } from '../../node/core/log/records.ts';
-import { decodeCommand } from '../../node/core/state-machine/command.ts';
+import { type Command, decodeCommand } from '../../node/core/state-machine/command.ts';
 import type { Message, MessageOf, NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 
@@ -31,17 +31,22 @@ const momentsOfMessage: Said = {
   activate: () => ['activation'],
   prepared: ({ reason }) => only('preparation', reason === ''),
   appendRequest: ({ entries }) =>
-    entries.flatMap(({ kind, data }) => {
-      if (kind === entryKinds.configuration) return only('voter change', true);
-      if (kind !== entryKinds.command) return [];
-      const command = decodeCommand(data);
-      if (command.kind !== 'agentPlace') return [];
-      return [command.migration === undefined ? 'placement' : 'switch-over'];
+    entries.flatMap((entry) => {
+      if (entry.kind === entryKinds.configuration) return only('voter change', true);
+      const placement = placementIn(entry);
+      if (placement === undefined) return [];
+      return [placement.migration === undefined ? 'placement' : 'switch-over'];
     }),
 };
 
-/** Called with the node at which the moment occurred, and the receiver of the message if there was one. */
-export type OnMoment = (node: NodeId, peer: NodeId | undefined) => void;
+/** The command of a log entry, if it places an agent. */
+export function placementIn({ kind, data }: Entry): Extract<Command, { kind: 'agentPlace' }> | undefined {
+  const command = kind === entryKinds.command ? decodeCommand(data) : undefined;
+  return command?.kind === 'agentPlace' ? command : undefined;
+}
+
+/** Called with the node at which the moment occurred, and with the receiver and the message if there was one. */
+export type OnMoment = (node: NodeId, peer: NodeId | undefined, message: Message | undefined) => void;
 
 /** Tells faults about the next critical moment of a kind. */
 export class Moments implements Observer {
@@ -52,21 +57,22 @@ export class Moments implements Observer {
     this.#watches.push({ moment, onMoment });
   }
 
-  sent(node: NodeId, _cluster: string, { type, body }: Message, to: NodeId | undefined): void {
+  sent(node: NodeId, _cluster: string, message: Message, to: NodeId | undefined): void {
+    const { type, body } = message;
     const momentsOf = this.#watches.length === 0 ? undefined : momentsOfMessage[type];
     if (momentsOf !== undefined)
-      this.#notify((momentsOf as (body: Message['body']) => readonly Moment[])(body), node, to);
+      this.#notify((momentsOf as (body: Message['body']) => readonly Moment[])(body), node, to, message);
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
     if (this.#watches.length > 0 && writes.some(({ key }) => key === keys.hardState)) this.#notify(['term'], node);
   }
 
-  #notify(moments: readonly Moment[], node: NodeId, peer?: NodeId): void {
+  #notify(moments: readonly Moment[], node: NodeId, peer?: NodeId, message?: Message): void {
     if (moments.length === 0) return;
     const due = this.#watches.filter(({ moment }) => moments.includes(moment));
     if (due.length === 0) return;
     this.#watches = this.#watches.filter((one) => !due.includes(one));
-    for (const { onMoment } of due) onMoment(node, peer);
+    for (const { onMoment } of due) onMoment(node, peer, message);
   }
 }

@@ -12,7 +12,7 @@ export interface Capacities {
 
 /**
  * No agent is placed on a node that is dead, has left, is draining, is ineligible or is full at that index of the
- * log, and no such node becomes a holder.
+ * log, and no such node becomes a holder. Only an agent's latest placement becomes active.
  */
 export class SoundPlacement implements Checker {
   readonly name = 'anytime-sound-placement';
@@ -28,11 +28,19 @@ export class SoundPlacement implements Checker {
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
     // When a later decision was reported first, the cluster state at this index is no longer known.
-    if (kind !== 'agentPlaced' || index <= this.#index || index < this.#ledger.index) return;
+    if (index <= this.#index || index < this.#ledger.index) return;
+    if (kind === 'agentActive') this.#expectLatest(index, details as { agent: string; epoch: number });
+    if (kind !== 'agentPlaced') return;
     this.#index = index;
     const { agent, host, holders } = details as { agent: string; host: NodeId; holders: NodeId[] };
     const wrong = this.#whatIsWrong(agent, host, holders);
     if (wrong !== undefined) throw new Violation(this.name, `entry ${index} places ${agent} on ${host}: ${wrong}`);
+  }
+
+  #expectLatest(index: number, { agent, epoch }: { agent: string; epoch: number }): void {
+    const latest = this.#ledger.agents.get(agent)?.placement?.epoch ?? 0;
+    if (epoch < latest)
+      throw new Violation(this.name, `entry ${index} activates epoch ${epoch} of ${agent}, which has epoch ${latest}`);
   }
 
   #whatIsWrong(agent: string, host: NodeId, holders: readonly NodeId[]): string | undefined {

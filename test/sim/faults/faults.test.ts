@@ -71,6 +71,8 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   atSwitchOver: (stage) => stage.isStruckAt('switch-over'),
   lateActivation: (stage) =>
     ['held back', 'mended'].every((what) => stage.acts.some(({ text }) => text.includes(what))),
+  overtakenActivation: (stage) =>
+    ['is placed again', 'mended'].every((what) => stage.acts.some(({ text }) => text.includes(what))),
 };
 
 describe('every kind of fault', () => {

@@ -3,7 +3,7 @@ import type { EffectOf } from '../../../../node/core/interface/effect.ts';
 import type { Needs } from '../../../../sim/agents/picky.ts';
 import { SoundPlacement } from '../../../../sim/checkers/anytime/sound-placement.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
-import { created, joined, placed, report } from '../planted.ts';
+import { activated, created, joined, placed, report } from '../planted.ts';
 
 type Report = EffectOf<'report'>['report'];
 
@@ -38,6 +38,13 @@ test('placements on living, suitable nodes with room and distinct living holders
   const { tell } = watching();
   tell(placed(5, 'a', 'n3', 5, ['n3', 'n1']), placed(6, 'c', 'n3', 6, ['n3']), placed(7, 'b', 'n1', 7, ['n2', 'n1']));
   tell(placed(8, 'a', 'n1', 8, ['n1', 'n2', 'n3']), placed(9, 'b', 'n3', 9, ['n3']));
+});
+
+test('the activation of an epoch that a later placement has replaced is a violation', () => {
+  const { tell } = watching();
+  tell(placed(5, 'a', 'n1', 5, ['n1']), activated(6, 'a', 5));
+  tell(placed(7, 'a', 'n2', 7, ['n2']), placed(8, 'a', 'n3', 8, ['n3']));
+  expect(() => tell(activated(9, 'a', 7))).toThrow('entry 9 activates epoch 7 of a, which has epoch 8');
 });
 
 const dead = report(5, 'memberDead', { node: 'n2', boot: 1 });
