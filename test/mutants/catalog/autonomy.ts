@@ -18,7 +18,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'An agent does not learn which tasks both sides did, so its merge counts them twice.',
     file: 'node/core/hosting/branch-copy.ts',
     edits: [{ from: '?.sequence ?? 0) > copy.base.sequence);', to: '?.sequence ?? 0) < 0);' }],
-    foundAfter: 2,
+    foundAfter: 6,
   },
   {
     name: 'fork-deleted',
@@ -26,7 +26,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'Keepers delete a branch as soon as the log lists its end, even if it became a fork.',
     file: 'node/core/branches/branch-reports.ts',
     edits: [{ from: "(end !== undefined && end.outcome !== 'forked')", to: '(end !== undefined && end.index > 0)' }],
-    foundAfter: 7,
+    foundAfter: 6,
   },
   {
     name: 'diverged-part-merged-twice',

@@ -137,7 +137,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound;', to: '> 0;' }],
     alone: true,
-    foundAfter: 11,
+    foundAfter: 24,
   },
   {
     name: 'late-duplicate-command-applied',

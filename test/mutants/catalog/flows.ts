@@ -66,7 +66,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 4,
+    foundAfter: 6,
   },
   {
     name: 'old-failure-counts-after-a-retry',
@@ -74,7 +74,7 @@ export const flows: readonly Mutant[] = [
     what: 'A called run was cancelled with its caller, and the note about that fails the caller after its retry.',
     file: `${journal}/links.ts`,
     edits: [{ from: ' && end.round >= call.round', to: '' }],
-    foundAfter: 24,
+    foundAfter: 6,
   },
   {
     name: 'second-approval-is-confirmed',
@@ -95,7 +95,7 @@ export const flows: readonly Mutant[] = [
         to: "else if (record.t !== 'piece') this.#apply(run, record, bytes);",
       },
     ],
-    foundAfter: 3,
+    foundAfter: 1,
   },
   {
     name: 'new-try-of-a-stream-is-not-announced',
@@ -103,7 +103,7 @@ export const flows: readonly Mutant[] = [
     what: 'The readers of a caller are not told that a stream of the called run begins again.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'const isRestart = step.hasPieces === true;', to: 'const isRestart = false;' }],
-    foundAfter: 1,
+    foundAfter: 3,
   },
   {
     name: 'late-pieces-are-dropped',

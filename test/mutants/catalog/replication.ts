@@ -78,7 +78,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 30,
+    foundAfter: 10,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -92,7 +92,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 27,
+    foundAfter: 6,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
@@ -105,6 +105,6 @@ export const replication: readonly Mutant[] = [
         to: 'if (answer.accepted) progress.acked = Math.max(progress.acked, offered === undefined ? answer.sequence : this.#source.newest().sequence);',
       },
     ],
-    foundAfter: 3,
+    foundAfter: 2,
   },
 ];
