@@ -10,7 +10,7 @@ import { targets } from './node.ts';
 
 const askEveryMsMin = 300;
 const askEveryMsMax = 4_000;
-/** Time after which a requested change is either on a disk or will never be, in ms. */
+/** Time after which an answered change is either on a disk or will never be, in ms. */
 const askedForMs = 10_000;
 const votersMin = 2;
 const nodesMax = 12;
@@ -24,7 +24,7 @@ export class Members implements Observer {
   readonly #world: World;
   readonly #random: Random;
   readonly #isLost: (node: NodeId) => boolean;
-  #requestedChanges: { voters: readonly NodeId[]; untilMs: number }[] = [];
+  #requestedChanges: { voters: readonly NodeId[]; untilMs: number; isAnswered: boolean }[] = [];
   #index = 0;
   #configuration: Configuration = { voters: [], learners: [] };
   #leader: NodeId | undefined;
@@ -38,10 +38,17 @@ export class Members implements Observer {
     this.#random = world.random.fork('members');
   }
 
-  /** The sets of voters that were requested recently. */
+  /** The sets of voters that were requested recently, or whose request has no answer yet. */
   get inQuestion(): (readonly NodeId[])[] {
-    this.#requestedChanges = this.#requestedChanges.filter(({ untilMs }) => untilMs > this.#world.nowMs);
+    this.#requestedChanges = this.#requestedChanges.filter(
+      ({ untilMs, isAnswered }) => !isAnswered || untilMs > this.#world.nowMs,
+    );
     return this.#requestedChanges.map(({ voters }) => voters);
+  }
+
+  /** The voters of the requested changes that have no answer yet. */
+  get awaitedVoters(): NodeId[] {
+    return this.#requestedChanges.flatMap(({ voters, isAnswered }) => (isAnswered ? [] : voters));
   }
 
   /** The last configuration that any node has applied. */
@@ -110,8 +117,9 @@ export class Members implements Observer {
   }
 
   #request(next: Configuration): void {
-    this.#requestedChanges.push({ voters: next.voters, untilMs: this.#world.nowMs + askedForMs });
-    this.#ask(targets.members, toJson(next));
+    const change = { voters: next.voters, untilMs: this.#world.nowMs + askedForMs, isAnswered: false };
+    this.#requestedChanges.push(change);
+    this.#ask(targets.members, toJson(next), () => (change.isAnswered = true));
   }
 
   #strangers(): NodeId[] {
@@ -148,10 +156,13 @@ export class Members implements Observer {
     return undefined;
   }
 
-  #ask(target: string, text: string): void {
+  #ask(target: string, text: string, onAnswer?: () => void): void {
     const node = this.#leader ?? this.#random.pick(this.#world.nodes);
     const operation = { type: 'task', agent: target, task: 'members', payload: toBytes(text), ttlMs: 2_000 } as const;
-    this.#world.request(node, operation, ({ outcome }) => this.#learn(node, outcome));
+    this.#world.request(node, operation, ({ outcome }) => {
+      onAnswer?.();
+      this.#learn(node, outcome);
+    });
   }
 
   #learn(node: NodeId, outcome: Outcome | undefined): void {

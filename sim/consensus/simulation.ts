@@ -207,7 +207,7 @@ export class ConsensusSimulation {
     while (world.nowMs < untilMs && !nodes.every(isConnected)) world.runFor(connectionPollMs);
   }
 
-  /** Returns voters that are a majority of every configuration that may be in force. */
+  /** Returns nodes that are a majority of every configuration that may be in force. */
   #chooseMajority(random: Random): NodeId[] {
     const { world, losses, members } = this;
     const chosen = new Set<NodeId>();
@@ -215,9 +215,10 @@ export class ConsensusSimulation {
       losses.isQuorum(chosen) &&
       members.inQuestion.every((voters) => voters.filter((node) => chosen.has(node)).length > voters.length / 2);
     const voters = losses.ledger.configurations.flat();
-    for (const node of random.shuffle(world.nodes)) {
-      if (isEnough()) break;
-      if (voters.includes(node) && !losses.isLost(node)) chosen.add(node);
+    const intact = random.shuffle(world.nodes).filter((node) => !losses.isLost(node));
+    // A promotion that waits at a paused leader may need its learner for a majority.
+    for (const candidates of [voters, members.awaitedVoters]) {
+      for (const node of intact) if (candidates.includes(node) && !isEnough()) chosen.add(node);
     }
     return [...chosen];
   }
