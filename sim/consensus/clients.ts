@@ -73,6 +73,8 @@ interface Question {
   /** Number of attempts so far, and of those that nobody answered in time. */
   tries: number;
   timeouts: number;
+  /** Whether any attempt has ended the request. */
+  isAnswered?: boolean;
   /** The last leader that a node named. */
   hint?: { from: NodeId; leader: NodeId };
   /** Nodes that named a leader which then did not answer in time. */
@@ -196,7 +198,7 @@ export class Clients {
         const command: LogCommand = { do: 'put', session: name, serial, lowest, text, attempt };
         return briefText(toJson(command));
       },
-      // An answer counts even if the client has given up on that node.
+      // The checker gets the outcome of every attempt, also after the end of the request.
       onOutcome: (outcome, _node, attempt) => this.#note(text, attempt, outcome),
       end: (value) => {
         open.delete(serial);
@@ -223,6 +225,7 @@ export class Clients {
   }
 
   #attempt(client: Client, question: Question): void {
+    if (question.isAnswered) return;
     const node = client.leader ?? client.random.pick(this.#nodesToAsk(question));
     question.tries += 1;
     const attempt = question.tries;
@@ -230,17 +233,18 @@ export class Clients {
     const patienceMs = this.#settings.patienceMs * (1 + question.timeouts);
     const payload = question.payload(attempt);
     const task = `${client.name}/${attempt}`;
-    let over = false;
+    let isAttemptOver = false;
     const operation = { type: 'task', agent: question.target, task, payload, ttlMs: patienceMs } as const;
     this.#world.request(node, operation, ({ outcome }) => {
       if (outcome !== undefined) question.onOutcome(outcome, node, attempt);
-      if (over) return;
-      over = true;
+      // A late success counts: retries can make the leader's backlog grow as fast as the time-outs do.
+      if (question.isAnswered || (isAttemptOver && outcome?.ok !== true)) return;
+      isAttemptOver = true;
       this.#onOutcome(client, question, node, outcome);
     });
     this.#world.timeline.after(patienceMs, () => {
-      if (over) return;
-      over = true;
+      if (isAttemptOver || question.isAnswered) return;
+      isAttemptOver = true;
       question.timeouts += 1;
       const { hint, misleading = [] } = question;
       if (hint?.leader === node) question.misleading = [...misleading, hint.from];
@@ -268,6 +272,7 @@ export class Clients {
       if (leader !== undefined) question.hint = { from: node, leader };
       return this.#again(client, question, leader);
     }
+    question.isAnswered = true;
     client.leader = node;
     client.done += 1;
     const isAtLimit = client.underWay === this.#settings.underWayMax;
