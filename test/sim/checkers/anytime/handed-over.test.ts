@@ -31,6 +31,7 @@ function stopping() {
     did,
     happened,
     pass,
+    restart: () => checker.started('n1'),
     decide: () => checker.queued('n1', { type: 'exit', code: 0, reason: 'asked to stop' }),
     drain: (node: string) => say((at) => report(at, 'drainBegun', { node })),
     exit: (code = 0) => did({ type: 'exit', code, reason: 'asked to stop' }),
@@ -69,6 +70,16 @@ test('a node that ends with its agent, though another came back just before the 
   for (const node of ['n2', 'n3']) happened({ type: 'disconnected', node });
   happened({ type: 'connected', node: 'n2' });
   decide();
+  expect(() => exit()).toThrow('though n2 goes on');
+});
+
+test('a decision to end does not excuse the next start of the node', () => {
+  const { say, happened, decide, restart, exit } = stopping();
+  decide();
+  restart();
+  happened({ type: 'connected', node: 'n2' });
+  happened({ type: 'stop' });
+  say((at) => created(at, 'b'));
   expect(() => exit()).toThrow('though n2 goes on');
 });
 

@@ -20,3 +20,12 @@ test('a reply with a round of another term or another sender is a violation', ()
   expect(() => reply('n1', { term: 1, round: 4 })).toThrow('n2 answers round 4 of term 1');
   expect(() => reply('n3', { term: 2, round: 4 })).toThrow('has not received from n3');
 });
+
+test('the reply to a chunk of a snapshot is judged in the same way', () => {
+  const checker = new MatchedReply();
+  checker.started('n2');
+  checker.happened('n2', received('n1', message('snapshotChunk', { term: 1, round: 9 })));
+  const replyIn = (term: number) => () => checker.sent('n2', 'c', message('snapshotReply', { term, round: 9 }), 'n1');
+  expect(replyIn(1)).not.toThrow();
+  expect(replyIn(2)).toThrow('n2 answers round 9 of term 2');
+});
