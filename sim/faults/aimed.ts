@@ -55,7 +55,7 @@ const aimed = (moment: Moment, what: string): Fault =>
 
 /**
  * Holds back a host's request to activate an epoch, with everything behind it, and delivers it as the leader proposes its
- * next placement of any agent.
+ * next placement of any agent. `overtakeActivation` aims better, but kept plans depend on this fault.
  */
 function delayActivation(scene: Scene): void {
   const { world } = scene;
@@ -69,7 +69,7 @@ function delayActivation(scene: Scene): void {
 
 /**
  * Holds back all messages of a host from its request to activate an epoch on, so that it is declared dead. They arrive
- * between the proposal and the commit of the agent's next placement.
+ * between the proposal and the commit of the agent's next placement, or when the strike ends.
  */
 function overtakeActivation(scene: Scene): void {
   const { world } = scene;

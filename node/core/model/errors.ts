@@ -843,7 +843,7 @@ type Definitions = typeof definitions;
 export type ErrorCode = keyof Definitions;
 export type ErrorDetails<C extends ErrorCode> = Parameters<Definitions[C]['text']>[0];
 
-/** Too Many Requests, Service Unavailable and Gateway Timeout. */
+/** Statuses whose errors have no stack: Too Many Requests, Service Unavailable and Gateway Timeout. */
 const temporaryStatuses: ReadonlySet<number> = new Set([429, 503, 504]);
 
 /** An error from the table: `code` is stable, `message` is for people, `details` for programs. */

@@ -21,7 +21,7 @@ export class AnsweringVoters implements Checker {
   /** By receiver and sender: the time of the last reply. */
   readonly #heardMs = new Map<NodeId, Map<NodeId, number>>();
   #committed: { index: number; voters: readonly NodeId[] } = { index: 0, voters: [] };
-  /** A leader may propose its next configuration before it reports the commit of this one. */
+  /** The last proposed configuration. A leader may propose the next before it reports the commit of this one. */
   #proposed: { term: number; voters: readonly NodeId[] } = { term: 0, voters: [] };
   /** The newest entry of any log. */
   #newest = { term: 0, index: 0 };
