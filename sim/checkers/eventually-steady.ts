@@ -5,6 +5,15 @@ import { termOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 
+/** The highest term on the disks of these nodes. */
+export function highestTerm(world: World, nodes: readonly NodeId[]): number {
+  const termOn = (node: NodeId): number => {
+    const value = world.host(node).disk.read(keys.hardState);
+    return value === undefined ? 0 : termOf(value);
+  };
+  return Math.max(...nodes.map(termOn));
+}
+
 /**
  * Lets time pass, in which the leader must stay and no term may begin on the disks of these nodes, whatever the other
  * nodes do. `isExcused`: there is a reason for another leader, such as a drain.
@@ -16,18 +25,13 @@ export function expectSteady(
   forMs: number,
   isExcused = (): boolean => false,
 ): void {
-  const termOn = (node: NodeId): number => {
-    const value = world.host(node).disk.read(keys.hardState);
-    return value === undefined ? 0 : termOf(value);
-  };
-  const highestTerm = (on: readonly NodeId[]): number => Math.max(...on.map(termOn));
   // The highest term counts: a node that was unreachable may learn of the current one only now.
   const seen = (): string => {
     const { node, term } = leaders.leader ?? {};
-    return `${node} leads term ${term}, and the highest term is ${highestTerm(nodes)}`;
+    return `${node} leads term ${term}, and the highest term is ${highestTerm(world, nodes)}`;
   };
-  const known = highestTerm(world.nodes);
-  let [term, before, untilMs] = [highestTerm(nodes), seen(), world.nowMs + forMs];
+  const known = highestTerm(world, world.nodes);
+  let [term, before, untilMs] = [highestTerm(world, nodes), seen(), world.nowMs + forMs];
   while (world.nowMs < untilMs) {
     world.run(Math.min(untilMs, world.nowMs + lookEveryMs));
     const now = seen();
@@ -39,7 +43,7 @@ export function expectSteady(
     }
     // Another node came back with a higher term, which costs the leader one election.
     world.runFor(electionMs);
-    [term, before, untilMs] = [Math.max(known, highestTerm(nodes)), seen(), world.nowMs + forMs];
+    [term, before, untilMs] = [Math.max(known, highestTerm(world, nodes)), seen(), world.nowMs + forMs];
   }
 }
 

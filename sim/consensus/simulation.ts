@@ -7,7 +7,7 @@ import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../checkers/anytime/same-log.ts';
 import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
 import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
-import { expectSteady } from '../checkers/eventually-steady.ts';
+import { expectSteady, highestTerm } from '../checkers/eventually-steady.ts';
 import { Operators } from '../clients/operators.ts';
 import { defaultDisk } from '../engine/disk.ts';
 import { guarded } from '../engine/guard.ts';
@@ -174,6 +174,7 @@ export class ConsensusSimulation {
       world.runFor(settleMs);
     } else if (voter !== undefined && random.chance(removalChance)) members.remove(voter);
     world.runFor(settleMs);
+    if (successor !== undefined) this.#expectLeader(majority);
     // A node that comes and goes may have been elected while nobody else led, and lead only until it goes.
     const untilMs = world.nowMs + this.#outsiderLeadsMsMax();
     while (world.nowMs < untilMs && !majority.includes(this.leaders.leader?.node ?? '')) {
@@ -186,6 +187,13 @@ export class ConsensusSimulation {
     this.#expectProgress(this.#logMs(), 'that every client got on while the leader stayed', done);
     isOver = true;
     clients.entryNodes = undefined;
+  }
+
+  /** Waits for the election that follows a failed transfer. Voters that ran late take longer than `settleMs` for it. */
+  #expectLeader(majority: readonly NodeId[]): void {
+    const { world, leaders } = this;
+    const hasLeader = (): boolean => (leaders.leader?.term ?? 0) >= highestTerm(world, majority);
+    world.runUntil(hasLeader, progressWithinMs, 'a leader after the transfer', progress);
   }
 
   /** Longest time for which a leader that comes and goes stays, ms: a large cluster waits for one that ran late. */
