@@ -237,8 +237,8 @@ export class Clients {
     const operation = { type: 'task', agent: question.target, task, payload, ttlMs: patienceMs } as const;
     this.#world.request(node, operation, ({ outcome }) => {
       if (outcome !== undefined) question.onOutcome(outcome, node, attempt);
-      // A late success counts: retries can make the leader's backlog grow as fast as the time-outs do.
-      if (question.isAnswered || (isAttemptOver && outcome?.ok !== true)) return;
+      // A final answer counts even if it is late: retries can make the backlog grow as fast as the time-outs do.
+      if (question.isAnswered || (isAttemptOver && !isFinal(outcome))) return;
       isAttemptOver = true;
       this.#onOutcome(client, question, node, outcome);
     });
@@ -265,9 +265,8 @@ export class Clients {
   }
 
   #onOutcome(client: Client, question: Question, node: NodeId, outcome: Outcome | undefined): void {
-    const isExpired = outcome?.ok === false && outcome.error.code === 'commandInvalid';
-    if (outcome?.ok !== true && !isExpired) {
-      const hint = outcome?.error.details['leader'];
+    if (!isFinal(outcome)) {
+      const hint = outcome?.ok === false ? outcome.error.details['leader'] : undefined;
       const leader = typeof hint === 'string' && hint !== '' ? hint : undefined;
       if (leader !== undefined) question.hint = { from: node, leader };
       return this.#again(client, question, leader);
@@ -277,7 +276,7 @@ export class Clients {
     client.done += 1;
     const isAtLimit = client.underWay === this.#settings.underWayMax;
     client.underWay -= 1;
-    question.end(outcome.ok ? valueOf(outcome) : undefined);
+    question.end(outcome?.ok ? valueOf(outcome) : undefined);
     if (isAtLimit) this.#rest(client);
   }
 
@@ -292,6 +291,10 @@ export class Clients {
 
 /** Errors which say that the attempt did not get into the log. */
 const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['notLeader', 'backlogFull']);
+
+/** Whether an outcome ends its request: the request succeeded, or its session has expired. */
+const isFinal = (outcome: Outcome | undefined): boolean =>
+  outcome !== undefined && (outcome.ok || outcome.error.code === 'commandInvalid');
 
 function valueOf(outcome: Outcome & { ok: true }): number {
   return Number(fromBytes((outcome.result as Results['task']).value));

@@ -247,7 +247,13 @@ export class ConsensusSimulation {
     world.heal();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     for (const node of world.nodes) this.#makeHealthy(node);
-    world.runUntil(() => members.isWhole, progressWithinMs, 'that everybody is a member and nobody lost is', progress);
+    // A change of members waits behind the backlog of the clients.
+    world.runUntil(
+      () => members.isWhole,
+      this.#recoveryMs(),
+      'that everybody is a member and nobody lost is',
+      progress,
+    );
     const { done } = clients;
     const { length } = commands;
     const isGettingOn = (): boolean => clients.done.every((count, i) => count > (done[i] ?? 0));
