@@ -4,8 +4,12 @@ import { snapshotDataOf, snapshotRecordIn } from '../../../node/core/log/log-rec
 import { keys } from '../../../node/core/log/records.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
+import { entryOf } from '../../oracle/written.ts';
 
-/** The data of every snapshot is the state at the snapshot's index: all disks have the same one there. */
+/**
+ * The data of every snapshot is the state at the snapshot's index: all disks have the same one there. The log on the same
+ * disk has the snapshot's term at that index.
+ */
 export class SoundSnapshot implements Checker {
   readonly name = 'anytime-sound-snapshot';
   readonly #indexOf: (data: Uint8Array) => number;
@@ -21,7 +25,16 @@ export class SoundSnapshot implements Checker {
     const value = writes.findLast(({ key }) => key === keys.snapshot)?.value;
     if (value === undefined) return;
     const record = snapshotRecordIn(value);
-    const { index } = record;
+    const { index, term, base } = record;
+    const entry = read(keys.entry(index));
+    const logTerm = base.index === index ? base.term : entry && entryOf(entry).term;
+    if (logTerm !== term) {
+      const found = logTerm === undefined ? 'no entry' : `term ${logTerm}`;
+      throw new Violation(
+        this.name,
+        `${node} has a snapshot of index ${index} and term ${term}; its log has ${found} there`,
+      );
+    }
     const data = snapshotDataOf(record, read);
     const sum = crc32(data);
     const first = this.#first.get(index);

@@ -105,7 +105,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 120,
+    foundAfter: 10,
   },
   {
     name: 'last-index-stored-as-commit-index',

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { keys, writeJson } from '../../../../node/core/log/records.ts';
 import { SoundSnapshot } from '../../../../sim/checkers/anytime/sound-snapshot.ts';
-import { bytes } from '../planted.ts';
+import { bytes, putEntry } from '../planted.ts';
 
 interface State {
   index: number;
@@ -12,11 +12,19 @@ interface State {
 const indexOf = (data: Uint8Array): number => (JSON.parse(new TextDecoder().decode(data)) as State).index;
 
 /** Writes a snapshot of `index` with this text as its data. */
-function write(checker: SoundSnapshot, node: string, index: number, data: string): void {
+function write(
+  checker: SoundSnapshot,
+  node: string,
+  index: number,
+  data: string,
+  base = { index, term: 1 },
+  log: Write[] = [],
+): void {
   const configuration = { voters: ['n1'], learners: [] };
   const writes: Write[] = [
-    writeJson(keys.snapshot, { index, term: 1, configuration, base: { index, term: 1 }, parts: 1 }),
+    writeJson(keys.snapshot, { index, term: 1, configuration, base, parts: 1 }),
     { key: keys.snapshotPart(0), value: bytes(data) },
+    ...log,
   ];
   checker.durable(node, writes, (key) => writes.findLast((one) => one.key === key)?.value);
 }
@@ -35,4 +43,13 @@ test('a snapshot that contains the state of another index, or that cannot be rea
   const checker = new SoundSnapshot(indexOf);
   expect(() => write(checker, 'n1', 5, stateOf(6))).toThrow('n1 has the state of 6 as a snapshot of 5');
   expect(() => write(checker, 'n1', 5, 'half of {')).toThrow('cannot be read');
+});
+
+test('the log has the term of the snapshot at its index', () => {
+  const withLog = (index: number, term: number, log?: Write[]) => () =>
+    write(new SoundSnapshot(indexOf), 'n1', 5, stateOf(5), { index, term }, log);
+  expect(withLog(4, 1, [putEntry(5, 1)])).not.toThrow();
+  expect(withLog(4, 1, [putEntry(5, 2)])).toThrow('its log has term 2 there');
+  expect(withLog(5, 2)).toThrow('its log has term 2 there');
+  expect(withLog(4, 1)).toThrow('its log has no entry there');
 });
