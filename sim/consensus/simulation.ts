@@ -189,11 +189,11 @@ export class ConsensusSimulation {
     clients.entryNodes = undefined;
   }
 
-  /** Waits for the election that follows a failed transfer. Voters that ran late take longer than `settleMs` for it. */
+  /** Waits for the election that follows a failed transfer. Overload may have lengthened the election timeouts. */
   #expectLeader(majority: readonly NodeId[]): void {
     const { world, leaders } = this;
     const hasLeader = (): boolean => (leaders.leader?.term ?? 0) >= highestTerm(world, majority);
-    world.runUntil(hasLeader, progressWithinMs, 'a leader after the transfer', progress);
+    world.runUntil(hasLeader, progressWithinMs, 'that a node leads after the leadership transfer', progress);
   }
 
   /** Longest time for which a leader that comes and goes stays, ms: a large cluster waits for one that ran late. */
@@ -247,13 +247,7 @@ export class ConsensusSimulation {
     world.heal();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     for (const node of world.nodes) this.#makeHealthy(node);
-    // A change of members waits behind the backlog of the clients.
-    world.runUntil(
-      () => members.isWhole,
-      this.#recoveryMs(),
-      'that everybody is a member and nobody lost is',
-      progress,
-    );
+    world.runUntil(() => members.isWhole, progressWithinMs, 'that the members are exactly the live nodes', progress);
     const { done } = clients;
     const { length } = commands;
     const isGettingOn = (): boolean => clients.done.every((count, i) => count > (done[i] ?? 0));
