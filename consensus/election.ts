@@ -162,6 +162,7 @@ export class Election {
       return;
     }
     if (granted) this.#give(from);
+    else if (request.transfer && request.term === state.term) this.#transferRefused(from);
     const body = { term: state.term, pre: false, granted, ...this.#committedFor(from) };
     state.sendLate(from, { type: 'voteReply', body });
   }
@@ -220,6 +221,21 @@ export class Election {
     this.#resetDeadline();
     // The candidate may have failed as well: give it time to win, then continue the fast failover.
     if (this.#failover) this.#failover.atMs = nowMs + options.electionTimeoutMsMin / 2 + this.#smallDelayMs();
+  }
+
+  /**
+   * A transfer that arrives late deposes a leader that has appended entries since, so its target may be unable to win.
+   * The target gets some time, then a fast election follows: overload may have made the election timeout seconds long.
+   */
+  #transferRefused(target: string): void {
+    const { role, leader, vote, isVoter, nowMs, options } = this.#state;
+    if (role !== 'follower' || leader !== '' || vote !== '' || !isVoter) return;
+    // With leases, the other voters hold on to the deposed leader for a whole election timeout.
+    const waitMs = options.electionTimeoutMsMin / (options.leaseReads ? 1 : 2);
+    this.#failover ??= new Failover(
+      nowMs + waitMs + this.#turnMs(this.#rankAfter(target)),
+      options.fastElectionTriesMax,
+    );
   }
 
   /**

@@ -13,9 +13,9 @@ export function failoverRank(leader: string, voters: readonly string[], self: st
 }
 
 /**
- * A voter's plan to replace a leader whose connection closed, without waiting for the election timeout. Voters try one
- * after the other, and each retries while the others have not noticed the failure. The plan only decides when to ask
- * for votes; the rules for granting them are unchanged.
+ * A voter's plan to replace a leader whose connection closed or whose transfer failed, without waiting for the election
+ * timeout. Voters try one after the other, and each retries while the others have not noticed the failure. The plan only
+ * decides when to ask for votes; the rules for granting them are unchanged.
  */
 export class Failover {
   /** Time of the next try. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { failoverRank } from '../../consensus/failover.ts';
 import { defaultOptions } from '../../consensus/options.ts';
 import { Cluster } from './cluster.ts';
-import { append, logOf, saidTo, settle, single, voteRequest } from './single.ts';
+import { append, elect, logOf, saidTo, settle, single, voteRequest } from './single.ts';
 
 const abc = ['a', 'b', 'c'];
 const last = logOf(abc, []).at(-1);
@@ -134,5 +134,32 @@ describe('a fast election after the connection to the leader closed', () => {
     cluster.on(other, (raft, now) => raft.peerLost(leader, now));
     cluster.run(3_000);
     expect([cluster.leader(), cluster.node(leader).term]).toEqual([leader, term]);
+  });
+});
+
+describe('a fast election after a transfer to a node with an outdated log', () => {
+  function deposedLeader() {
+    const raft = single('a', logOf(abc, []));
+    const nowMs = raft.deadlineMs();
+    elect(raft, ['b']);
+    raft.receive('b', voteRequest(3, last, { transfer: true }), nowMs);
+    expect(saidTo(settle(raft), 'b', 'voteReply')).toMatchObject([{ term: 3, granted: false }]);
+    return { raft, nowMs, beforeTimeoutMs: nowMs + defaultOptions.electionTimeoutMsMin - 1 };
+  }
+
+  it('the deposed leader campaigns before its election timeout', () => {
+    const { raft, beforeTimeoutMs } = deposedLeader();
+    raft.tick(beforeTimeoutMs);
+    expect(raft.role).toBe('preCandidate');
+  });
+
+  it('a target that wins with the other votes stays the leader', () => {
+    const { raft, nowMs, beforeTimeoutMs } = deposedLeader();
+    raft.tick(nowMs + 100);
+    expect(raft.role).toBe('follower');
+    raft.receive('b', append(3, last, []), nowMs + 100);
+    raft.receive('b', voteRequest(3, last, { transfer: true }), nowMs + 100);
+    raft.tick(beforeTimeoutMs);
+    expect([raft.role, raft.leader]).toEqual(['follower', 'b']);
   });
 });
