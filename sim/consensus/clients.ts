@@ -237,7 +237,7 @@ export class Clients {
     const operation = { type: 'task', agent: question.target, task, payload, ttlMs: patienceMs } as const;
     this.#world.request(node, operation, ({ outcome }) => {
       if (outcome !== undefined) question.onOutcome(outcome, node, attempt);
-      // A final answer counts even if it is late: retries can make the backlog grow as fast as the time-outs do.
+      // A final answer counts even if it is late: behind a long backlog, every attempt may time out.
       if (question.isAnswered || (isAttemptOver && !isFinal(outcome))) return;
       isAttemptOver = true;
       this.#onOutcome(client, question, node, outcome);

@@ -4,6 +4,7 @@ import type { Effect } from '../../node/core/interface/effect.ts';
 import type { Event, EventOf, EventType } from '../../node/core/interface/event.ts';
 import { Outbox } from '../../node/core/interface/outbox.ts';
 import { LogRecords, readLog } from '../../node/core/log/log-records.ts';
+import { Proposals } from '../../node/core/log/proposals.ts';
 import { keys, writeEntry, writeJson } from '../../node/core/log/records.ts';
 import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
 import type { Instant, NodeInit } from '../../node/core/node.ts';
@@ -11,7 +12,7 @@ import { fromBytes } from '../../node/core/primitives/text.ts';
 import { briefText } from '../../node/core/wire/brief-bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { SimNode } from '../world/host.ts';
-import { type Done, Machine } from './machine.ts';
+import { type Done, type LogCommand, Machine } from './machine.ts';
 import type { ConsensusSettings } from './settings.ts';
 
 /** One in this many entries is treated as if a client at a follower waited for it. */
@@ -46,10 +47,7 @@ export class ConsensusNode implements SimNode {
   readonly #records: LogRecords;
   readonly #machine: Machine;
   readonly #connectedNodes = new Set<NodeId>();
-  /**
-   * Commands proposed in the current term of leadership, by index. The backlog limit of the log bounds their number.
-   */
-  readonly #proposals = new Map<number, Asked>();
+  readonly #proposals = new Proposals<Asked>();
   readonly #reads = new Map<number, Asked>();
   /** The peers according to the last configuration that was looked at, and whether one of them is not connected. */
   #lastPeers: { configuration: Configuration | undefined; peers: readonly NodeId[]; lacksOne: boolean } = {
@@ -148,13 +146,17 @@ export class ConsensusNode implements SimNode {
   }
 
   #propose(request: Asked, payload: Uint8Array): void {
+    const isToLog = request.target === targets.log && this.#raft.role === 'leader';
+    const command = isToLog ? (JSON.parse(fromBytes(payload)) as LogCommand) : undefined;
+    const put = command?.do === 'put' ? command : undefined;
+    if (put !== undefined && this.#proposals.join(this.#raft.term, request, put)) return;
     const outcome =
       request.target === targets.members
         ? this.#raft.changeConfiguration(JSON.parse(fromBytes(payload)) as Configuration, this.#nowMs)
         : this.#raft.propose(payload, this.#nowMs);
     if (outcome.ok) {
       this.#proposedTerm = outcome.term;
-      this.#proposals.set(outcome.index, request);
+      this.#proposals.add(outcome, request, put);
     } else if (outcome.reason === 'notLeader') {
       this.#refuse(request.request, 'notLeader', { leader: this.#raft.leader });
     } else {
@@ -244,10 +246,10 @@ export class ConsensusNode implements SimNode {
     this.#out.report({ index: entry.index, atMs: 0, kind, text, details: { ...details, hash: this.#machine.hash } });
     // In production, hosts wait for some decisions, and the leader announces these as committed at once.
     if (entry.index % awaitedEvery === 0) this.#raft.hurryCommitIndex();
-    const proposal = this.#proposals.get(entry.index);
+    const proposal = this.#proposals.take(entry.index);
     if (proposal === undefined) return;
-    this.#proposals.delete(entry.index);
-    this.#answerProposal(proposal, entry.term === this.#proposedTerm ? done : undefined);
+    for (const request of proposal.waiters)
+      this.#answerProposal(request, entry.term === proposal.term ? done : undefined);
   }
 
   /**
@@ -262,8 +264,7 @@ export class ConsensusNode implements SimNode {
 
   /** Answers all pending proposals with an error. Whether they take effect depends on the next leader's log. */
   #loseProposals(): void {
-    for (const { request } of this.#proposals.values()) this.#refuse(request, 'leaderUnknown');
-    this.#proposals.clear();
+    for (const { request } of this.#proposals.abandon()) this.#refuse(request, 'leaderUnknown');
   }
 
   #askToWake(): void {

@@ -23,6 +23,7 @@ import { Installation } from './installation.ts';
 import { LogCounter } from './log-counter.ts';
 import { LogFreshness } from './log-freshness.ts';
 import { LogRecords, type StoredLog } from './log-records.ts';
+import { Proposals } from './proposals.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
 import { Timeouts } from './timeouts.ts';
 
@@ -68,8 +69,7 @@ export class Decisions {
   readonly counter = new LogCounter();
   readonly #context: Context;
   readonly #events: DecisionEvents;
-  /** Proposals of this leadership that are not applied yet, by log index. Bounded by the log's backlog. */
-  readonly #proposals = new Map<number, { term: number; atMs: number; done: OnResult | undefined }>();
+  readonly #proposals = new Proposals<{ atMs: number; done: OnResult | undefined }>();
   /** What `proposeOnce` proposed in this term and is not applied yet: names by topic. */
   #underWay = { term: 0, topics: new Map<string, Set<string>>() };
   readonly #records: LogRecords;
@@ -180,16 +180,15 @@ export class Decisions {
   }
 
   #propose(draft: Draft, done: OnResult | undefined, requester = draft.by?.requester): void {
+    const waiter = { atMs: this.#context.nowMs, done };
+    if (draft.by !== undefined && this.#proposals.join(this.raft.term, waiter, draft.by)) return;
     const command = { ...draft, atMs: this.#context.wallMs };
     // The requester is stored beside the command, where older nodes keep it without reading it (ADR 58).
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
-    if (outcome.ok) {
-      this.#proposals.set(outcome.index, { term: outcome.term, atMs: this.#context.nowMs, done });
-      return;
-    }
-    done?.(refusal(this.#whyRefused(outcome.reason)));
+    if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by);
+    else done?.(refusal(this.#whyRefused(outcome.reason)));
   }
 
   /**
@@ -324,11 +323,7 @@ export class Decisions {
     this.#reportAudit(before);
     this.decidedIndex = index;
     this.#compaction.onInstalled();
-    for (const [place, { done }] of this.#proposals) {
-      if (place > index) continue;
-      this.#proposals.delete(place);
-      done?.(refusal(errors.leaderUnknown({})));
-    }
+    this.#loseProposals(index);
     this.#events.snapshotInstalled();
   }
 
@@ -336,7 +331,8 @@ export class Decisions {
     this.state.raftIndex = entry.index;
     const { index } = this.state;
     this.#compaction.onApplied(entry.data.byteLength);
-    if (entry.kind === entryKinds.command) this.#applyEntry(entry);
+    let result: Result | undefined;
+    if (entry.kind === entryKinds.command) result = this.#applyEntry(entry);
     else this.decidedIndex = entry.index;
     if (entry.kind === entryKinds.noop) {
       const leader = fromBytes(entry.data);
@@ -353,22 +349,23 @@ export class Decisions {
       this.#report(index, entry.atMs, 'votersChanged', text, { voters, learners });
       this.#events.leadershipChanged();
     }
-    const proposed = this.#proposals.get(entry.index);
-    if (proposed === undefined) return;
-    this.#proposals.delete(entry.index);
-    // An entry of another leader has this index, so the proposal that was made here was never committed at it.
-    if (proposed.term !== entry.term) proposed.done?.(refusal(errors.leaderUnknown({})));
+    this.#answerProposal(entry, result);
   }
 
-  #applyEntry(entry: Entry): void {
+  #answerProposal({ index, term }: Entry, result: Result | undefined): void {
+    const proposal = this.#proposals.take(index);
+    if (proposal === undefined) return;
+    // If an entry of another leader has this index, the proposal that was made here was never committed at it.
+    const own = proposal.term === term ? result : undefined;
+    if (own !== undefined) this.counter.onCommitted(this.#context.nowMs - proposal.waiters[0].atMs);
+    for (const { done } of proposal.waiters) done?.(own ?? refusal(errors.leaderUnknown({})));
+  }
+
+  #applyEntry(entry: Entry): Result {
     let result: Result | undefined;
     for (const command of commandsOf(this.state, decodeCommand(entry.data)))
       result = this.#applyCommand(entry, command);
-    const proposed = this.#proposals.get(entry.index);
-    if (proposed === undefined || proposed.term !== entry.term) return;
-    this.#proposals.delete(entry.index);
-    this.counter.onCommitted(this.#context.nowMs - proposed.atMs);
-    proposed.done?.(result ?? refusal(errors.commandInvalid({ reason: 'no node of the batch is admitted' })));
+    return result ?? refusal(errors.commandInvalid({ reason: 'no node of the batch is admitted' }));
   }
 
   #applyCommand(entry: Entry, command: Command): Result {
@@ -448,12 +445,11 @@ export class Decisions {
   }
 
   /**
-   * Ends all pending proposals with an unknown outcome: only the next leader's log will show whether they take effect.
+   * Ends all pending proposals, or those up to an index, with an unknown outcome: only the next leader's log will show
+   * whether they take effect.
    */
-  #loseProposals(): void {
-    const lost = [...this.#proposals.values()];
-    this.#proposals.clear();
-    for (const { done } of lost) done?.(refusal(errors.leaderUnknown({})));
+  #loseProposals(through?: number): void {
+    for (const { done } of this.#proposals.abandon(through)) done?.(refusal(errors.leaderUnknown({})));
   }
 }
 

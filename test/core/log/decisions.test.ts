@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { Decisions } from '../../../node/core/log/decisions.ts';
+import { waitersPerEntryMax } from '../../../node/core/log/proposals.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 
@@ -32,6 +33,7 @@ class Leader {
   constructor() {
     this.decisions.foundCluster('c', ['n1'], () => {});
     this.write();
+    this.decisions.state.sessions.open('s', 1);
   }
 
   /** Ends all writes, and applies what they commit. */
@@ -86,4 +88,43 @@ test('a command whose term is over may be proposed again', () => {
   expect(decisions.isReady()).toBe(true);
   decisions.proposeOnce('drain', 'a', drainDone);
   expect([decisions.isProposed('drain', 'a'), decisions.countProposed('drain')]).toEqual([true, 1]);
+});
+
+/** Proposes a command of a session that is open, and returns the number of new entries. */
+function attempt({ decisions }: Leader, serial: number, outcomes: (number | string)[] = []): number {
+  const before = decisions.raft.lastIndex;
+  decisions.propose({ kind: 'outcome', error: undefined, by: { session: 's', serial, lowest: 1 } }, (result) =>
+    outcomes.push(result.ok ? result.index : result.error.code),
+  );
+  return decisions.raft.lastIndex - before;
+}
+
+test('a retry waits for the entry of its first attempt, and gets its result', () => {
+  const leader = new Leader();
+  const index = leader.decisions.raft.lastIndex + 1;
+  const outcomes: number[] = [];
+  expect([1, 2, 1].map((serial) => attempt(leader, serial, outcomes))).toEqual([1, 1, 0]);
+  leader.write();
+  expect(attempt(leader, 1, outcomes)).toBe(1);
+  leader.write();
+  expect(outcomes).toEqual([index, index, index + 1, index]);
+});
+
+test('the number of retries that wait for one entry is limited', () => {
+  const leader = new Leader();
+  const entries = Array.from({ length: waitersPerEntryMax + 2 }, () => attempt(leader, 1));
+  expect(entries.slice(-3)).toEqual([0, 1, 0]);
+});
+
+test('a deposed leader answers the retries that wait, and refuses further ones', () => {
+  const leader = new Leader();
+  const { raft } = leader.decisions;
+  const outcomes: string[] = [];
+  attempt(leader, 1, outcomes);
+  attempt(leader, 1, outcomes);
+  const newer = { term: raft.term + 1, pre: false, lastIndex: 0, lastTerm: 0, transfer: true };
+  raft.receive('n2', { type: 'voteRequest', body: newer }, 0);
+  attempt(leader, 1, outcomes);
+  leader.decisions.flush();
+  expect(outcomes).toEqual(['notLeader', 'leaderUnknown', 'leaderUnknown']);
 });
