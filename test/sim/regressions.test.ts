@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { runConsensusPlan } from '../../sim/consensus/run.ts';
 import type { Plan } from '../../sim/faults/plan.ts';
 import { runPlan } from '../../sim/run/run.ts';
+import { runSitesPlan } from '../../sim/run/sites/run.ts';
 import { type Verdict } from '../../sim/world/verdict.ts';
 
 /** A run that once violated a guarantee, as small as the simulator could make it. */
@@ -30,4 +31,9 @@ describe('runs of the whole system that once failed', () => {
 describe('runs of consensus alone that once failed', () => {
   const alone = join(folder, 'consensus');
   test.each(filesIn(alone))('%s', (name) => expectNotBack(join(alone, name), runConsensusPlan));
+});
+
+describe('runs with sites that once failed', () => {
+  const sites = join(folder, 'sites');
+  test.each(filesIn(sites))('%s', (name) => expectNotBack(join(sites, name), runSitesPlan));
 });

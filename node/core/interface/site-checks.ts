@@ -202,7 +202,8 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
   siteRemove: checkSite,
   siteCall: (f) => checkSite(f) ?? unless(isSiteCall(f.call), 'call') ?? unless(isTtl(f.ttlMs), 'ttl'),
   siteAccount: (f) =>
-    unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account'),
+    unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account') ??
+    unless(optional(isNumber)(f.settledBefore), 'settledBefore'),
   siteLeft: (f) => unless(isId(f.siteId), 'site'),
   homeJoin: checkJoin,
   homeAddresses: checkAddresses,

@@ -24,8 +24,11 @@ export type SiteOperation =
   | { type: 'siteRemove'; site: string }
   /** Sends a request to the site's leader, again if it may be lost. */
   | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number }
-  /** From the node that holds a link to the leader: what the site has sent. */
-  | ({ type: 'siteAccount'; node: NodeId; account: Account; ttlMs: number } & OfLink)
+  /**
+   * From the node that holds a link to the leader: what the site has sent. `settledBefore`: the site's last settled intent
+   * when that node accepted the link; older programs omit it.
+   */
+  | ({ type: 'siteAccount'; node: NodeId; account: Account; settledBefore?: number; ttlMs: number } & OfLink)
   | { type: 'siteLeft'; siteId: string }
   // At a site.
   | { type: 'homeJoin'; home: HomeContact; allow?: Partial<Allowance> }

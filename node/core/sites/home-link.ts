@@ -36,7 +36,7 @@ interface Session {
   link: string;
   siteId: string;
   dialledMs: number;
-  /** Undefined until the dial has succeeded. */
+  /** Undefined until the dial has succeeded, and a majority has confirmed this leader since. */
   line?: Line<SiteFrame>;
   /** The last account: its serial number, its time, and what it said. */
   told: { serial: number; atMs: number; cursor: number; index: number; status: string };
@@ -127,9 +127,14 @@ export class HomeLink {
     this.onClosed(link, reason);
   }
 
+  /** A new link replaces the present one at home, so a deposed leader must not send its stale status on one. */
   onOpened(link: string): void {
-    if (this.#session?.link === link) this.#session.line = new Line(this.#context, link);
-    else this.#context.out.push({ type: 'closeLink', link });
+    const session = this.#session;
+    if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link });
+    this.#decisions.read((isLeader) => {
+      if (isLeader) session.line = new Line(this.#context, link);
+      else if (this.#session === session) this.#close(undefined);
+    });
   }
 
   onClosed(link: string, reason: string | undefined): void {

@@ -44,7 +44,8 @@ export class SiteAccounts {
     const site = sites.withId(siteId);
     const isRemoved = site?.hasLeft === true || sites.removedWithId(siteId) !== undefined;
     const isPresent = site?.link?.id === link;
-    if (site === undefined || !isJoined(site) || (!isPresent && (account.serial > 1 || round > 0)))
+    const isReplaced = !isPresent && (account.serial > 1 || round > 0);
+    if (site === undefined || !isJoined(site) || isReplaced || isOutdated(site, operation))
       return done({ ok: true, result: { end: isRemoved ? 'removed' : 'replaced' } });
     this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
     const { cluster, eventsFrom } = account;
@@ -80,6 +81,13 @@ export class SiteAccounts {
     for (const id of this.#heard.keys()) if (sites.withId(id) === undefined) this.#heard.delete(id);
   }
 }
+
+/**
+ * Whether a link's first account is older than an intent that a later link has settled. Its status would release the
+ * names of agents that have moved to the site since. The cursor alone does not tell: a restored site is behind, too.
+ */
+const isOutdated = ({ settled }: Site, { account, settledBefore = settled }: OperationOf<'siteAccount'>): boolean =>
+  account.serial === 1 && account.cursor < settled && settledBefore < settled;
 
 /** The commands for what the log lacks of an account. */
 function newsOf(site: Site, account: Account, of: OfLink): Draft[] {

@@ -23,6 +23,8 @@ interface Accepted {
   siteId: string;
   /** Name of the link in the log, unique in the cluster. */
   id: string;
+  /** Number of the site's last settled intent when the link was accepted. */
+  settledBefore: number;
   /** The account that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
   account?: { body: Account; isPassedOn: boolean } | undefined;
   /** Id of the latest intent that the site was poked for. */
@@ -60,7 +62,8 @@ export class SiteLinks {
     for (const older of this.#links.values()) if (older.siteId === siteId) this.#close(older);
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
-    this.#links.set(link, { line, siteId, id, calls: new Map(), numbers: new Map(), callBytes: 0 });
+    const settledBefore = this.#state.sites.withId(siteId)?.settled ?? 0;
+    this.#links.set(link, { line, siteId, id, settledBefore, calls: new Map(), numbers: new Map(), callBytes: 0 });
   }
 
   #close({ line: { link } }: Accepted): void {
@@ -109,12 +112,12 @@ export class SiteLinks {
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
     for (const accepted of this.#links.values()) {
-      const { line, account, siteId } = accepted;
+      const { line, account, siteId, settledBefore } = accepted;
       if (line.isSilent) this.#close(accepted);
       else if (account === undefined) this.#pokeIfNew(accepted);
       else if (!account.isPassedOn && this.#paces.get(siteId)?.isThrottled !== true) {
         account.isPassedOn = true;
-        const from = { siteId, link: accepted.id, node: this.#context.self };
+        const from = { siteId, link: accepted.id, node: this.#context.self, settledBefore };
         this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: line.silentMs }, (outcome) =>
           this.#onTaken(accepted, outcome as Outcome<'siteAccount'>),
         );

@@ -349,3 +349,28 @@ describe('frames', () => {
     ]);
   });
 });
+
+describe('a stale status', () => {
+  it('the first account of an ended link changes nothing when it arrives after later intents', () => {
+    const pair = new Pair().run();
+    const late = pair.home.accounts.slice(0, 1);
+    pair.site.restart();
+    pair.run().order(deploy('web'));
+    pair.fill('web');
+    const { link, named } = pair.run().record;
+    expect(named).toMatchObject([{ id: 'web-1' }]);
+    const outcomes: Outcome[] = [];
+    for (const account of late) pair.home.sites.accounts.take(account, (outcome) => outcomes.push(outcome));
+    expect(pair.run(reconnectMs).record).toMatchObject({ link, named });
+    expect(outcomes).toEqual([{ ok: true, result: { end: 'replaced' } }]);
+  });
+
+  it('a deposed leader of a site sends no account on a new link', () => {
+    const pair = new Pair();
+    pair.site.isDeposed = true;
+    expect(pair.run().dials).not.toEqual([]);
+    expect(pair.home.accounts).toEqual([]);
+    pair.site.isDeposed = false;
+    expect(pair.run(reconnectMs).record.link).toBeDefined();
+  });
+});

@@ -1,5 +1,5 @@
 import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { AgentView, Done, Operation } from '../../../node/core/interface/operation.ts';
+import type { AgentView, Done, Operation, OperationOf } from '../../../node/core/interface/operation.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { type Allowance, allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
@@ -37,6 +37,10 @@ export class Side {
   readonly events: NonNullable<Decided['news']>[] = [];
   context = nodeContext();
   sites!: Sites;
+  /** Another node leads, which this one learns only from a linearizable read. */
+  isDeposed = false;
+  /** The accounts that were passed to the leader. */
+  readonly accounts: OperationOf<'siteAccount'>[] = [];
   readonly on = linkEvents(() => this.sites);
   #proposed: [Draft, ((result: Result) => void) | undefined][] = [];
 
@@ -55,6 +59,7 @@ export class Side {
     const decisions = {
       state,
       mayLead: () => true,
+      read: (done: (isLeader: boolean) => void) => done(!this.isDeposed),
       ...proposals((draft, done: (result: Result) => void) => void this.#proposed.push([draft, done])),
       get decidedIndex() {
         return state.index;
@@ -76,7 +81,10 @@ export class Side {
   }
 
   #ask(operation: Operation, done: Done): void {
-    if (operation.type === 'siteAccount') this.sites.accounts.take(operation, done);
+    if (operation.type === 'siteAccount') {
+      this.accounts.push(operation);
+      this.sites.accounts.take(operation, done);
+    }
     if (operation.type === 'siteLeft') this.apply({ kind: 'siteLeft', siteId: operation.siteId });
   }
 
