@@ -3,6 +3,7 @@ import type { Done, OperationOf } from '../interface/operation.ts';
 import type { MissingAgent } from '../model/backup/contents.ts';
 import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, toErrorBody } from '../model/errors.ts';
+import { isStranded } from '../placement/placement.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
@@ -160,7 +161,9 @@ export class CutAttempt {
     const { placement, gaveWay } = agent;
     if (placement === undefined || gaveWay !== undefined || placement.lost !== undefined) return false;
     const isHosted = this.#members.get(placement.host)?.boot === placement.boot;
-    return isHosted && this.#isHeld(agent) && hasRecoveryQuorum(agent, (node) => state.isAlive(node));
+    // While a holder is away, the others may offer a step that the next host drops, so that host is worth the wait.
+    const awaitsHost = !isStranded(state, agent) && agent.active?.holders.some((node) => !state.isAlive(node)) === true;
+    return (isHosted || awaitsHost) && this.#isHeld(agent) && hasRecoveryQuorum(agent, (node) => state.isAlive(node));
   }
 
   #release(left: readonly AgentRecord[]): void {
