@@ -28,6 +28,7 @@ import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
+import { SecondLoss } from '../clients/second-loss.ts';
 import { Tallies } from '../clients/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';
@@ -165,6 +166,7 @@ export class Simulation {
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
     for (const observer of watching) world.watch(observer);
+    world.watch(new SecondLoss(world, this.losses));
   }
 
   #createNode(given: NodeInit): SimNode {
