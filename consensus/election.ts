@@ -124,6 +124,15 @@ export class Election {
     this.#stand(true);
   }
 
+  /**
+   * Starts the election after a successful pre-vote, once no write is pending. The node's vote would wait behind that write
+   * anyway. If the disk hangs, a term raised now would later depose the leader that the others elect meanwhile.
+   */
+  standIfReady(): void {
+    const { role, writes } = this.#state;
+    if (role === 'preCandidate' && writes.isEmpty && this.#won()) this.#stand(false);
+  }
+
   /** Starts an election in a new term. The node's own vote counts once it is durable, see `ownVoteDurable`. */
   #stand(transfer: boolean): void {
     this.#resetDeadline();
@@ -269,9 +278,8 @@ export class Election {
   }
 
   #count(): void {
-    if (!this.#won()) return;
-    if (this.#state.role === 'preCandidate') this.#stand(false);
-    else this.#transitions.lead(new Set(this.#granters), this.#sinceMs, this.#reason);
+    if (this.#state.role === 'preCandidate') this.standIfReady();
+    else if (this.#won()) this.#transitions.lead(new Set(this.#granters), this.#sinceMs, this.#reason);
   }
 
   #won(): boolean {

@@ -311,6 +311,7 @@ export class Raft {
     const last = persist.entries.at(-1);
     if (last) this.#leadership?.durable(last.index, last.term);
     if (persist.hardState) this.#election.ownVoteDurable(persist.hardState.term);
+    this.#election.standIfReady();
     this.#settle();
   }
 

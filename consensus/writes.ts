@@ -12,6 +12,10 @@ export class Writes {
     if (place >= 0) this.#pendingWrites.splice(0, place + 1);
   }
 
+  get isEmpty(): boolean {
+    return this.#pendingWrites.length === 0;
+  }
+
   /** Time at which the oldest pending write began, ms; Infinity when there is none. */
   get pendingSinceMs(): number {
     return this.#pendingWrites[0]?.sinceMs ?? Number.POSITIVE_INFINITY;

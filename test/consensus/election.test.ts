@@ -7,6 +7,22 @@ const abc = ['a', 'b', 'c'];
 const last = logOf(abc, []).at(-1);
 
 describe('an election', () => {
+  it.each([
+    ['stands when the write has ended', false, ['candidate', 3]],
+    ['keeps its term if it hears a leader first', true, ['follower', 2]],
+  ])('the winner of a pre-vote that has a pending write %s', (_, hearsLeader, expected) => {
+    const raft = single('b', logOf(abc, []));
+    raft.receive('a', append(2, last, []), 100);
+    const { persist } = raft.takeOutput();
+    raft.peerLost('a', 110);
+    raft.tick(110);
+    raft.receive('c', { type: 'voteReply', body: { term: 3, pre: true, granted: true } }, 111);
+    expect([raft.role, raft.term]).toEqual(['preCandidate', 2]);
+    if (hearsLeader) raft.receive('a', append(2, last, []), 112);
+    if (persist) raft.durable(persist, 113);
+    expect([raft.role, raft.term]).toEqual(expected);
+  });
+
   it('an election begins with a pre-vote, which does not raise the term', () => {
     const raft = single('a', logOf(abc, []));
     raft.tick(raft.deadlineMs());

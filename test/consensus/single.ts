@@ -48,7 +48,7 @@ export function saidTo<T extends RaftMessage['type']>(
 /** Makes a node the leader of the next term, with the given votes. Returns its messages after that. */
 export function elect(raft: Raft, granters: readonly string[], nowMs = raft.deadlineMs()): Output {
   raft.tick(nowMs);
-  raft.takeOutput();
+  settle(raft);
   const term = raft.term + 1;
   for (const from of granters) {
     raft.receive(from, { type: 'voteReply', body: { term, pre: true, granted: true } }, nowMs);
