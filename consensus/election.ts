@@ -28,6 +28,7 @@ export class Election {
   #refusers = new Set<string>();
   #transfer = false;
   #leaderLost = false;
+  #hasRefusedTransfer = false;
   /** Why this node campaigns, for people. */
   #reason = '';
   #failover: Failover | undefined;
@@ -53,7 +54,10 @@ export class Election {
     if (this.#state.isDiskStalled) {
       // The node's vote for itself would not become durable, so it leaves the election to other voters.
       this.#failover = undefined;
-      if (nowMs >= this.#deadlineMs) this.#resetDeadline();
+      if (nowMs < this.#deadlineMs) return;
+      this.#resetDeadline();
+      // A pre-vote must not outlast its timeout: the others may have elected a leader by the time the write ends.
+      if (role === 'preCandidate') this.#transitions.follow(this.#state.term, '');
     } else if (nowMs >= this.#deadlineMs) {
       // The ordinary election timeout takes over from the fast failover.
       this.#failover = undefined;
@@ -239,6 +243,7 @@ export class Election {
   #transferRefused(target: string): void {
     const { role, leader, vote, isVoter, nowMs, options } = this.#state;
     if (role !== 'follower' || leader !== '' || vote !== '' || !isVoter) return;
+    this.#hasRefusedTransfer = true;
     // With leases, the other voters hold on to the deposed leader for a whole election timeout.
     const waitMs = options.electionTimeoutMsMin / (options.leaseReads ? 1 : 2);
     this.#failover ??= new Failover(
@@ -313,6 +318,7 @@ export class Election {
 
   #whyNoLeader(): string {
     const { nowMs, heardLeaderMs } = this.#state;
+    if (this.#hasRefusedTransfer) return 'a leadership transfer failed';
     if (this.#leaderLost) return 'the connection to the leader closed';
     if (heardLeaderMs === Number.NEGATIVE_INFINITY) return "no leader heard since the node's start";
     return `no heartbeat from a leader for ${Math.round(nowMs - heardLeaderMs)} ms`;
@@ -326,6 +332,7 @@ export class Election {
 
   #heardFromLeader(): void {
     this.#leaderLost = false;
+    this.#hasRefusedTransfer = false;
     this.#failover = undefined;
     this.#state.blocksCandidate = false;
   }

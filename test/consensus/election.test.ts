@@ -7,10 +7,15 @@ const abc = ['a', 'b', 'c'];
 const last = logOf(abc, []).at(-1);
 
 describe('an election', () => {
-  it.each([
-    ['stands when the write has ended', false, ['candidate', 3]],
-    ['keeps its term if it hears a leader first', true, ['follower', 2]],
-  ])('the winner of a pre-vote that has a pending write %s', (_, hearsLeader, expected) => {
+  it.each<[string, (raft: Raft) => void, unknown]>([
+    ['stands when the write has ended', () => {}, ['candidate', 3]],
+    [
+      'keeps its term if it hears a leader first',
+      (raft) => raft.receive('a', append(2, last, []), 112),
+      ['follower', 2],
+    ],
+    ['keeps its term if the write outlasts the election timeout', (raft) => raft.tick(5_000), ['follower', 2]],
+  ])('the winner of a pre-vote that has a pending write %s', (_, meanwhile, expected) => {
     const raft = single('b', logOf(abc, []));
     raft.receive('a', append(2, last, []), 100);
     const { persist } = raft.takeOutput();
@@ -18,8 +23,8 @@ describe('an election', () => {
     raft.tick(110);
     raft.receive('c', { type: 'voteReply', body: { term: 3, pre: true, granted: true } }, 111);
     expect([raft.role, raft.term]).toEqual(['preCandidate', 2]);
-    if (hearsLeader) raft.receive('a', append(2, last, []), 112);
-    if (persist) raft.durable(persist, 113);
+    meanwhile(raft);
+    if (persist) raft.durable(persist);
     expect([raft.role, raft.term]).toEqual(expected);
   });
 

@@ -149,8 +149,8 @@ describe('a fast election after a transfer to a node with an outdated log', () =
 
   it('the deposed leader campaigns before its election timeout', () => {
     const { raft, beforeTimeoutMs } = deposedLeader();
-    raft.tick(beforeTimeoutMs);
-    expect(raft.role).toBe('preCandidate');
+    elect(raft, ['c'], beforeTimeoutMs);
+    expect(raft.entry(raft.lastIndex)).toMatchObject({ term: 4, reason: 'a leadership transfer failed' });
   });
 
   it('a target that wins with the other votes stays the leader', () => {
