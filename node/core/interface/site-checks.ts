@@ -203,7 +203,7 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
   siteCall: (f) => checkSite(f) ?? unless(isSiteCall(f.call), 'call') ?? unless(isTtl(f.ttlMs), 'ttl'),
   siteAccount: (f) =>
     unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account') ??
-    unless(optional(isNumber)(f.settledBefore), 'settledBefore'),
+    unless(optional(text(512))(f.replaces), 'replaced link'),
   siteLeft: (f) => unless(isId(f.siteId), 'site'),
   homeJoin: checkJoin,
   homeAddresses: checkAddresses,

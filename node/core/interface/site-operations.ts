@@ -25,10 +25,10 @@ export type SiteOperation =
   /** Sends a request to the site's leader, again if it may be lost. */
   | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number }
   /**
-   * From the node that holds a link to the leader: what the site has sent. `settledBefore`: the site's last settled intent
+   * From the node that holds a link to the leader: what the site has sent. `replaces`: the site's `linkVersion`
    * when that node accepted the link; older programs omit it.
    */
-  | ({ type: 'siteAccount'; node: NodeId; account: Account; settledBefore?: number; ttlMs: number } & OfLink)
+  | ({ type: 'siteAccount'; node: NodeId; account: Account; replaces?: string; ttlMs: number } & OfLink)
   | { type: 'siteLeft'; siteId: string }
   // At a site.
   | { type: 'homeJoin'; home: HomeContact; allow?: Partial<Allowance> }

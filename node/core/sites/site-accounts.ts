@@ -5,7 +5,7 @@ import { errors, refusal } from '../model/errors.ts';
 import type { Account, Receipt, SiteLoad } from '../model/sites/account.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
-import type { OfLink, Site } from '../model/sites/site.ts';
+import { linkVersion, type OfLink, type Site } from '../model/sites/site.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { isJoined } from '../state-machine/sites/site-apply.ts';
 import { wallMsAt } from './line.ts';
@@ -44,8 +44,7 @@ export class SiteAccounts {
     const site = sites.withId(siteId);
     const isRemoved = site?.hasLeft === true || sites.removedWithId(siteId) !== undefined;
     const isPresent = site?.link?.id === link;
-    const isReplaced = !isPresent && (account.serial > 1 || round > 0);
-    if (site === undefined || !isJoined(site) || isReplaced || isOutdated(site, operation))
+    if (site === undefined || !isJoined(site) || (!isPresent && (round > 0 || !mayOpenLink(site, operation))))
       return done({ ok: true, result: { end: isRemoved ? 'removed' : 'replaced' } });
     this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
     const { cluster, eventsFrom } = account;
@@ -83,11 +82,11 @@ export class SiteAccounts {
 }
 
 /**
- * Whether a link's first account is older than an intent that a later link has settled. Its status would release the
- * names of agents that have moved to the site since. The cursor alone does not tell: a restored site is behind, too.
+ * Whether an account may make its link the present one. A delayed account must not replace a later link: its stale status
+ * would release the names of agents that have come to the site since. A site that is refused dials again.
  */
-const isOutdated = ({ settled }: Site, { account, settledBefore = settled }: OperationOf<'siteAccount'>): boolean =>
-  account.serial === 1 && account.cursor < settled && settledBefore < settled;
+const mayOpenLink = (site: Site, { account, replaces }: OperationOf<'siteAccount'>): boolean =>
+  account.serial === 1 && (replaces === undefined || replaces === linkVersion(site));
 
 /** The commands for what the log lacks of an account. */
 function newsOf(site: Site, account: Account, of: OfLink): Draft[] {

@@ -4,6 +4,7 @@ import { errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Account } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
+import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Ask } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
@@ -23,8 +24,8 @@ interface Accepted {
   siteId: string;
   /** Name of the link in the log, unique in the cluster. */
   id: string;
-  /** Number of the site's last settled intent when the link was accepted. */
-  settledBefore: number;
+  /** The site's `linkVersion` when the link was accepted. */
+  replaces: string;
   /** The account that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
   account?: { body: Account; isPassedOn: boolean } | undefined;
   /** Id of the latest intent that the site was poked for. */
@@ -62,8 +63,8 @@ export class SiteLinks {
     for (const older of this.#links.values()) if (older.siteId === siteId) this.#close(older);
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
-    const settledBefore = this.#state.sites.withId(siteId)?.settled ?? 0;
-    this.#links.set(link, { line, siteId, id, settledBefore, calls: new Map(), numbers: new Map(), callBytes: 0 });
+    const replaces = linkVersion(this.#state.sites.withId(siteId));
+    this.#links.set(link, { line, siteId, id, replaces, calls: new Map(), numbers: new Map(), callBytes: 0 });
   }
 
   #close({ line: { link } }: Accepted): void {
@@ -112,12 +113,12 @@ export class SiteLinks {
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
     for (const accepted of this.#links.values()) {
-      const { line, account, siteId, settledBefore } = accepted;
+      const { line, account, siteId, replaces } = accepted;
       if (line.isSilent) this.#close(accepted);
       else if (account === undefined) this.#pokeIfNew(accepted);
       else if (!account.isPassedOn && this.#paces.get(siteId)?.isThrottled !== true) {
         account.isPassedOn = true;
-        const from = { siteId, link: accepted.id, node: this.#context.self, settledBefore };
+        const from = { siteId, link: accepted.id, node: this.#context.self, replaces };
         this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: line.silentMs }, (outcome) =>
           this.#onTaken(accepted, outcome as Outcome<'siteAccount'>),
         );

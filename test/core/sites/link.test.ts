@@ -351,19 +351,24 @@ describe('frames', () => {
 });
 
 describe('a stale status', () => {
-  it('the first account of an ended link changes nothing when it arrives after later intents', () => {
-    const pair = new Pair().run();
-    const late = pair.home.accounts.slice(0, 1);
-    pair.site.restart();
-    pair.run().order(deploy('web'));
-    pair.fill('web');
-    const { link, named } = pair.run().record;
-    expect(named).toMatchObject([{ id: 'web-1' }]);
-    const outcomes: Outcome[] = [];
-    for (const account of late) pair.home.sites.accounts.take(account, (outcome) => outcomes.push(outcome));
-    expect(pair.run(reconnectMs).record).toMatchObject({ link, named });
-    expect(outcomes).toEqual([{ ok: true, result: { end: 'replaced' } }]);
-  });
+  it.each(['connected', 'cut off'])(
+    'delayed first accounts of ended links change nothing at a site that is %s',
+    (line) => {
+      const pair = new Pair().run();
+      pair.order(deploy('web'));
+      pair.site.restart();
+      const delayed = pair.run().home.accounts.filter(({ account }) => account.serial === 1);
+      pair.site.restart();
+      pair.run().fill('web');
+      pair.run().isCut = line === 'cut off';
+      const { link, named } = pair.run(reconnectMs).record;
+      expect(named).toMatchObject([{ id: 'web-1' }]);
+      const outcomes: Outcome[] = [];
+      for (const account of delayed) pair.home.sites.accounts.take(account, (outcome) => outcomes.push(outcome));
+      expect(pair.run().record).toMatchObject({ link, named });
+      expect(outcomes).toMatchObject([{ result: { end: 'replaced' } }, { result: { end: 'replaced' } }]);
+    },
+  );
 
   it('a deposed leader of a site sends no account on a new link', () => {
     const pair = new Pair();

@@ -53,6 +53,9 @@ export interface Site extends Readonly<LinkKeys> {
   readonly ordered?: readonly { group: string; type: string }[] | undefined;
 }
 
+/** Changes whenever a link of the site is recorded or cut. */
+export const linkVersion = (site: Site | undefined): string => site?.link?.id ?? `none since ${site?.sinceMs ?? 0}`;
+
 /** A removed site keeps its keys, so that home can tell it of the removal on an authenticated link. */
 export type RemovedSite = Pick<Site, 'name' | 'id' | 'secretHash' | keyof LinkKeys>;
 
