@@ -35,7 +35,7 @@ function whichAreAway(state: ClusterState, { active }: AgentRecord): string {
  * settled was answered before the hold, by a step that the receiver's checkpoint has.
  *
  * An agent without a host, or whose host was declared dead and may still run it, is read from its holders. That is as
- * good if their replicas did not change during the hold.
+ * good if their replicas did not change during the hold, except that the step may be unacknowledged if a holder is away.
  */
 export class CutAttempt {
   readonly id: string;

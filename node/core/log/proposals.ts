@@ -1,6 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 
-/** A further retry becomes an entry of its own, so the log's backlog limit bounds all waiters. */
+/** Maximum number of attempts that wait for one entry. The next gets its own, so the backlog limit bounds them all. */
 export const waitersPerEntryMax = 16;
 
 type CommandId = Pick<Serial, 'session' | 'serial'>;
