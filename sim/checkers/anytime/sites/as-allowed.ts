@@ -50,8 +50,13 @@ export class AsAllowed implements SitesChecker {
       ownTasks: new Set(),
     };
     this.#sites.set(cluster, site);
+    const { reported } = onEntry((report) => this.#onEntry(cluster, site, report));
     return {
-      ...onEntry((report) => this.#onEntry(cluster, site, report)),
+      reported,
+      // An allowance holds once its entry is applied, while its report may still wait for the node's disk.
+      queued: (node, effect) => {
+        if (effect.type === 'report') reported(node, effect.report);
+      },
       happened: (_node, event) => {
         const frame = event.type === 'linkFrame' && decodeFrame<HomeFrame>(event.bytes, homeFrames);
         if (typeof frame !== 'object' || frame.type !== 'receipt') return;

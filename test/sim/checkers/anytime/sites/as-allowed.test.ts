@@ -46,6 +46,20 @@ describe('anytime-as-allowed', () => {
     expect(() => site.began?.('a1', 'a', 'late')).toThrow('after the owner had refused tasks');
   });
 
+  test('a refusal and its end count from the moment in which a node applies them', () => {
+    const { home, site } = watched();
+    const apply = (index: number, tasks: boolean): void =>
+      site.queued?.('a1', {
+        type: 'report',
+        report: report(index, 'homeAllowanceSet', { allow: { ...initial, tasks } }),
+      });
+    apply(1, false);
+    home.asked?.('h1', 'q1', { type: 'task', agent: 'a', task: 't' } as Operation);
+    expect(() => site.began?.('a1', 'a', 't')).toThrow('after the owner had refused tasks');
+    apply(2, true);
+    expect(() => site.began?.('a1', 'a', 't')).not.toThrow();
+  });
+
   test("a read of the owner's agent is found", () => {
     const { home } = watched();
     const read: Operation = { type: 'state', agent: 'eu-1:counter', ttlMs: 1 };
