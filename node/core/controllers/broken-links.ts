@@ -42,6 +42,12 @@ export class BrokenLinks {
     this.#links.set(from, ends);
   }
 
+  /** Forgets the links of a node that answers this leader again: its silence may be why others did not hear it. */
+  forget(node: NodeId): void {
+    for (const other of this.#links.get(node)?.keys() ?? []) this.#links.get(other)?.delete(node);
+    this.#links.delete(node);
+  }
+
   /** The nodes that a node did not reach lately. */
   of(node: NodeId): ReadonlySet<NodeId> {
     const ends = this.#links.get(node);

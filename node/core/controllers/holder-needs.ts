@@ -61,7 +61,9 @@ export class HolderNeeds {
   look(): boolean {
     const { state } = this.#decisions;
     const silent = this.#events.silent();
-    this.steps.silentNodes = new Set(silent);
+    const silentNow = new Set(silent);
+    for (const node of this.steps.silentNodes) if (!silentNow.has(node)) this.#events.links.forget(node);
+    this.steps.silentNodes = silentNow;
     this.steps.quietNodes = new Set(this.#events.silent(quietMs));
     const open = this.#open();
     this.#mostSpread = open.spread;
