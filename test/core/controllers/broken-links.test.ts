@@ -23,3 +23,10 @@ test('the link to a holder that came back during the recovery does not count as 
   links.add({ host: 'a', epoch: 5 }, ['stayed', 'returned']);
   expect([...links.of('a')]).toEqual(['stayed']);
 });
+
+test('the links of a node are forgotten at both ends, and other links stay', () => {
+  const links = new BrokenLinks({ nowMs: 0 }, new ClusterState());
+  links.add({ host: 'a', epoch: 5 }, ['b', 'c']);
+  links.forget('b');
+  expect(['a', 'b', 'c'].map((node) => [...links.of(node)])).toEqual([['c'], [], ['a']]);
+});
