@@ -82,7 +82,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/leadership.ts',
     edits: [{ from: 'voter === id ? this.#durableIndex : (', to: 'voter === id ? log.lastIndex : (' }],
     alone: true,
-    foundAfter: 101,
+    foundAfter: 108,
   },
   {
     name: 'leader-decides-before-its-first-commit',
@@ -119,7 +119,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 2,
+    foundAfter: 4,
   },
   {
     name: 'snapshot-has-an-uncommitted-configuration',

@@ -66,7 +66,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 6,
+    foundAfter: 2,
   },
   {
     name: 'old-failure-counts-after-a-retry',

@@ -123,7 +123,7 @@ export const membership: readonly Mutant[] = [
         to: 'if (rumor.incarnation > known + 1_000) this.onIntroduced',
       },
     ],
-    foundAfter: 20,
+    foundAfter: 2,
   },
   {
     name: 'voter-removed-without-a-majority',

@@ -49,7 +49,7 @@ export const placement: readonly Mutant[] = [
         to: 'if (before !== undefined && before.agents.length === 0) return accepted(',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 6,
   },
   {
     name: 'host-calls-a-closed-registrant',
@@ -65,6 +65,6 @@ export const placement: readonly Mutant[] = [
     what: 'The log takes a placement without looking at its registrant, which may have ended since the leader chose it.',
     file: 'node/core/state-machine/apply.ts',
     edits: [{ from: 'return whyNotRegistrant(state, agent, wanted.remote, command);', to: 'return undefined;' }],
-    foundAfter: 10,
+    foundAfter: 48,
   },
 ];

@@ -32,7 +32,7 @@ export const sites: readonly Mutant[] = [
       { from: '    this.#instance.suspend();\n', to: '' },
       { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
     ],
-    foundAfter: 56,
+    foundAfter: 133,
   },
   {
     name: 'results-stay-behind-in-a-move',
@@ -40,6 +40,6 @@ export const sites: readonly Mutant[] = [
     what: 'An agent moves without the results of its tasks, so a repeated task takes effect again at the target.',
     file: 'node/core/hosting/move-seal.ts',
     edits: [{ from: 'state.slice(0, state.length), results }', to: 'state.slice(0, state.length), results: [] }' }],
-    foundAfter: 2,
+    foundAfter: 4,
   },
 ];
