@@ -324,6 +324,11 @@ describeWithDocker('a container that is asked to stop', () => {
       await testbed.up(3);
       const [admin = ''] = testbed.nodes.map((node) => node.admin);
       await testbed.call(admin, '/agents/deploy', { agent_type: 'trading', count: 3 }, 30_000);
+      // An agent that has not started yet is placed anew, not moved, and the node does not wait for that start.
+      await testbed.until('all agents are active', async () => {
+        const { agents } = await testbed.status();
+        return agents.filter(({ status }) => status === 'active').length === 3;
+      });
       const { nodes } = await testbed.status();
       const leaving = nodes.find(({ leader }) => !leader)?.name ?? '';
       await testbed.fleet.stop(leaving);
