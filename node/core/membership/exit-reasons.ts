@@ -12,8 +12,9 @@ const deathWithinMs = 10_000;
 
 interface ReportedExit {
   body: MessageOf<'ended'>;
-  /** The last start of the node in the log when the message arrived. */
-  last: string;
+  /** The last start of the node in the log when the message arrived; undefined until this node has caught up. */
+  last: string | undefined;
+  /** When the message arrived, or when this node last lacked a leader or a current state. */
   sinceMs: number;
   sentMs: number;
 }
@@ -38,13 +39,16 @@ export class ExitReasons {
 
   /** Handles an exit reason, which comes from the node that ends or is passed on by another member. */
   onEnded(from: NodeId, body: MessageOf<'ended'>): void {
-    const { members } = this.#decisions.state;
-    const member = members.get(body.node);
-    if (body.node === this.#context.self || !members.has(from) || member === undefined) return;
+    if (body.node === this.#context.self || !this.#isMember(from) || !this.#isMember(body.node)) return;
     if (body.reason.length > exitReasonLengthMax) return;
     const { nowMs } = this.#context;
-    this.#reportedExits.set(body.node, { body, last: member.start, sinceMs: nowMs, sentMs: Number.NEGATIVE_INFINITY });
+    this.#reportedExits.set(body.node, { body, last: undefined, sinceMs: nowMs, sentMs: Number.NEGATIVE_INFINITY });
     this.tick();
+  }
+
+  /** Forgets the reason of a node that is back, if the log cannot show that later. */
+  onConnected(node: NodeId): void {
+    if (this.#reportedExits.get(node)?.last === undefined) this.#reportedExits.delete(node);
   }
 
   /** Why a node is gone; undefined when it gave no reason or is back. */
@@ -55,11 +59,15 @@ export class ExitReasons {
   }
 
   tick(): void {
-    const { nowMs, settings, out } = this.#context;
+    const { nowMs, settings, out, self, start } = this.#context;
     const { state, leader } = this.#decisions;
     for (const [node, reported] of this.#reportedExits) {
-      const { body, last, sinceMs, sentMs } = reported;
+      // A node that has applied its own admission has applied everything from before its start.
+      if (reported.last === undefined && state.sessionOf(self, start) === undefined) continue;
+      if (reported.last === undefined || leader === '') reported.sinceMs = nowMs;
       const member = state.members.get(node);
+      reported.last ??= member?.start;
+      const { body, last, sinceMs, sentMs } = reported;
       const isOver = member === undefined || member.start !== last || isKnown(member, body);
       // The log may not list the node's previous start as dead yet.
       const mayFit = body.start === '' && nowMs - sinceMs < deathWithinMs;
@@ -73,5 +81,11 @@ export class ExitReasons {
         reported.sentMs = nowMs;
       }
     }
+  }
+
+  /** After a start without a leader, the members may be known only from the configuration of Raft. */
+  #isMember(node: NodeId): boolean {
+    const { voters, learners } = this.#decisions.raft.configuration();
+    return this.#decisions.state.members.has(node) || voters.includes(node) || learners.includes(node);
   }
 }

@@ -11,6 +11,20 @@ function exitOf(cluster: Cluster, asked: string, node: string): NodeView['exit']
   return (outcome.result as StatusView).nodes.find(({ id }) => id === node)?.exit;
 }
 
+/** Ends a node by a full disk, and returns the nodes that got its last message. */
+function fillDisk({ world }: Cluster, node: string): Set<string> {
+  const told = new Set<string>();
+  world.watch({
+    happened: (at, event) => {
+      if (event.type === 'message' && event.from === node && event.message.type === 'ended') told.add(at);
+    },
+  });
+  world.host(node).disk.trouble = 'full';
+  world.runUntil(() => world.exits.some((exit) => exit.node === node), 10_000, 'the end of the node');
+  world.runFor(3_000);
+  return told;
+}
+
 /**
  * A cluster in which a node has ended with a full disk. Its last messages may be lost, and then the death can be in the
  * log before the reason: this is the first run in which the present leader got one.
@@ -20,16 +34,7 @@ function endedWithLeaderTold(who: string): { cluster: Cluster; node: string } {
     const cluster = new Cluster(seed, {}, { agents: 3 }).begin();
     const { world, leader } = cluster;
     const node = who === 'the leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');
-    const told = new Set<string>();
-    world.watch({
-      happened: (at, event) => {
-        if (event.type === 'message' && event.from === node && event.message.type === 'ended') told.add(at);
-      },
-    });
-    world.host(node).disk.trouble = 'full';
-    world.runUntil(() => world.exits.some((exit) => exit.node === node), 10_000, 'the end of the node');
-    world.runFor(3_000);
-    if (told.has(cluster.leader)) return { cluster, node };
+    if (fillDisk(cluster, node).has(cluster.leader)) return { cluster, node };
   }
   throw new Error('the last message never reached the leader');
 }
@@ -67,4 +72,42 @@ test('without a majority a node also reports why the other one ended, unless the
     return exitOf(cluster, other, one);
   });
   expect(shown).toContainEqual({ ...shown.find((exit) => exit !== undefined), code: 74, reason });
+});
+
+/** All five nodes crash and two start again, too few for a leader. Then the disk of one of the two is full. */
+function endedWithoutLeader(): { cluster: Cluster; ended: string; witness: string; down: string[] } {
+  for (const seed of 'abcdefghij') {
+    const cluster = new Cluster(seed, { nodes: 5 }).begin();
+    const { world } = cluster;
+    const [ended = '', witness = '', ...down] = world.nodes;
+    for (const node of world.nodes) world.crash(node);
+    for (const node of [ended, witness]) world.restart(node);
+    world.runFor(3_000);
+    if (!fillDisk(cluster, ended).has(witness)) continue;
+    world.host(ended).disk.trouble = undefined;
+    world.runFor(15_000);
+    return { cluster, ended, witness, down };
+  }
+  throw new Error('the last message never arrived');
+}
+
+test('an exit reason that a restarted node hears while there is no leader gets into the log later', () => {
+  const { cluster, ended, down } = endedWithoutLeader();
+  for (const node of down) cluster.world.restart(node);
+  cluster.world.runFor(15_000);
+  for (const node of down) expect(exitOf(cluster, node, ended)).toMatchObject({ code: 74, reason });
+});
+
+test('an exit reason that waited for a leader is not attributed to a later start that crashes', () => {
+  const { cluster, ended, witness, down } = endedWithoutLeader();
+  const { world } = cluster;
+  // The node is admitted again before the witness has caught up.
+  world.pause(witness);
+  for (const node of [ended, ...down]) world.restart(node);
+  world.runFor(5_000);
+  world.resume(witness);
+  world.runFor(5_000);
+  world.crash(ended);
+  world.runFor(15_000);
+  expect(exitOf(cluster, cluster.leader, ended)).toBeUndefined();
 });
