@@ -2,6 +2,7 @@ import type { Outcome, Results } from '../../node/core/interface/operation.ts';
 import type { ErrorBody } from '../../node/core/model/errors.ts';
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
+import { lacksCheckpoint } from '../../node/core/state-machine/backup/restore-plan.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';
@@ -83,7 +84,11 @@ export function restoreInto({ plan, world, director, restored }: NewCluster, old
   healing.heal(world.nodes);
   world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
   if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);
-  const wanted = counters.filter((agent) => backup.checkpoints.has(agent));
+  // An agent that had not run yet has no checkpoint, but messages may be on their way to it.
+  const wanted = counters.filter((agent) => {
+    const record = backup.state.agents.get(agent);
+    return record !== undefined && !lacksCheckpoint(backup, record);
+  });
   let wrong: string | undefined;
   for (const endMs = world.nowMs + withinMs; world.nowMs < endMs; world.runFor(500)) {
     wrong = whatIsWrong(readCounts(world, wanted), wanted, old);
@@ -108,7 +113,8 @@ function whatIsWrong(counts: Counts, agents: readonly string[], { backup, conseq
   for (const agent of agents) {
     const own = counts.get(agent);
     if (own === undefined) return `${agent} does not answer`;
-    const { state = new Uint8Array(4) } = backup.checkpoints.get(agent) ?? {};
+    const { state } = backup.checkpoints.get(agent) ?? {};
+    if (state === undefined) continue;
     for (const serial of Object.keys(countsIn(state.subarray(0, decodeMailbox(state).length)))) {
       if (own[serial] === undefined) return `${agent} lacks serial ${serial} of the backup`;
       const { send, timer } = consequences?.bySerial.get(Number(serial)) ?? {};
