@@ -385,6 +385,8 @@ export class Network {
     const old = this.#link(from, to);
     if (old?.open.size === 2) return;
     if (old !== undefined) for (const end of [...old.open]) this.#close(old, end);
+    // A node may exit when it loses a connection.
+    if (!this.#ports.has(from) || !this.#ports.has(to)) return;
     const link: Link = {
       ends: [from, to],
       open: new Set([from, to]),

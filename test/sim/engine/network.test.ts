@@ -67,6 +67,21 @@ describe('connections of a world', () => {
     }
   });
 
+  test('no connection opens to a node that exits when its half-open one is replaced', () => {
+    const { world, seen } = scriptedWorld((event, _at, init) =>
+      event.type === 'disconnected' && init.id === 'n2'
+        ? [{ type: 'exit', code: 0, reason: 'it is alone' }]
+        : connectFromFirst(event, init),
+    );
+    world.run(1_000);
+    world.crash('n1', 'silent');
+    world.restart('n1');
+    world.runFor(1_000);
+    expect(typesAt(seen, 'n2')).toEqual(['wake', 'connected', 'disconnected']);
+    expect(world.network.connectionsOf('n2')).toBe(0);
+    expect(world.network.connectionsOf('n1')).toBe(0);
+  });
+
   test('a silent partition swallows frames, and each end notices only after a long silence', () => {
     const { world, seen } = scriptedWorld((event, _at, init) =>
       event.type === 'request' ? [send(init.id === 'n1' ? 'n2' : 'n1', 1)] : connectFromFirst(event, init),
