@@ -446,7 +446,7 @@ export class Node {
   #tick(): void {
     this.#tickMs = this.#context.nowMs;
     this.#peers.overlay.voters = this.#decisions.raft.configuration().voters;
-    this.#peers.overlay.isCutOff = this.#autonomy.isAutonomous;
+    this.#peers.setCutOff(this.#autonomy.isAutonomous);
     this.#peers.patience = this.#decisions.raft.sharedPatience;
     this.#loads.skipsGossip = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
     this.#peers.tick();

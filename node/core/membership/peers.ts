@@ -320,6 +320,12 @@ export class Peers {
     if (known !== undefined) Object.assign(known, { calls: 0, calledMs: Number.NEGATIVE_INFINITY });
   }
 
+  /** Dials that failed while this node was cut off say nothing about the others, so their backoff ends with the cut. */
+  setCutOff(isCutOff: boolean): void {
+    if (this.overlay.isCutOff && !isCutOff) for (const node of this.#knownPeers.keys()) this.onJoined(node);
+    this.overlay.isCutOff = isCutOff;
+  }
+
   /**
    * Sends a `hello` to a connected node, with the contacts that this node knows. `wants` asks for a `hello` in return.
    * The id of the cluster is in the message's envelope.

@@ -117,6 +117,17 @@ describe('a message to a member without a connection', () => {
     expect(stage.send(far)).toContain(`dial ${far}`);
   });
 
+  test('the backoff of dials ends when this node is no longer cut off', () => {
+    const stage = new Stage();
+    stage.send(far);
+    stage.after(connectWithinMs + 1);
+    const reaches = (isCutOff: boolean): boolean => {
+      stage.peers.setCutOff(isCutOff);
+      return stage.peers.canReach(far);
+    };
+    expect([false, true, true, false].map(reaches)).toEqual([false, false, false, true]);
+  });
+
   test('in a small cluster no message is sent to a member without a connection', () => {
     const stage = new Stage(members.slice(0, 8));
     expect(stage.peers.canReach('m03')).toBe(false);
