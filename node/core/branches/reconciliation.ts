@@ -68,7 +68,7 @@ export class Reconciliation {
   #look(agent: AgentRecord, instance: Instance, open: readonly BranchEntry[]): void {
     const { nowMs, settings } = this.#parts.context;
     let work = this.#works.get(agent.id);
-    const ready = open.filter((one) => this.#outOfReach.isOver(mergeTaskOf(one.id, one.number), nowMs));
+    const ready = open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), nowMs));
     const next = nextOf(ready);
     const present = ready.find(({ id, number }) => id === work?.id && number === work.number);
     // A newer part of the branch, reported meanwhile, may contain this one. If it were merged after this one, it would
@@ -125,17 +125,29 @@ export class Reconciliation {
 
   // ---- fetching a branch from its keepers ----
 
-  #fetch(agent: string, { id, number, keepers }: BranchEntry, work: Work): void {
+  #livingKeepers({ keepers }: BranchEntry): NodeId[] {
+    const { context, state } = this.#parts;
+    return keepers.filter((node) => node !== context.self && state.isAlive(node));
+  }
+
+  /** The key includes the living keepers, so that one that returns is asked without a pause. */
+  #backoffKey(entry: BranchEntry): string {
+    return [entry.id, entry.number, ...this.#livingKeepers(entry)].join(' ');
+  }
+
+  #fetch(agent: string, entry: BranchEntry, work: Work): void {
+    const { id, number, keepers } = entry;
     const { context, store, fetches } = this.#parts;
     const { self, nowMs } = context;
     const kept = store.get(agent, id);
     const own = kept && store.copy(kept.key);
     if (own?.epoch === number) return take(work, kept, { ...own, state: own.state.bytes() });
-    const task = mergeTaskOf(id, number);
-    if (work.asked > 0) this.#outOfReach.fail(task, nowMs);
-    if (!this.#outOfReach.isOver(task, nowMs)) return;
-    const others = keepers.filter((node) => node !== self);
-    // After a pause the keepers are asked from any of them on, since the first may be gone for good.
+    const key = this.#backoffKey(entry);
+    if (work.asked > 0) this.#outOfReach.fail(key, nowMs);
+    if (!this.#outOfReach.isOver(key, nowMs)) return;
+    const living = this.#livingKeepers(entry);
+    const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
+    // After a pause the keepers are asked from any of them on, since the first may have lost its copy.
     if (work.asked === 0) work.asked = Math.floor(context.random() * others.length);
     const keeper = others[work.asked % others.length];
     work.asked += 1;
@@ -149,7 +161,7 @@ export class Reconciliation {
     if (this.#works.get(agent) !== work || entry?.keepers.includes(from) !== true) return;
     take(work, record, checkpoint);
     if (work.record === undefined || work.checkpoint === undefined) return;
-    this.#outOfReach.forget(mergeTaskOf(work.id, work.number));
+    this.#outOfReach.forget(this.#backoffKey(entry));
     // The next tick goes on at once.
     work.askedMs = Number.NEGATIVE_INFINITY;
   }

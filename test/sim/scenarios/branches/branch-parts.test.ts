@@ -146,6 +146,22 @@ test('no work of either part is lost when some nodes of both meet without a majo
   });
 });
 
+test('a branch whose keepers have died is merged as soon as one of them returns', () => {
+  const parts = new Parts();
+  const { world } = parts.cluster;
+  const branch = () => parts.view(parts.majority[0] ?? '').branches?.find(({ tasks }) => tasks > 0);
+  world.heal();
+  for (let tries = 0; tries < 1_000 && branch() === undefined; tries++) world.runFor(10);
+  for (const node of parts.keepers) world.crash(node);
+  // The host has just begun its longest pause by then.
+  world.runFor(25_000);
+  expect(branch()).toBeDefined();
+  expect(branch()?.end).toBeUndefined();
+  world.restart(parts.keepers[0] ?? '');
+  world.runFor(5_000);
+  expect(branch()?.end?.outcome).toBe('fastForwarded');
+});
+
 describe('a part of a branch that is found after another one was merged and forgotten', () => {
   const counted = (parts: Parts): Record<string, number> => {
     const { since, ...counts } = parts.counts(parts.majority[0] ?? '', parts.agent);
