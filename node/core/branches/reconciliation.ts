@@ -68,12 +68,16 @@ export class Reconciliation {
   #look(agent: AgentRecord, instance: Instance, open: readonly BranchEntry[]): void {
     const { nowMs, settings } = this.#parts.context;
     let work = this.#works.get(agent.id);
-    const ready = open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), nowMs));
+    const isPresent = ({ id, number }: BranchEntry): boolean => id === work?.id && number === work.number;
+    const isBegun = work?.isMerging === true || work?.done !== undefined;
+    const needsNoKeeper = isBegun || (work?.record !== undefined && work.checkpoint !== undefined);
+    const ready = open.filter(
+      (one) => (needsNoKeeper && isPresent(one)) || this.#outOfReach.isOver(this.#backoffKey(one), nowMs),
+    );
     const next = nextOf(ready);
-    const present = ready.find(({ id, number }) => id === work?.id && number === work.number);
+    const present = ready.find(isPresent);
     // A newer part of the branch, reported meanwhile, may contain this one. If it were merged after this one, it would
     // become a fork.
-    const isBegun = work?.isMerging === true || work?.done !== undefined;
     const isWithin = next?.id === present?.id && next?.numbers?.includes(present?.number ?? 0) === true;
     const entry = present === undefined || (isWithin && !isBegun) ? next : present;
     if (entry === undefined) {
@@ -146,6 +150,7 @@ export class Reconciliation {
     if (work.asked > 0) this.#outOfReach.fail(key, nowMs);
     if (!this.#outOfReach.isOver(key, nowMs)) return;
     const living = this.#livingKeepers(entry);
+    // A keeper that the leader cannot reach may still answer this node.
     const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
     // After a pause the keepers are asked from any of them on, since the first may have lost its copy.
     if (work.asked === 0) work.asked = Math.floor(context.random() * others.length);
