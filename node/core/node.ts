@@ -526,7 +526,6 @@ export class Node {
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
       this.#detector.onHeard(node);
-      this.#exits.onConnected(node);
     },
     disconnected: ({ node }) => {
       this.#peers.onDisconnected(node);

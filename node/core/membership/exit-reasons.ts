@@ -12,8 +12,8 @@ const deathWithinMs = 10_000;
 
 interface ReportedExit {
   body: MessageOf<'ended'>;
-  /** The last start of the node in the log when the message arrived; undefined until this node has caught up. */
-  last: string | undefined;
+  /** The node's highest known boot number when the message arrived. The reason does not apply to a later start. */
+  boot: number;
   /** When the message arrived, or when this node last lacked a leader or a current state. */
   sinceMs: number;
   sentMs: number;
@@ -22,7 +22,7 @@ interface ReportedExit {
 /**
  * The reasons that nodes gave before their processes ended. A node that receives one tells the leader, which writes it
  * to the log; the leader itself may be the node that ended. Until then, and while there is no leader, this node shows
- * the reason.
+ * the reason. A reason that is not in the log yet is dropped when its node is admitted again.
  */
 export class ExitReasons {
   readonly #context: Context;
@@ -42,13 +42,9 @@ export class ExitReasons {
     if (body.node === this.#context.self || !this.#isMember(from) || !this.#isMember(body.node)) return;
     if (body.reason.length > exitReasonLengthMax) return;
     const { nowMs } = this.#context;
-    this.#reportedExits.set(body.node, { body, last: undefined, sinceMs: nowMs, sentMs: Number.NEGATIVE_INFINITY });
+    const boot = Math.max(this.#peers.bootOf(body.node), this.#decisions.state.members.get(body.node)?.boot ?? 0);
+    this.#reportedExits.set(body.node, { body, boot, sinceMs: nowMs, sentMs: Number.NEGATIVE_INFINITY });
     this.tick();
-  }
-
-  /** Forgets the reason of a node that is back, if the log cannot show that later. */
-  onConnected(node: NodeId): void {
-    if (this.#reportedExits.get(node)?.last === undefined) this.#reportedExits.delete(node);
   }
 
   /** Why a node is gone; undefined when it gave no reason or is back. */
@@ -63,12 +59,13 @@ export class ExitReasons {
     const { state, leader } = this.#decisions;
     for (const [node, reported] of this.#reportedExits) {
       // A node that has applied its own admission has applied everything from before its start.
-      if (reported.last === undefined && state.sessionOf(self, start) === undefined) continue;
-      if (reported.last === undefined || leader === '') reported.sinceMs = nowMs;
+      const isBehind = state.sessionOf(self, start) === undefined;
+      if (isBehind || leader === '') reported.sinceMs = nowMs;
+      const { body, boot, sinceMs, sentMs } = reported;
       const member = state.members.get(node);
-      reported.last ??= member?.start;
-      const { body, last, sinceMs, sentMs } = reported;
-      const isOver = member === undefined || member.start !== last || isKnown(member, body);
+      const isBack = member !== undefined && member.boot > boot;
+      if (isBehind && !isBack) continue;
+      const isOver = member === undefined || isBack || isKnown(member, body);
       // The log may not list the node's previous start as dead yet.
       const mayFit = body.start === '' && nowMs - sinceMs < deathWithinMs;
       if (isOver || !(isCurrent(member, body.start) || mayFit)) this.#reportedExits.delete(node);

@@ -101,13 +101,13 @@ test('an exit reason that a restarted node hears while there is no leader gets i
 test('an exit reason that waited for a leader is not attributed to a later start that crashes', () => {
   const { cluster, ended, witness, down } = endedWithoutLeader();
   const { world } = cluster;
-  // The node is admitted again before the witness has caught up.
-  world.pause(witness);
+  // The witness never meets the later start.
+  world.partition([[witness]]);
   for (const node of [ended, ...down]) world.restart(node);
-  world.runFor(5_000);
-  world.resume(witness);
-  world.runFor(5_000);
+  world.runFor(15_000);
   world.crash(ended);
+  world.runFor(10_000);
+  world.heal();
   world.runFor(15_000);
   expect(exitOf(cluster, cluster.leader, ended)).toBeUndefined();
 });
