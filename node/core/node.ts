@@ -760,7 +760,7 @@ export class Node {
     }
     if (applied.kind === 'memberJoined') {
       this.#detector.clearSuspicion(String(applied.details.node));
-      this.#peers.onJoined(String(applied.details.node));
+      this.#peers.resetBackoff(String(applied.details.node));
     }
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
     if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));

@@ -310,19 +310,19 @@ export class Peers {
     this.#missingPeers = undefined;
     this.#outOfReach.clear();
     this.#backoff.onConnected();
-    this.onJoined(node);
+    this.resetBackoff(node);
     this.introduce(node);
   }
 
   /** Resets the backoff of dials to a node that is reachable again. */
-  onJoined(node: NodeId): void {
+  resetBackoff(node: NodeId): void {
     const known = this.#knownPeers.get(node);
     if (known !== undefined) Object.assign(known, { calls: 0, calledMs: Number.NEGATIVE_INFINITY });
   }
 
   /** Dials that failed while this node was cut off say nothing about the others, so their backoff ends with the cut. */
   setCutOff(isCutOff: boolean): void {
-    if (this.overlay.isCutOff && !isCutOff) for (const node of this.#knownPeers.keys()) this.onJoined(node);
+    if (this.overlay.isCutOff && !isCutOff) for (const node of this.#knownPeers.keys()) this.resetBackoff(node);
     this.overlay.isCutOff = isCutOff;
   }
 

@@ -113,7 +113,7 @@ describe('a message to a member without a connection', () => {
     const stage = new Stage();
     stage.send(far);
     stage.after(connectWithinMs + 1);
-    stage.peers.onJoined(far);
+    stage.peers.resetBackoff(far);
     expect(stage.send(far)).toContain(`dial ${far}`);
   });
 
