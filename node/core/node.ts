@@ -577,7 +577,10 @@ export class Node {
   #onMessage({ from, cluster, message: received, disk }: EventOf<'message'>): void {
     const message = this.#removed.filterMessage(from, received);
     if (message === undefined) return;
-    if (message.type === 'removed') return this.#removed.onNotice(from, cluster, message.body);
+    if (message.type === 'removed') {
+      if (this.#cluster === '') this.#founding.onRemoved(message.body.node);
+      return this.#removed.onNotice(from, cluster, message.body);
+    }
     if (cluster !== '' && this.#cluster !== '' && cluster !== this.#cluster) {
       this.#membership.turnAwayStranger(from, cluster);
       return;
@@ -600,13 +603,16 @@ export class Node {
   #onHello(from: NodeId, cluster: string, hello: MessageOf<'hello'>): void {
     this.#peers.onHello(from, cluster, hello);
     this.#detector.onIntroduced(from, hello.boot, hello.incarnation);
-    if (this.#cluster === '' && cluster !== '' && this.#founding.mayJoin(cluster, from)) this.#adopt(cluster);
-    else if (this.#cluster !== '' && cluster === '') this.#peers.introduce(from);
+    if (this.#cluster === '' && cluster !== '') {
+      if (this.#founding.mayJoin(cluster, from)) this.#adopt(cluster);
+      else this.#founding.askAboutFounder(from);
+    } else if (this.#cluster !== '' && cluster === '') this.#peers.introduce(from);
   }
 
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {
     foundAsk: (from, body) => this.#cluster === '' && this.#founding.onAsk(from, body),
-    foundPledge: (from, body) => this.#cluster === '' && this.#founding.onPledge(from, body),
+    foundPledge: (from, body) =>
+      this.#cluster === '' ? this.#founding.onPledge(from, body) : this.#removed.sendNotice(from, body.pledgedTo),
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
     join: (from, body) =>
       !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),

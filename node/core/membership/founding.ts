@@ -142,6 +142,19 @@ export class Founding {
     if (this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
   }
 
+  /** Names this node's founder to a member of a cluster, which answers if its cluster has removed that founder. */
+  askAboutFounder(member: NodeId): void {
+    const { self, out } = this.#context;
+    if (this.#pledge === self) return;
+    const body = { round: this.#pledgeRound, granted: false, pledgedTo: this.#pledge };
+    out.send(member, { type: 'foundPledge', body });
+  }
+
+  /** Takes the pledge back from a founder that an operator has removed, since that founder exits before it answers. */
+  onRemoved(node: NodeId): void {
+    if (node === this.#pledge && node !== this.#context.self) this.#keep('');
+  }
+
   #release(node: NodeId): void {
     this.#context.out.send(node, { type: 'foundRelease', body: { round: this.#round } });
   }

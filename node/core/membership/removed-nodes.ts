@@ -65,6 +65,12 @@ export class RemovedNodes {
     }
   }
 
+  /** Tells a peer of the removal of another node, if that node is removed. */
+  sendNotice(to: NodeId, node: NodeId): void {
+    const removal = this.#state.admissions.removals.get(node);
+    if (removal !== undefined) this.#context.out.send(to, { type: 'removed', body: { node, ...removal } });
+  }
+
   /** A message without the parts that come from removed nodes; undefined when nothing of it is left. */
   filterMessage(from: NodeId, message: Message): Message | undefined {
     if (this.#isEmpty) return message;

@@ -160,6 +160,16 @@ describe('pledges of a node', () => {
     expect(node.askedBy('n1')).toEqual({ granted: true, pledgedTo: 'n1' });
   });
 
+  test('a pledged node may join a cluster that has removed its founder', () => {
+    const node = new Founder('n3', [], 3, 'n2');
+    node.founding.askAboutFounder('n1');
+    expect(node.sent()).toMatchObject([{ to: 'n1', message: { body: { granted: false, pledgedTo: 'n2' } } }]);
+    node.founding.onRemoved('n4');
+    expect(node.founding.mayJoin('5f.n1', 'n1')).toBe(false);
+    node.founding.onRemoved('n2');
+    expect(node.founding.mayJoin('5f.n1', 'n1')).toBe(true);
+  });
+
   test('a pledged node that meets a cluster helps nobody to found another one, and gets its pledge back', () => {
     const node = new Founder('n3', ['n2']);
     expect(node.askedBy('n2')).toEqual({ granted: true, pledgedTo: 'n2' });
