@@ -24,6 +24,7 @@ export interface FoundingEvents {
  * back. A pledged node that meets a cluster asks for its pledge back, too, since its founder may not meet the cluster. A
  * founder that dies with pledges takes them up again when it restarts. Until then nothing is founded, and
  * nothing is lost because nothing existed. Nodes that found no cluster (`expect` is 0) give no pledge and do not count.
+ * A pledge also ends when a cluster has removed its founder.
  */
 export class Founding {
   readonly #context: Context;
