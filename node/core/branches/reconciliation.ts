@@ -134,7 +134,7 @@ export class Reconciliation {
     return keepers.filter((node) => node !== context.self && state.isAlive(node));
   }
 
-  /** The key includes the living keepers, so that one that returns is asked without a pause. */
+  /** The key includes the living keepers, so a keeper that rejoins is asked without a backoff. */
   #backoffKey(entry: BranchEntry): string {
     return [entry.id, entry.number, ...this.#livingKeepers(entry)].join(' ');
   }
@@ -152,7 +152,7 @@ export class Reconciliation {
     const living = this.#livingKeepers(entry);
     // A keeper that the leader cannot reach may still answer this node.
     const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
-    // After a pause the keepers are asked from any of them on, since the first may have lost its copy.
+    // Each round starts at a random keeper, since the first one may have lost its copy.
     if (work.asked === 0) work.asked = Math.floor(context.random() * others.length);
     const keeper = others[work.asked % others.length];
     work.asked += 1;

@@ -143,7 +143,7 @@ export class Founding {
     if (this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
   }
 
-  /** Names this node's founder to a member of a cluster, which answers if its cluster has removed that founder. */
+  /** Asks a member whether its cluster has removed this node's founder. The member replies only if it has. */
   askAboutFounder(member: NodeId): void {
     const { self, out } = this.#context;
     if (this.#pledge === self) return;

@@ -320,7 +320,7 @@ export class Peers {
     if (known !== undefined) Object.assign(known, { calls: 0, calledMs: Number.NEGATIVE_INFINITY });
   }
 
-  /** Dials that failed while this node was cut off say nothing about the others, so their backoff ends with the cut. */
+  /** Resets all dial backoffs when this node regains the majority: the partition caused those failures. */
   setCutOff(isCutOff: boolean): void {
     if (this.overlay.isCutOff && !isCutOff) for (const node of this.#knownPeers.keys()) this.resetBackoff(node);
     this.overlay.isCutOff = isCutOff;
