@@ -1,3 +1,4 @@
+import { isWithinLimits } from './backlog.ts';
 import { type Configuration, encodeConfiguration, isUsable, votersChanged } from './configuration.ts';
 import { entryKinds } from './entry.ts';
 import { copyOf, stamped } from './input.ts';
@@ -126,12 +127,13 @@ export class Leadership {
   }
 
   propose(data: Uint8Array, reason?: string): Proposed<ProposalRefusal> {
-    const { log, commitIndex, options } = this.#state;
+    const { log, commitIndex, configurations, options } = this.#state;
     if (data.byteLength > options.entryBytesMax) return { ok: false, reason: 'tooLarge' };
     if (this.#transfer) return { ok: false, reason: 'transferring' };
-    const bytes = this.#backlogBytes + data.byteLength;
-    const isFull = log.lastIndex - commitIndex >= options.backlogEntriesMax || bytes > options.backlogBytesMax;
-    if (isFull && log.lastIndex > commitIndex) return { ok: false, reason: 'backlogFull' };
+    const backlog = { entries: log.lastIndex - commitIndex + 1, bytes: this.#backlogBytes + data.byteLength };
+    if (!isWithinLimits(backlog, options, configurations.index > commitIndex)) {
+      return { ok: false, reason: 'backlogFull' };
+    }
     return this.#append(entryKinds.command, copyOf(data), reason);
   }
 
