@@ -9,23 +9,22 @@ import type { State } from './state.ts';
  */
 export function acceptAppend(state: State, request: AppendRequest): AppendReply | undefined {
   const { log } = state;
-  const answer = { term: state.term, round: request.round, matchIndex: 0, conflictIndex: 0, conflictTerm: 0 };
   const matchIndex = request.previousIndex + request.entries.length;
   if (request.previousIndex < log.base.index) {
     // Entries that a snapshot covers are committed, so every leader's log holds the same ones.
-    if (matchIndex <= log.base.index) return { ...answer, success: true, matchIndex };
+    if (matchIndex <= log.base.index) return accepted(state, request, matchIndex);
     const covered = log.base.index - request.previousIndex;
     if (request.entries[covered - 1]?.term !== log.base.term) return undefined;
     const { index: previousIndex, term: previousTerm } = log.base;
     return acceptAppend(state, { ...request, previousIndex, previousTerm, entries: request.entries.slice(covered) });
   }
   const presentTerm = log.termAt(request.previousIndex);
-  if (presentTerm === undefined) return { ...answer, success: false, conflictIndex: log.lastIndex + 1 };
+  if (presentTerm === undefined) return refused(state, request, log.lastIndex + 1, 0);
   if (presentTerm !== request.previousTerm) {
     if (request.previousIndex <= state.commitIndex) return undefined;
     // The reply names the first index of the conflicting term: the leader needs one round trip per term, not per entry.
     const conflictIndex = log.firstIndexOfTermAt(request.previousIndex);
-    return { ...answer, success: false, conflictIndex, conflictTerm: presentTerm };
+    return refused(state, request, conflictIndex, presentTerm);
   }
   const firstNew = request.entries.findIndex((entry) => log.termAt(entry.index) !== entry.term);
   if (firstNew >= 0) {
@@ -37,5 +36,18 @@ export function acceptAppend(state: State, request: AppendRequest): AppendReply 
   }
   // Entries after `matchIndex` may come from another leader: this request does not commit them.
   state.commitTo(Math.min(request.commitIndex, matchIndex));
-  return { ...answer, success: true, matchIndex };
+  return accepted(state, request, matchIndex);
+}
+
+function accepted({ term, sentMs }: State, { round }: AppendRequest, matchIndex: number): AppendReply {
+  return { term, round, matchIndex, conflictIndex: 0, conflictTerm: 0, success: true, sentMs };
+}
+
+function refused(
+  { term, sentMs }: State,
+  { round }: AppendRequest,
+  conflictIndex: number,
+  conflictTerm: number,
+): AppendReply {
+  return { term, round, matchIndex: 0, conflictIndex, conflictTerm, success: false, sentMs };
 }

@@ -115,9 +115,8 @@ export class ConfigurationHistory {
 
   /** Forgets the configurations before the one in force at an applied index: applied entries are never truncated. */
   applied(index: number): void {
-    if (this.#configurations.length === 1) return;
-    const keep = this.#configurations.findLastIndex((known) => known.index <= index);
-    if (keep > 0) this.#configurations.splice(0, keep);
+    const known = this.#configurations;
+    while (known.length > 1 && (known[1]?.index ?? 0) <= index) known.shift();
   }
 
   /** The configuration in force at an applied index, for a snapshot. No later index may have been applied. */

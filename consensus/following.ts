@@ -39,13 +39,12 @@ export class Following {
       return;
     }
     if (!this.#heardFrom(from, request)) return;
-    const { sentMs } = state;
     state.leaderHas(request.commitIndex, request.ageMs, request.answersMs);
     const body = acceptAppend(state, request);
     // Append requests have delivered the entries that the snapshot covers.
     if (this.#assembly !== undefined && this.#assembly.index <= state.commitIndex) this.#forget();
     if (body === undefined) this.#events.rejected();
-    else if (request.round > 0) state.sendLate(from, { type: 'appendReply', body: { ...body, sentMs } });
+    else if (request.round > 0) state.sendLate(from, { type: 'appendReply', body });
   }
 
   /**

@@ -43,6 +43,8 @@ export class Leadership {
   #backlogBytes = 0;
   /** The last result of `quorumAckMs`, which runs several times for each event, and what it was made of. */
   #quorumAck: { acks: number; voters: readonly string[]; atMs: number } = { acks: -1, voters: [], atMs: 0 };
+  /** Room for one time per voter, which spares an array for each reply. */
+  #acksMs = new Float64Array(0);
   #transfer: Transfer | undefined;
   #over = false;
   /** A node was asked to campaign and may do so at any time: the leader has no lease from then on. */
@@ -95,9 +97,15 @@ export class Leadership {
     const { voters } = this.#state;
     const { acks } = this.replication;
     if (this.#quorumAck.acks !== acks || this.#quorumAck.voters !== voters) {
-      this.#quorumAck = { acks, voters, atMs: reachedByMajority(voters.map((voter) => this.#ackMsOf(voter))) };
+      this.#quorumAck = { acks, voters, atMs: this.#majorityAckMs(voters) };
     }
     return Math.min(nowMs, this.#quorumAck.atMs);
+  }
+
+  #majorityAckMs(voters: readonly string[]): number {
+    if (this.#acksMs.length !== voters.length) this.#acksMs = new Float64Array(voters.length);
+    for (let at = 0; at < voters.length; at += 1) this.#acksMs[at] = this.#ackMsOf(voters[at] as string);
+    return reachedByMajority(this.#acksMs);
   }
 
   /** Time of a voter's last acknowledgement. The leader acknowledges itself at any time. */

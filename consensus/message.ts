@@ -152,33 +152,41 @@ export interface Outgoing {
 }
 
 const checks: { [K in RaftMessageType]: (body: Bodies[K]) => string | undefined } = {
-  voteRequest: (body) => counts(body, ['term', 'lastIndex', 'lastTerm']) ?? flags(body, ['pre', 'transfer']),
+  voteRequest: (body) =>
+    counts(body, ['term', 'lastIndex', 'lastTerm']) ?? flag('pre', body.pre) ?? flag('transfer', body.transfer),
   voteReply: (body) =>
     counts(body, ['term']) ??
     (body.committedIndex === undefined ? undefined : counts(body, ['committedIndex', 'committedTerm'])) ??
-    flags(body, ['pre', 'granted']),
+    flag('pre', body.pre) ??
+    flag('granted', body.granted),
   appendRequest: checkAppend,
   appendReply: (body) =>
-    counts(body, ['term', 'matchIndex', 'conflictIndex', 'conflictTerm', 'round']) ??
-    (body.sentMs === undefined ? undefined : counts(body, ['sentMs'])) ??
-    flags(body, ['success']),
+    count('term', body.term) ??
+    count('matchIndex', body.matchIndex) ??
+    count('conflictIndex', body.conflictIndex) ??
+    count('conflictTerm', body.conflictTerm) ??
+    count('round', body.round) ??
+    optionalCount('sentMs', body.sentMs) ??
+    flag('success', body.success),
   snapshotChunk: checkChunk,
-  snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flags(body, ['installed']),
+  snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flag('installed', body.installed),
   relay: (body) => counts({ serial: 0, ...body }, ['term', 'serial']) ?? checkIds(body.children),
   relayReport: checkReport,
   transferLeadership: (body) => counts(body, ['term']) ?? checkReason(body.reason),
 };
 
+const checksByType = new Map(Object.entries(checks)) as ReadonlyMap<string, (body: object) => string | undefined>;
+
 /** Whether a message of a larger protocol is a Raft message. */
 export function isRaftMessage(message: { type: string }): message is RaftMessage {
-  return Object.hasOwn(checks, message.type);
+  return checksByType.has(message.type);
 }
 
 /** Validates a received message: returns what is wrong, or `undefined` when its fields are valid. */
 export function messageFault(message: RaftMessage): string | undefined {
-  if (!Object.hasOwn(checks, message.type)) return `unknown type ${String(message.type)}`;
+  const check = checksByType.get(message.type);
+  if (check === undefined) return `unknown type ${String(message.type)}`;
   if (typeof message.body !== 'object' || message.body === null) return 'no body';
-  const check = checks[message.type] as (body: RaftMessage['body']) => string | undefined;
   return check(message.body);
 }
 
@@ -214,11 +222,16 @@ export function entriesFault(
 }
 
 function checkAppend(body: AppendRequest): string | undefined {
-  const fault = counts(body, ['term', 'previousIndex', 'previousTerm', 'commitIndex', 'round', 'ageMs']);
+  const fault =
+    count('term', body.term) ??
+    count('previousIndex', body.previousIndex) ??
+    count('previousTerm', body.previousTerm) ??
+    count('commitIndex', body.commitIndex) ??
+    count('round', body.round) ??
+    count('ageMs', body.ageMs) ??
+    optionalCount('answersMs', body.answersMs) ??
+    optionalCount('patiencePercent', body.patiencePercent);
   if (fault !== undefined) return fault;
-  const wrong = body.answersMs === undefined ? undefined : counts(body, ['answersMs']);
-  if (wrong !== undefined) return wrong;
-  if (body.patiencePercent !== undefined && !isCount(body.patiencePercent)) return 'patiencePercent is not a count';
   if (typeof body.leader !== 'string') return 'no leader';
   if ((body.previousIndex === 0) !== (body.previousTerm === 0)) return 'previous index and term do not fit';
   if (!Array.isArray(body.entries) || body.entries.length > requestEntriesMax) return 'too many entries';
@@ -257,14 +270,21 @@ function checkReport(body: RelayReport): string | undefined {
   return typeof rest === 'object' && rest !== null ? counts(rest, ['serial', 'matchIndex', 'ageMs']) : 'no summary';
 }
 
+/** For rare messages: reading fields by a list of names takes several times as long as calls of `count`. */
 function counts<B>(body: B, names: readonly (keyof B & string)[]): string | undefined {
-  const wrong = names.find((name) => !isCount(body[name]));
-  return wrong === undefined ? undefined : `${wrong} is not a count`;
+  return names.reduce<string | undefined>((fault, name) => fault ?? count(name, body[name]), undefined);
 }
 
-function flags<B>(body: B, names: readonly (keyof B & string)[]): string | undefined {
-  const wrong = names.find((name) => typeof body[name] !== 'boolean');
-  return wrong === undefined ? undefined : `${wrong} is not true or false`;
+function count(name: string, value: unknown): string | undefined {
+  return isCount(value) ? undefined : `${name} is not a count`;
+}
+
+function optionalCount(name: string, value: unknown): string | undefined {
+  return value === undefined ? undefined : count(name, value);
+}
+
+function flag(name: string, value: unknown): string | undefined {
+  return typeof value === 'boolean' ? undefined : `${name} is not true or false`;
 }
 
 function checkReason(reason: unknown): string | undefined {

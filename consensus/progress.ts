@@ -134,8 +134,8 @@ export class Progress implements ProgressView {
   answered(round: number): { flight: Flight; earlier: Flight[] } | undefined {
     const place = this.#flights.findIndex((flight) => flight.round === round);
     if (place < 0) return undefined;
-    const earlier = this.#flights.splice(0, place + 1);
-    const flight = earlier.pop();
+    const earlier = place === 0 ? [] : this.#flights.splice(0, place);
+    const flight = this.#flights.shift();
     if (flight === undefined) return undefined;
     this.acked(round, flight.sentMs);
     return { flight, earlier };

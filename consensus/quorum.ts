@@ -8,7 +8,7 @@ export function majorityOf(voters: number): number {
  * the last index on a majority of disks; for times of replies, the time since when a majority has answered. -Infinity
  * without voters, which cannot decide anything.
  */
-export function reachedByMajority(values: readonly number[]): number {
+export function reachedByMajority(values: ArrayLike<number>): number {
   const rank = majorityOf(values.length);
   // A leader calls this at every event and for few voters: counting is cheaper than sorting.
   for (let place = 0; place < values.length; place += 1) {

@@ -40,11 +40,8 @@ export class Raft {
   #handedOutIndex: number;
   #reads = 0;
   #readsReady: ReadyRead[] = [];
-  #readsLost: number[] = [];
+  readonly #readsLost: number[] = [];
   #rejectedCount = 0;
-
-  /** The batches returned by `takeOutput`, to tell them from copies. */
-  readonly #persists = new WeakSet<Persist>();
 
   readonly #handlers: { [K in RaftMessageType]: (from: string, body: RaftBody<K>) => void } = {
     voteRequest: (from, body) => this.#election.voteRequested(from, body),
@@ -303,7 +300,7 @@ export class Raft {
    * forever.
    */
   durable(persist: Persist, nowMs = this.#state.nowMs): void {
-    if (!this.#persists.has(persist)) {
+    if (!this.#state.writes.isOwn(persist)) {
       throw new TypeError('Hand back the very `persist` that `takeOutput` gave, not a copy. Nothing was changed.');
     }
     this.#observe(nowMs);
@@ -336,10 +333,8 @@ export class Raft {
     this.#handedOutIndex = ends;
     this.#state.configurations.applied(ends);
     const reads = this.#takeReads();
-    const readsLost = this.#readsLost;
-    this.#readsLost = [];
+    const readsLost = this.#readsLost.length === 0 ? [] : this.#readsLost.splice(0);
     const persist = this.#state.takePersist();
-    if (persist !== undefined) this.#persists.add(persist);
     return { early, persist, late, installed, committed, reads, readsLost, more: ends < commitIndex };
   }
 
@@ -537,7 +532,7 @@ export class Raft {
 
   /** Returns the reads whose log index has been handed out. */
   #takeReads(): ReadyRead[] {
-    if (this.#leadership !== undefined) this.#readsReady.push(...this.#leadership.reads.takeReady());
+    if (this.#leadership?.reads.hasReady) this.#readsReady.push(...this.#leadership.reads.takeReady());
     if (this.#readsReady.length === 0) return [];
     const ready = this.#readsReady.filter(({ index }) => index <= this.#handedOutIndex);
     if (ready.length > 0) this.#readsReady = this.#readsReady.filter(({ index }) => index > this.#handedOutIndex);

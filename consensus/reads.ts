@@ -67,6 +67,10 @@ export class Reads {
     this.#end();
   }
 
+  get hasReady(): boolean {
+    return this.#ready.length > 0;
+  }
+
   takeReady(): ReadyRead[] {
     const ready = this.#ready;
     this.#ready = [];
@@ -78,9 +82,10 @@ export class Reads {
     if (round === undefined) return;
     const { voters, id } = this.#state;
     const { progress } = this.#replication;
-    const follows = (voter: string): boolean =>
-      voter === id || (progress.get(voter)?.ackedRound ?? 0) > round.afterRound;
-    if (voters.filter(follows).length < majorityOf(voters.length)) return;
+    let following = 0;
+    for (const voter of voters)
+      if (voter === id || (progress.get(voter)?.ackedRound ?? 0) > round.afterRound) following += 1;
+    if (following < majorityOf(voters.length)) return;
     for (const read of round.ids) this.#ready.push({ id: read, index: round.index });
     this.#round = undefined;
   }

@@ -46,6 +46,7 @@ export class Relays {
     const { configuration, configurations, options } = this.#state;
     const max = directLearners(configuration.learners.length, options.directLearnersMin);
     if (configuration !== this.#configuration) this.#follow(configuration);
+    if (configuration.learners.length === 0 && this.#groups.size === 0) return;
     this.#takeBack();
     // An unhealthy learner only gets heartbeats: it counts neither as served nor as a possible relay.
     const direct = [...this.#replication.direct]

@@ -125,7 +125,7 @@ export class Replication {
         continue;
       }
       for (let sent = 0; sent < options.messagesInFlightMax; sent += 1) {
-        if (!progress.maySend || progress.nextIndex > lastIndex) break;
+        if (progress.nextIndex > lastIndex || !progress.maySend) break;
         const entries = this.#entriesFor(progress);
         // A full request does not wait, or a follower that is behind might never catch up.
         if (entries.at(-1)?.index === lastIndex && this.#batchesFor(to, progress)) break;

@@ -97,8 +97,9 @@ export class State {
   #keptCommitIndex: number;
   #savedMs: number;
   #lastVoters: Voters | undefined;
-  #early: Outgoing[] = [];
-  #late: Outgoing[] = [];
+  /** Undefined while empty: most outputs have no message or one, and the first `push` would reserve room for 17. */
+  #early: Outgoing[] | undefined;
+  #late: Outgoing[] | undefined;
 
   constructor(init: RaftInit) {
     const { term, vote } = init.hardState;
@@ -269,7 +270,7 @@ export class State {
     const hardState = this.#takeHardState();
     const snapshot = this.#takeSnapshot();
     const { cut, drop, entries } = this.log.takeChange();
-    const persist: Persist = { entries };
+    const persist = this.writes.begin(entries, this.nowMs);
     if (hardState !== undefined) persist.hardState = hardState;
     if (committed !== undefined) persist.committed = committed;
     if (cut !== undefined) {
@@ -282,7 +283,6 @@ export class State {
       persist.dropThrough = drop.through;
     }
     this.#savedMs = this.nowMs;
-    this.writes.began(persist, this.nowMs);
     return persist;
   }
 
@@ -383,18 +383,20 @@ export class State {
 
   /** Queues a message that does not depend on the disk: it may be sent at once. */
   sendEarly(to: string, message: RaftMessage): void {
-    this.#early.push({ to, message });
+    if (this.#early === undefined) this.#early = [{ to, message }];
+    else this.#early.push({ to, message });
   }
 
   /** Queues a message that depends on the current hard state or log: it is sent once these are on disk. */
   sendLate(to: string, message: RaftMessage): void {
-    this.#late.push({ to, message });
+    if (this.#late === undefined) this.#late = [{ to, message }];
+    else this.#late.push({ to, message });
   }
 
   takeMessages(): { early: Outgoing[]; late: Outgoing[] } {
-    const messages = { early: this.#early, late: this.#late };
-    this.#early = [];
-    this.#late = [];
+    const messages = { early: this.#early ?? [], late: this.#late ?? [] };
+    this.#early = undefined;
+    this.#late = undefined;
     return messages;
   }
 }

@@ -1,9 +1,35 @@
+import type { Entry } from './entry.ts';
+import type { Persist } from './persist.ts';
+
+/** A batch that knows where it comes from. A copy of it does not. */
+class Batch implements Persist {
+  readonly entries: Entry[];
+  readonly #origin: Writes;
+
+  constructor(entries: Entry[], origin: Writes) {
+    this.entries = entries;
+    this.#origin = origin;
+  }
+
+  static originOf(write: unknown): Writes | undefined {
+    return write instanceof Batch && #origin in write ? write.#origin : undefined;
+  }
+}
+
 /** Batches that were handed out for the disk and are not confirmed yet, oldest first. */
 export class Writes {
   #pendingWrites: { write: object; sinceMs: number }[] = [];
 
-  began(write: object, nowMs: number): void {
+  /** Begins a batch, to which the caller adds what it has besides entries. */
+  begin(entries: Entry[], nowMs: number): Persist {
+    const write = new Batch(entries, this);
     this.#pendingWrites.push({ write, sinceMs: nowMs });
+    return write;
+  }
+
+  /** Whether `begin` has returned this very object, at any time. */
+  isOwn(write: Persist): boolean {
+    return Batch.originOf(write) === this;
   }
 
   /** Records that a batch, and all earlier ones, are on disk. */

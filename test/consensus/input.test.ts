@@ -153,6 +153,14 @@ describe('a persist', () => {
     expect(() => raft.durable(structuredClone(persist))).toThrow(/very `persist`/);
     for (let time = 0; time < 2; time += 1) raft.durable(persist);
   });
+
+  it('the persist of another node throws', () => {
+    const [raft, other] = [leading(), leading()];
+    other.propose(Buffer.from('x'), 0);
+    const persist = other.takeOutput().persist ?? { entries: [] };
+    expect(() => raft.durable(persist)).toThrow(/very `persist`/);
+    other.durable(persist);
+  });
 });
 
 describe('a configuration', () => {

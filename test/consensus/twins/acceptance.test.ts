@@ -24,7 +24,8 @@ class SlowFollower {
       (entry) => entry.index <= this.commitIndex && entry.index > 0 && this.log[entry.index - 1]?.term !== entry.term,
     );
     if (contradicts) return undefined;
-    const answer = { term, round, matchIndex: 0, conflictIndex: 0, conflictTerm: 0 };
+    // No time passes here, and the times in replies begin at 1.
+    const answer = { term, round, matchIndex: 0, conflictIndex: 0, conflictTerm: 0, sentMs: 1 };
     // 2. Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm.
     if (previousIndex > this.log.length) {
       return { ...answer, success: false, conflictIndex: this.log.length + 1 };

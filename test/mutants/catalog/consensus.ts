@@ -135,7 +135,7 @@ export const consensus: readonly Mutant[] = [
     area,
     what: 'Replies to messages from before a read confirm the leadership for that read.',
     file: 'consensus/reads.ts',
-    edits: [{ from: '> round.afterRound;', to: '> 0;' }],
+    edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
     foundAfter: 24,
   },
