@@ -12,13 +12,11 @@ const idLengthMax = 128;
 const textLengthMax = 1024;
 
 /** Message bodies that make no sense without the named part. */
-const requiredParts: Partial<Record<MessageType, readonly string[]>> = {
-  hello: ['profile'],
-  join: ['profile'],
-  branchKeep: ['record'],
-};
-
-const nothing: readonly string[] = [];
+const requiredParts: ReadonlyMap<MessageType, string> = new Map([
+  ['hello', 'profile'],
+  ['join', 'profile'],
+  ['branchKeep', 'record'],
+]);
 
 /** Progress of a node's disk, counted in batches since the first one that was ever written to the disk. */
 export interface DiskMark {
@@ -81,9 +79,8 @@ export function decode(bytes: Uint8Array): Decoded {
 }
 
 function checkParts(type: MessageType, body: object): void {
-  for (const part of requiredParts[type] ?? nothing) {
-    if (!(part in body)) throw errors.messageInvalid({ reason: `${type} without ${part}` });
-  }
+  const part = requiredParts.get(type);
+  if (part !== undefined && !(part in body)) throw errors.messageInvalid({ reason: `${type} without ${part}` });
 }
 
 /** `bytes`: the encoded message. A text has at most as many characters as bytes, so most messages need no look. */

@@ -51,7 +51,8 @@ function holdsBytes(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return true;
   // With `for … in`, V8 discards the compiled code of this function and of its callers again and again.
-  for (const part of Array.isArray(value) ? value : Object.values(value)) if (holdsBytes(part)) return true;
+  const parts = Array.isArray(value) ? value : Object.values(value);
+  for (let at = 0; at < parts.length; at++) if (typeof parts[at] === 'object' && holdsBytes(parts[at])) return true;
   return false;
 }
 
