@@ -3,7 +3,7 @@ import { entryKinds } from '../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
-import { entryOf, entryPrefix } from './written.ts';
+import { logWritesIn } from './written.ts';
 
 type Report = EffectOf<'report'>['report'];
 
@@ -98,9 +98,9 @@ export class Ledger implements Observer {
   }
 
   durable(_node: NodeId, writes: readonly Write[]): void {
-    for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(entryPrefix)) continue;
-      const { index, term, kind, data } = entryOf(value);
+    for (const write of logWritesIn(writes)) {
+      if (write.type !== 'entry') continue;
+      const { index, term, kind, data } = write.entry;
       if (kind !== entryKinds.configuration) continue;
       const voters = decodeConfiguration(data)?.voters ?? [];
       this.#configurations.set(`${index}/${term}`, { index, voters });

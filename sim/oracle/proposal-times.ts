@@ -1,7 +1,7 @@
 import type { Write } from '../../node/core/interface/effect.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
-import { entryOf, entryPrefix } from './written.ts';
+import { logWritesIn } from './written.ts';
 
 /** Records when each entry of the log was proposed: it may be committed much later, by another leader. */
 export class ProposalTimes implements Observer {
@@ -16,9 +16,9 @@ export class ProposalTimes implements Observer {
   }
 
   durable(_node: NodeId, writes: readonly Write[]): void {
-    for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(entryPrefix)) continue;
-      const { index, term } = entryOf(value);
+    for (const write of logWritesIn(writes)) {
+      if (write.type !== 'entry') continue;
+      const { index, term } = write.entry;
       if (term > (this.#entries.get(index)?.term ?? 0)) this.#entries.set(index, { term, atMs: this.#nowMs() });
     }
   }

@@ -1,3 +1,5 @@
+import type { Write } from '../../node/core/interface/effect.ts';
+import { type SnapshotRecord, snapshotRecordIn } from '../../node/core/log/log-records.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { fromBytes, fromJson } from '../../node/core/primitives/text.ts';
 import { Entry, HolderRecord } from '../../node/core/wire/messages.ts';
@@ -25,3 +27,24 @@ export const holderOf = rememberingLast((value: Uint8Array) => HolderRecord.deco
 
 /** Decodes the term in a stored value of Raft's hard state. */
 export const termOf = rememberingLast((value: Uint8Array) => (fromJson(fromBytes(value)) as { term: number }).term);
+
+/** A write to a node's Raft log. `term` is that of the hard state. */
+export type LogWrite =
+  | { type: 'entry'; index: number; entry: Entry }
+  | { type: 'removal'; index: number }
+  | { type: 'term'; term: number }
+  | { type: 'snapshot'; record: SnapshotRecord };
+
+/** Decodes the writes of a batch that concern the log, in their order: once for all observers. */
+export const logWritesIn = rememberingLast((writes: readonly Write[]): readonly LogWrite[] => {
+  const found: LogWrite[] = [];
+  for (const { key, value } of writes) {
+    if (key.startsWith(entryPrefix)) {
+      const index = Number(key.slice(entryPrefix.length));
+      found.push(value === undefined ? { type: 'removal', index } : { type: 'entry', index, entry: entryOf(value) });
+    } else if (value === undefined) continue;
+    else if (key === keys.hardState) found.push({ type: 'term', term: termOf(value) });
+    else if (key === keys.snapshot) found.push({ type: 'snapshot', record: snapshotRecordIn(value) });
+  }
+  return found;
+});

@@ -2,12 +2,11 @@ import { decodeConfiguration, encodeConfiguration } from '../../../consensus/con
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Write } from '../../../node/core/interface/effect.ts';
-import { snapshotRecordIn } from '../../../node/core/log/log-records.ts';
-import { keys } from '../../../node/core/log/records.ts';
+import type { SnapshotRecord } from '../../../node/core/log/log-records.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
-import { entryOf, termOf } from '../../oracle/written.ts';
+import { logWritesIn } from '../../oracle/written.ts';
 
 /** The log on one disk. */
 interface DiskLog {
@@ -86,10 +85,10 @@ export class CommittedByMajority implements Checker {
   durable(node: NodeId, writes: readonly Write[]): void {
     const disk = this.#diskOf(node);
     const termBefore = disk.term;
-    for (const { key, value } of writes) {
-      if (key.startsWith(keys.entries)) this.#onEntry(disk, termBefore, Number(key.slice(keys.entries.length)), value);
-      else if (key === keys.hardState && value !== undefined) disk.term = termOf(value);
-      else if (key === keys.snapshot && value !== undefined) this.#onSnapshot(node, disk, value);
+    for (const write of logWritesIn(writes)) {
+      if (write.type === 'term') disk.term = write.term;
+      else if (write.type === 'snapshot') this.#onSnapshot(node, disk, write.record);
+      else this.#onEntry(disk, termBefore, write.index, write.type === 'entry' ? write.entry : undefined);
     }
     const doubts = this.#doubts.get(node)?.filter((doubt) => !this.#confirm(node, doubt));
     if (doubts === undefined) return;
@@ -107,13 +106,12 @@ export class CommittedByMajority implements Checker {
     return disk;
   }
 
-  #onEntry(disk: DiskLog, termBefore: number, index: number, value: Uint8Array | undefined): void {
+  #onEntry(disk: DiskLog, termBefore: number, index: number, entry: Entry | undefined): void {
     disk.late.delete(index);
-    if (value === undefined) {
+    if (entry === undefined) {
       disk.terms.delete(index);
       return;
     }
-    const entry = entryOf(value);
     disk.terms.set(index, entry.term);
     if (termBefore > entry.term) disk.late.add(index);
     this.#learnMembers(entry);
@@ -122,13 +120,14 @@ export class CommittedByMajority implements Checker {
   #learnMembers({ index, term, kind, data }: Entry): void {
     if (kind !== entryKinds.configuration || index <= this.#commitIndex) return;
     if (this.#proposed.some((known) => known.index === index && known.term === term)) return;
-    this.#proposed.push({ index, term, voters: decodeConfiguration(data)?.voters ?? [], text: fromBytes(data) });
+    // V8 is slow with the frozen original.
+    const voters = [...(decodeConfiguration(data)?.voters ?? [])];
+    this.#proposed.push({ index, term, voters, text: fromBytes(data) });
     this.#proposed.sort((a, b) => a.index - b.index);
   }
 
   /** Judges a snapshot: a node only makes one of committed entries. */
-  #onSnapshot(node: NodeId, disk: DiskLog, value: Uint8Array): void {
-    const { index, term, configuration } = snapshotRecordIn(value);
+  #onSnapshot(node: NodeId, disk: DiskLog, { index, term, configuration }: SnapshotRecord): void {
     const name = `${node} has a snapshot of index ${index} and term ${term}`;
     if (!this.#confirm(node, { index, term })) {
       // The leader may have counted by voters that are on no disk yet. Then its claim is judged by its next batches.

@@ -1,10 +1,8 @@
 import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import { snapshotIndexIn } from '../../../node/core/log/log-records.ts';
-import { keys } from '../../../node/core/log/records.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { hashBytes } from '../../engine/trace.ts';
-import { entryOf, entryPrefix, termOf } from '../../oracle/written.ts';
+import { type LogWrite, logWritesIn } from '../../oracle/written.ts';
 
 interface Committed {
   term: number;
@@ -87,18 +85,19 @@ export class SameLog implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
+    const logWrites = logWritesIn(writes);
+    if (logWrites.length === 0) return;
     let log = this.#terms.get(node);
     if (log === undefined) this.#terms.set(node, (log = new Map()));
     const cut: number[] = [];
-    const covered = this.#learnCovered(node, writes);
+    const covered = this.#learnCovered(node, logWrites);
     // The term before this batch counts: one batch may hold the late message and the news of the later term.
     const nodeTerm = this.#currentTerms.get(node) ?? Number.POSITIVE_INFINITY;
     let lowestTerm = Number.POSITIVE_INFINITY;
-    for (const { key, value } of writes) {
-      if (key === keys.hardState && value !== undefined) this.#currentTerms.set(node, termOf(value));
-      if (!key.startsWith(entryPrefix)) continue;
-      const index = Number(key.slice(entryPrefix.length));
-      if (value === undefined) {
+    for (const write of logWrites) {
+      if (write.type === 'term') this.#currentTerms.set(node, write.term);
+      else if (write.type === 'removal') {
+        const { index } = write;
         const committed = this.#committedEntries.get(index);
         // Entries that a snapshot covers may be removed. The checker still remembers them, unless they came from
         // another leader.
@@ -109,8 +108,8 @@ export class SameLog implements Checker {
         // Only the removal of the committed entry itself counts. A former leader's entry at that index may go.
         if (log.get(index) === committed?.term) cut.push(index);
         log.delete(index);
-      } else {
-        const entry = entryOf(value);
+      } else if (write.type === 'entry') {
+        const { index, entry } = write;
         this.#learn(node, entry);
         lowestTerm = Math.min(lowestTerm, entry.term);
         if (!this.#isLate(index, nodeTerm, entry.term)) this.#expectCommitted(node, index, entry.term, log.get(index));
@@ -125,20 +124,20 @@ export class SameLog implements Checker {
     return Math.max(nodeTerm, entryTerm) < (this.#committedEntries.get(index)?.leaderTerm ?? 0);
   }
 
-  #learnCovered(node: NodeId, writes: readonly Write[]): number {
-    for (const { key, value } of writes) {
-      if (key === keys.snapshot && value !== undefined) this.#snapshotIndexes.set(node, snapshotIndexIn(value));
-    }
+  #learnCovered(node: NodeId, writes: readonly LogWrite[]): number {
+    for (const write of writes) if (write.type === 'snapshot') this.#snapshotIndexes.set(node, write.record.index);
     return this.#snapshotIndexes.get(node) ?? 0;
   }
 
   reported(node: NodeId, report: EffectOf<'report'>['report']): void {
     const { index } = report;
     if (index === 0) return;
-    const last = this.#lastReports.get(node) ?? { index: 0, count: 0 };
+    let last = this.#lastReports.get(node);
+    if (last === undefined) this.#lastReports.set(node, (last = { index: 0, count: 0 }));
     if (index < last.index) throw new Violation(this.name, `${node} reported index ${index} after ${last.index}`);
     const count = index === last.index ? last.count : 0;
-    this.#lastReports.set(node, { index, count: count + 1 });
+    last.index = index;
+    last.count = count + 1;
     // Two fields are left out: `isHistory` depends on the node's start, and `replaces` on its own earlier reports.
     const applied = {
       atMs: report.atMs,

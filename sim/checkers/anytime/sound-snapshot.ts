@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
 import type { Write } from '../../../node/core/interface/effect.ts';
-import { snapshotDataOf, snapshotRecordIn } from '../../../node/core/log/log-records.ts';
+import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
 import { keys } from '../../../node/core/log/records.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
-import { entryOf } from '../../oracle/written.ts';
+import { entryOf, logWritesIn } from '../../oracle/written.ts';
 
 /**
  * The data of every snapshot is the state at the snapshot's index: all disks have the same one there. The log on the same
@@ -22,9 +22,8 @@ export class SoundSnapshot implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[], read: (key: string) => Uint8Array | undefined): void {
-    const value = writes.findLast(({ key }) => key === keys.snapshot)?.value;
-    if (value === undefined) return;
-    const record = snapshotRecordIn(value);
+    const record = logWritesIn(writes).findLast((write) => write.type === 'snapshot')?.record;
+    if (record === undefined) return;
     const { index, term, base } = record;
     const entry = read(keys.entry(index));
     const logTerm = base.index === index ? base.term : entry && entryOf(entry).term;
