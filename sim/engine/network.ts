@@ -75,14 +75,33 @@ const meshMax = 8;
 /** Called for every direct message. `lost`: the message will not arrive. */
 export type OnFrame = (from: NodeId, to: NodeId, type: string, lost: boolean) => void;
 
-/** A connection. Each end has its own state: one end can be closed while the other still looks open. */
-interface Link {
-  ends: readonly [NodeId, NodeId];
-  open: Set<NodeId>;
-  /** Latest scheduled arrival at each end: a stream keeps its order. */
-  arrivesMs: Map<NodeId, number>;
-  /** Messages for each end that are held until the partition heals, as TCP would retransmit them. */
-  held: Map<NodeId, Uint8Array[]>;
+/** One end of a connection. It can be closed while the other one still looks open. */
+class End {
+  readonly node: NodeId;
+  readonly other: End;
+  /** The end that opened the connection. */
+  readonly dialer: End;
+  isOpen = true;
+  /** Latest scheduled arrival at this end: a stream keeps its order. */
+  arrivesMs = Number.NEGATIVE_INFINITY;
+  /** Messages for this end that are held until the partition heals, as TCP would retransmit them. */
+  readonly held: Uint8Array[] = [];
+
+  /** Without `dialer`, opens a connection from `node` to `peer`. */
+  constructor(node: NodeId, peer: NodeId, dialer?: End) {
+    this.node = node;
+    this.dialer = dialer ?? this;
+    this.other = dialer ?? new End(peer, node, this);
+  }
+
+  get areBothOpen(): boolean {
+    return this.isOpen && this.other.isOpen;
+  }
+
+  /** The open ends of the connection, the dialer first. */
+  openEnds(): End[] {
+    return [this.dialer, this.dialer.other].filter(({ isOpen }) => isOpen);
+  }
 }
 
 /** Connections, messages and gossip between the nodes of a world, and its network partitions. */
@@ -92,8 +111,8 @@ export class Network {
   #settings: NetworkSettings;
   readonly #ports = new Map<NodeId, Port>();
   readonly #addresses = new Map<string, NodeId>();
-  /** Each connection is stored under both of its ends. */
-  readonly #links = new Map<NodeId, Map<NodeId, Link>>();
+  /** Each node's ends of its connections, by peer. */
+  readonly #ends = new Map<NodeId, Map<NodeId, End>>();
   readonly #openDials = new Set<string>();
   /** Messages that wait for a connection, by sender and receiver. */
   readonly #waitingMessages = new Map<string, { bytes: Uint8Array; type: string; untilMs: number }[]>();
@@ -131,21 +150,21 @@ export class Network {
   detach(node: NodeId, notice: boolean): void {
     this.#ports.delete(node);
     for (const key of this.#waitingMessages.keys()) if (key.startsWith(`${node}>`)) this.#waitingMessages.delete(key);
-    for (const link of this.#linksOf(node)) {
-      link.open.delete(node);
-      const other = otherEnd(link, node);
-      if (notice && !this.#reach.blocked(node, other)) this.#closeAfter(link, other, this.#latencyMs(node, other));
-      else this.#closeAfter(link, other, this.#silenceMs());
+    for (const end of this.#endsOf(node)) {
+      end.isOpen = false;
+      const { other } = end;
+      const tells = notice && !this.#reach.blocked(node, other.node);
+      this.#closeAfter(other, tells ? this.#latencyMs(node, other.node) : this.#silenceMs());
     }
   }
 
   isConnected(node: NodeId, other: NodeId): boolean {
-    return this.#link(node, other)?.open.has(node) ?? false;
+    return this.#end(node, other)?.isOpen ?? false;
   }
 
   /** Number of connections that are open at a node. */
   connectionsOf(node: NodeId): number {
-    return [...this.#linksOf(node)].filter((link) => link.open.has(node)).length;
+    return this.#endsOf(node).filter(({ isOpen }) => isOpen).length;
   }
 
   /** Returns whether bytes could get from one node to another, given a connection. */
@@ -168,11 +187,11 @@ export class Network {
 
   /** Closes the caller's end at once. The other end learns of it when a packet can reach it, otherwise by silence. */
   hangUp(from: NodeId, to: NodeId): void {
-    const link = this.#link(from, to);
-    if (link === undefined) return;
-    this.#closeAfter(link, from, 0);
+    const end = this.#end(from, to);
+    if (end === undefined) return;
+    this.#closeAfter(end, 0);
     const tells = !this.#reach.blocked(from, to);
-    this.#closeAfter(link, to, tells ? this.#latencyMs(from, to) : this.#silenceMs());
+    this.#closeAfter(end.other, tells ? this.#latencyMs(from, to) : this.#silenceMs());
   }
 
   /**
@@ -180,21 +199,20 @@ export class Network {
    * observers.
    */
   send(from: NodeId, to: NodeId, bytes: Uint8Array, type = 'frame', waits = false): void {
-    const link = this.#link(from, to);
-    if (waits && link?.open.has(from) !== true) return this.#wait(from, to, bytes, type);
-    if (link === undefined || !link.open.has(from)) return this.onFrame?.(from, to, type, true);
+    const end = this.#end(from, to);
+    if (end?.isOpen !== true) return waits ? this.#wait(from, to, bytes, type) : this.onFrame?.(from, to, type, true);
     if (this.#random.chance(this.#settings.lossChance)) return this.onFrame?.(from, to, type, true);
     if (this.#drops(from, to)) return this.onFrame?.(from, to, type, true);
     if (this.#reach.blocked(from, to)) {
       const holds = this.#heldDirections.has(`${from}>${to}`);
-      const held = link.held.get(to);
-      if (holds && held !== undefined && held.length < heldMax) held.push(bytes);
+      const { held } = end.other;
+      if (holds && held.length < heldMax) held.push(bytes);
       return this.onFrame?.(from, to, type, !holds);
     }
     // The other end has no such connection any more: its kernel answers with a reset.
-    const forgotten = !link.open.has(to) && this.#ports.has(to);
-    if (forgotten) this.#closeAfter(link, from, 2 * this.#latencyMs(from, to));
-    else this.#carry(link, from, to, bytes);
+    const forgotten = !end.other.isOpen && this.#ports.has(to);
+    if (forgotten) this.#closeAfter(end, 2 * this.#latencyMs(from, to));
+    else this.#carry(end.other, bytes);
     this.onFrame?.(from, to, type, forgotten);
   }
 
@@ -210,9 +228,9 @@ export class Network {
   #sendWaiting(from: NodeId, to: NodeId): void {
     const waiting = this.#waitingMessages.get(`${from}>${to}`) ?? [];
     this.#waitingMessages.delete(`${from}>${to}`);
-    const link = this.#link(from, to);
+    const end = this.#end(to, from);
     for (const { bytes, untilMs } of waiting)
-      if (link !== undefined && untilMs > this.#timeline.nowMs) this.#carry(link, from, to, bytes);
+      if (end !== undefined && untilMs > this.#timeline.nowMs) this.#carry(end, bytes);
   }
 
   /**
@@ -223,8 +241,9 @@ export class Network {
     const delays = new Map<NodeId, number>([[from, 0]]);
     for (const [node, delayMs] of delays) {
       if (node !== from && this.#ports.get(node)?.responsive() !== true) continue;
-      for (const [next, link] of this.#mesh(node)) {
-        if (delays.has(next) || link.open.size < 2 || !this.reaches(node, next)) continue;
+      for (const end of this.#mesh(node)) {
+        const next = end.other.node;
+        if (delays.has(next) || !end.areBothOpen || !this.reaches(node, next)) continue;
         if (this.#random.chance(this.#settings.gossipLossChance)) continue;
         delays.set(next, delayMs + this.#latencyMs(node, next));
       }
@@ -240,14 +259,12 @@ export class Network {
    * Returns the neighbours to which a node forwards gossip: all, or a new selection each time when the node has more
    * than `meshMax`.
    */
-  #mesh(node: NodeId): Iterable<[NodeId, Link]> {
-    const links = this.#links.get(node);
-    if (links === undefined) return [];
-    if (links.size <= meshMax) return links;
-    const all = [...links];
+  #mesh(node: NodeId): End[] {
+    const all = this.#endsOf(node);
+    if (all.length <= meshMax) return all;
     const start = this.#random.below(all.length);
     const stride = 1 + this.#random.below(Math.floor(all.length / meshMax));
-    return Array.from({ length: meshMax }, (_, i) => all[(start + i * stride) % all.length] as [NodeId, Link]);
+    return Array.from({ length: meshMax }, (_, i) => all[(start + i * stride) % all.length] as End);
   }
 
   /** Silently blocks traffic between groups of `everyone`; nodes in no group form one more group. */
@@ -306,31 +323,27 @@ export class Network {
 
   /** Resumes connections that are open at both ends and no longer blocked; closes half-open connections. */
   #afterMend(): void {
-    for (const link of this.#everyLink()) {
-      const [one, other] = link.ends;
-      if (this.#reach.blocked(one, other) || this.#reach.blocked(other, one)) continue;
-      if (link.open.size === 2) {
-        for (const [to, from] of [[one, other] as const, [other, one] as const]) {
-          for (const bytes of link.held.get(to)?.splice(0) ?? []) this.#carry(link, from, to, bytes);
-        }
-      } else
-        for (const end of link.open)
-          if (this.#ports.has(otherEnd(link, end))) this.#closeAfter(link, end, this.#latencyMs(one, other));
+    for (const dialer of this.#dialers()) {
+      if (this.#isBlocked(dialer)) continue;
+      for (const end of dialer.openEnds()) {
+        if (end.areBothOpen) for (const bytes of end.held.splice(0)) this.#carry(end, bytes);
+        else if (this.#ports.has(end.other.node)) this.#closeAfter(end, this.#latencyMs(end.node, end.other.node));
+      }
     }
   }
 
   /** Resets the connection between two nodes; both ends notice. */
   reset(one: NodeId, other: NodeId): void {
-    const link = this.#link(one, other);
-    if (link === undefined) return;
-    this.#closeAfter(link, one, this.#latencyMs(one, other));
-    this.#closeAfter(link, other, this.#latencyMs(one, other));
+    const end = this.#end(one, other);
+    if (end === undefined) return;
+    this.#closeAfter(end, this.#latencyMs(one, other));
+    this.#closeAfter(end.other, this.#latencyMs(one, other));
   }
 
   /** Closes the connection at one end only; the other end learns of it from its own next message. */
   halfReset(one: NodeId, other: NodeId): void {
-    const link = this.#link(one, other);
-    if (link !== undefined) this.#closeAfter(link, one, 0);
+    const end = this.#end(one, other);
+    if (end !== undefined) this.#closeAfter(end, 0);
   }
 
   #dial(from: NodeId, target: () => NodeId | undefined, key: string, address: string | undefined): void {
@@ -382,24 +395,15 @@ export class Network {
 
   /** Opens a connection and tells both ends. An older connection that is open at one end only is closed first. */
   #connect(from: NodeId, to: NodeId): void {
-    const old = this.#link(from, to);
-    if (old?.open.size === 2) return;
-    if (old !== undefined) for (const end of [...old.open]) this.#close(old, end);
+    const old = this.#end(from, to);
+    if (old?.areBothOpen) return;
+    for (const end of old?.openEnds() ?? []) this.#close(end);
     // A node may exit when it loses a connection.
     if (!this.#ports.has(from) || !this.#ports.has(to)) return;
-    const link: Link = {
-      ends: [from, to],
-      open: new Set([from, to]),
-      arrivesMs: new Map(),
-      held: new Map([
-        [from, []],
-        [to, []],
-      ]),
-    };
-    for (const [end, other] of [[from, to] as const, [to, from] as const]) {
-      let links = this.#links.get(end);
-      if (links === undefined) this.#links.set(end, (links = new Map()));
-      links.set(other, link);
+    for (const end of new End(from, to).openEnds()) {
+      let ends = this.#ends.get(end.node);
+      if (ends === undefined) this.#ends.set(end.node, (ends = new Map()));
+      ends.set(end.other.node, end);
     }
     this.onConnect?.(from, to);
     this.#ports.get(from)?.connected(to);
@@ -413,62 +417,71 @@ export class Network {
     this.traffic.bytes += byteLength;
   }
 
-  #carry(link: Link, from: NodeId, to: NodeId, bytes: Uint8Array): void {
+  /** Schedules the arrival of a message at an end. */
+  #carry(end: End, bytes: Uint8Array): void {
+    const to = end.node;
+    const from = end.other.node;
     this.#count(bytes);
     const { strayChance, strayMsMax, reorderChance } = this.#settings;
     const arrive = (): void => {
-      if (link.open.has(to)) this.#ports.get(to)?.frame(from, bytes);
+      if (end.isOpen) this.#ports.get(to)?.frame(from, bytes);
     };
     const late = this.#random.chance(reorderChance) ? this.#random.between(0, strayMsMax) : undefined;
     let atMs = this.#timeline.nowMs + this.#latencyMs(from, to) + (late ?? 0);
     if (late === undefined) {
-      atMs = Math.max(atMs, link.arrivesMs.get(to) ?? 0);
-      link.arrivesMs.set(to, atMs);
+      atMs = Math.max(atMs, end.arrivesMs);
+      end.arrivesMs = atMs;
     }
     this.#timeline.at(atMs, arrive);
     if (!this.#random.chance(strayChance)) return;
     this.#timeline.at(atMs + this.#random.between(0, strayMsMax), () => {
-      if (link.open.has(to)) this.#ports.get(to)?.frame(from, bytes.slice());
+      if (end.isOpen) this.#ports.get(to)?.frame(from, bytes.slice());
     });
   }
 
   /** Closes each end of a blocked connection after a time of silence, unless the partition heals before. */
   #afterCut(): void {
-    for (const link of this.#everyLink()) {
-      const [one, other] = link.ends;
-      if (!this.#reach.blocked(one, other) && !this.#reach.blocked(other, one)) continue;
-      for (const end of link.open) {
+    for (const dialer of this.#dialers()) {
+      if (!this.#isBlocked(dialer)) continue;
+      for (const end of dialer.openEnds()) {
         this.#timeline.after(this.#silenceMs(), () => {
-          if (this.#reach.blocked(one, other) || this.#reach.blocked(other, one)) this.#close(link, end);
+          if (this.#isBlocked(end)) this.#close(end);
         });
       }
     }
   }
 
-  #closeAfter(link: Link, end: NodeId, delayMs: number): void {
-    this.#timeline.after(delayMs, () => this.#close(link, end));
+  /** Whether a connection is blocked in any direction. */
+  #isBlocked({ node, other }: End): boolean {
+    return this.#reach.blocked(node, other.node) || this.#reach.blocked(other.node, node);
   }
 
-  #close(link: Link, end: NodeId): void {
-    if (!link.open.delete(end)) return;
-    const [one, other] = link.ends;
-    if (link.open.size === 0 && this.#link(one, other) === link) {
-      this.#links.get(one)?.delete(other);
-      this.#links.get(other)?.delete(one);
+  #closeAfter(end: End, delayMs: number): void {
+    this.#timeline.after(delayMs, () => this.#close(end));
+  }
+
+  #close(end: End): void {
+    if (!end.isOpen) return;
+    end.isOpen = false;
+    const { node, other } = end;
+    if (!other.isOpen && this.#end(node, other.node) === end) {
+      this.#ends.get(node)?.delete(other.node);
+      this.#ends.get(other.node)?.delete(node);
     }
-    this.#ports.get(end)?.disconnected(otherEnd(link, end));
+    this.#ports.get(node)?.disconnected(other.node);
   }
 
-  #link(one: NodeId, other: NodeId): Link | undefined {
-    return this.#links.get(one)?.get(other);
+  #end(node: NodeId, peer: NodeId): End | undefined {
+    return this.#ends.get(node)?.get(peer);
   }
 
-  #linksOf(node: NodeId): Link[] {
-    return [...(this.#links.get(node)?.values() ?? [])];
+  #endsOf(node: NodeId): End[] {
+    return [...(this.#ends.get(node)?.values() ?? [])];
   }
 
-  #everyLink(): Set<Link> {
-    return new Set([...this.#links.values()].flatMap((links) => [...links.values()]));
+  /** One end of every connection. */
+  #dialers(): Set<End> {
+    return new Set([...this.#ends.keys()].flatMap((node) => this.#endsOf(node).map(({ dialer }) => dialer)));
   }
 
   #latencyMs(from: NodeId, to: NodeId): number {
@@ -481,8 +494,4 @@ export class Network {
   #silenceMs(): number {
     return this.#random.between(this.#settings.silenceMsMin, this.#settings.silenceMsMax);
   }
-}
-
-function otherEnd(link: Link, end: NodeId): NodeId {
-  return link.ends[0] === end ? link.ends[1] : link.ends[0];
 }
