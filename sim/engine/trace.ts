@@ -1,19 +1,27 @@
 import type { Effect, EffectOf, EffectType, Write } from '../../node/core/interface/effect.ts';
 import type { Event, EventOf, EventType } from '../../node/core/interface/event.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { type Mark, RecentLines } from './recent-lines.ts';
 
-interface Line {
-  step: number;
-  atMs: number;
-  mark: '<-' | '->' | '**';
-  what: unknown;
-}
-
-/** Lines kept per node, to be printed after a failure. */
-const linesMax = 256;
 const lineLengthMax = 260;
 
 type Mixers<T extends string, V> = { [K in T]: (value: Extract<V, { type: K }>, frame: number) => void };
+
+/** A type of event or effect: the hash of its name, and the function that hashes its fields. */
+interface TracedType<V> {
+  word: number;
+  mix(value: V, frame: number): void;
+}
+
+interface TracedNode {
+  node: NodeId;
+  /** Hash of its id. */
+  word: number;
+  lines: RecentLines;
+}
+
+const typesOf = (mixers: Record<string, TracedType<never>['mix']>): ReadonlyMap<string, TracedType<never>> =>
+  new Map(Object.entries(mixers).map(([type, mix]) => [type, { word: hashText(type), mix }]));
 
 /**
  * Record of everything that happened in a world: a rolling hash (two runs of a seed must have the same one) and the
@@ -23,8 +31,9 @@ type Mixers<T extends string, V> = { [K in T]: (value: Extract<V, { type: K }>, 
 export class Trace {
   #high = 0x811c9dc5;
   #low = 0x01000193;
-  /** `lines` is a ring buffer, to which `count` lines were written. */
-  readonly #nodes = new Map<NodeId, { word: number; lines: Line[]; count: number }>();
+  readonly #nodes = new Map<NodeId, TracedNode>();
+  /** Most steps are of the same node as the one before. */
+  #lastNode: TracedNode | undefined;
   readonly #words = new Map<string, number>();
   #steps = 0;
   /** Called with the number of each step and the hash after it, to compare two runs. */
@@ -43,16 +52,18 @@ export class Trace {
   /** Records an event. `frame`: hash of the message that the event came in, if another node sent it. */
   event(atMs: number, node: NodeId, event: Event, frame = 0): void {
     this.#begin(atMs, node, '<-', event);
-    this.#mixWord(this.#wordOf(event.type));
-    (this.#ofEvent[event.type] as (event: Event, frame: number) => void)(event, frame);
+    const { word, mix } = this.#eventTypes.get(event.type) as TracedType<Event>;
+    this.#mixWord(word);
+    mix(event, frame);
     this.#end();
   }
 
   /** Records an effect. `frame`: hash of the bytes that the effect sent, if any. */
   effect(atMs: number, node: NodeId, effect: Effect, frame = 0): void {
     this.#begin(atMs, node, '->', effect);
-    this.#mixWord(this.#wordOf(effect.type));
-    (this.#ofEffect[effect.type] as (effect: Effect, frame: number) => void)(effect, frame);
+    const { word, mix } = this.#effectTypes.get(effect.type) as TracedType<Effect>;
+    this.#mixWord(word);
+    mix(effect, frame);
     this.#end();
   }
 
@@ -65,17 +76,15 @@ export class Trace {
 
   /** Returns the last lines of a node, oldest first. */
   last(node: NodeId, count: number): string[] {
-    return (this.#nodes.get(node)?.lines ?? [])
-      .toSorted((one, other) => one.step - other.step)
-      .slice(-count)
-      .map(({ atMs, mark, what }) => `${atMs.toFixed(3)} ${node} ${mark} ${show(what)}`.slice(0, lineLengthMax));
+    const lines = this.#nodes.get(node)?.lines.last(count) ?? [];
+    return lines.map(({ atMs, text }) => `${atMs.toFixed(3)} ${text}`.slice(0, lineLengthMax));
   }
 
   /** Returns the line of a step, if it is still kept. */
   lineAt(step: number): string | undefined {
-    for (const [node, { lines }] of this.#nodes) {
-      const line = lines.find((candidate) => candidate.step === step);
-      if (line !== undefined) return `${line.atMs.toFixed(3)} ms ${node} ${line.mark} ${show(line.what)}`;
+    for (const { lines } of this.#nodes.values()) {
+      const line = lines.find(step);
+      if (line !== undefined) return `${line.atMs.toFixed(3)} ms ${line.text}`;
     }
     return undefined;
   }
@@ -191,20 +200,23 @@ export class Trace {
     },
   };
 
-  #begin(atMs: number, node: NodeId, mark: Line['mark'], what: unknown): void {
+  readonly #eventTypes = typesOf(this.#ofEvent);
+  readonly #effectTypes = typesOf(this.#ofEffect);
+
+  #begin(atMs: number, node: NodeId, mark: Mark, what: unknown): void {
     this.#steps += 1;
-    let known = this.#nodes.get(node);
-    if (known === undefined) this.#nodes.set(node, (known = { word: hashText(node), lines: [], count: 0 }));
-    const { word, lines } = known;
+    if (this.#lastNode?.node !== node) this.#lastNode = this.#nodes.get(node) ?? this.#addNode(node);
+    const { word, lines } = this.#lastNode;
     this.#mixNumber(atMs);
     this.#mixWord(word);
     this.#mixWord(mark.charCodeAt(0));
-    // Lines live long enough to be copied by the garbage collector, so they are reused.
-    const line = (lines[known.count++ % linesMax] ??= { step: 0, atMs, mark, what });
-    line.step = this.#steps;
-    line.atMs = atMs;
-    line.mark = mark;
-    line.what = what;
+    lines.add(this.#steps, atMs, mark, what);
+  }
+
+  #addNode(node: NodeId): TracedNode {
+    const traced = { node, word: hashText(node), lines: new RecentLines(node) };
+    this.#nodes.set(node, traced);
+    return traced;
   }
 
   #end(): void {
@@ -282,15 +294,4 @@ export function hashBytes(bytes: Uint8Array): number {
   }
   for (; at < length; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
   return Math.imul(hash ^ length, 0x85ebca6b);
-}
-
-function show(what: unknown): string {
-  if (typeof what === 'string') return what;
-  const { type, ...rest } = what as { type: string };
-  return `${type} ${JSON.stringify(rest, (_name, value) => (value instanceof Uint8Array ? showBytes(value) : value))}`;
-}
-
-function showBytes(bytes: Uint8Array): string {
-  const text = new TextDecoder().decode(bytes.subarray(0, 60));
-  return /^[\x20-\x7e]*$/.test(text) ? text : `${bytes.byteLength} bytes`;
 }

@@ -9,5 +9,6 @@ test('the trace has the last lines of a node in order, however many came before'
     lines.push(`${step}.000 n1 ** fault ${step}`);
     expect(trace.last('n1', 3)).toEqual(lines.slice(-3));
   }
+  expect(trace.lineAt(500)).toBe('500.000 ms n1 ** fault 500');
   expect(trace.lineAt(1)).toBeUndefined();
 });
