@@ -15,7 +15,8 @@ export interface Done {
   text: string;
   /** The index at which the command took effect, for `command` and `repeat`. */
   index: number;
-  details: Record<string, unknown>;
+  /** `hash`: of the log up to this entry. */
+  details: { hash: number } & Record<string, unknown>;
 }
 
 interface Encoded {
@@ -23,6 +24,19 @@ interface Encoded {
   hash: number;
   sessions: ReturnType<Sessions<number>['encode']>;
   padding: string;
+}
+
+const parsedMax = 256;
+const parsed = new Map<string, Readonly<LogCommand>>();
+
+/** Parses a command. Recent ones are kept by their text, since every node of a world applies each. */
+export function parseCommand(text: string): Readonly<LogCommand> {
+  let command = parsed.get(text);
+  if (command === undefined) {
+    if (parsed.size >= parsedMax) parsed.clear();
+    parsed.set(text, (command = JSON.parse(text) as LogCommand));
+  }
+  return command;
 }
 
 /** Padding that makes a snapshot span several chunks, whose number varies with the index. */
@@ -41,27 +55,28 @@ export class Machine {
   apply(entry: Entry): Done {
     const { index, kind, data } = entry;
     this.index = index;
-    this.hash = hashBehind(this.hash, index, data);
+    const hash = hashBehind(this.hash, index, data);
+    this.hash = hash;
     const text = fromBytes(data);
-    if (kind === entryKinds.noop) return { kind: 'noop', text, index, details: {} };
+    if (kind === entryKinds.noop) return { kind: 'noop', text, index, details: { hash } };
     if (kind === entryKinds.configuration) {
       const { voters = [], learners = [] } = decodeConfiguration(data) ?? {};
-      return { kind: 'votersChanged', text, index, details: { voters, learners } };
+      return { kind: 'votersChanged', text, index, details: { voters, learners, hash } };
     }
-    const command = JSON.parse(text) as LogCommand;
+    const command = parseCommand(text);
     if (command.do === 'open') {
       this.#sessions.open(String(index), index);
-      return { kind: 'opened', text, index, details: {} };
+      return { kind: 'opened', text, index, details: { hash } };
     }
     const standing = this.#sessions.begin(command, index);
-    const report = { text: command.text, details: { attempt: command.attempt } };
-    if (standing.kind === 'expired') return { kind: 'expired', index, ...report };
+    const { attempt } = command;
+    if (standing.kind === 'expired') return { kind: 'expired', text: command.text, index, details: { attempt, hash } };
     if (standing.kind === 'done') {
-      const details = { attempt: command.attempt, place: standing.result };
-      return { kind: 'repeat', index: standing.result, text: command.text, details };
+      const place = standing.result;
+      return { kind: 'repeat', text: command.text, index: place, details: { attempt, place, hash } };
     }
     this.#sessions.end(command, index);
-    return { kind: 'command', index, ...report };
+    return { kind: 'command', text: command.text, index, details: { attempt, hash } };
   }
 
   encode(): Uint8Array {

@@ -12,7 +12,7 @@ import { fromBytes } from '../../node/core/primitives/text.ts';
 import { briefText } from '../../node/core/wire/brief-bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { SimNode } from '../world/host.ts';
-import { type Done, type LogCommand, Machine } from './machine.ts';
+import { type Done, Machine, parseCommand } from './machine.ts';
 import type { ConsensusSettings } from './settings.ts';
 
 /** One in this many entries is treated as if a client at a follower waited for it. */
@@ -147,7 +147,7 @@ export class ConsensusNode implements SimNode {
 
   #propose(request: Asked, payload: Uint8Array): void {
     const isToLog = request.target === targets.log && this.#raft.role === 'leader';
-    const command = isToLog ? (JSON.parse(fromBytes(payload)) as LogCommand) : undefined;
+    const command = isToLog ? parseCommand(fromBytes(payload)) : undefined;
     const put = command?.do === 'put' ? command : undefined;
     if (put !== undefined && this.#proposals.join(this.#raft.term, request, put)) return;
     const outcome =
@@ -182,12 +182,15 @@ export class ConsensusNode implements SimNode {
   /** All other nodes that this node knows. */
   #peers(): { peers: readonly NodeId[]; lacksOne: boolean } {
     const configuration = this.#raft.configuration();
-    if (configuration === this.#lastPeers.configuration) return this.#lastPeers;
+    if (configuration !== this.#lastPeers.configuration) this.#findPeers(configuration);
+    return this.#lastPeers;
+  }
+
+  #findPeers(configuration: Configuration): void {
     const all = new Set([...this.#founders, ...configuration.voters, ...configuration.learners]);
     all.delete(this.#id);
     const peers = [...all];
     this.#lastPeers = { configuration, peers, lacksOne: peers.some((node) => !this.#connectedNodes.has(node)) };
-    return this.#lastPeers;
   }
 
   #dial(): void {
@@ -243,7 +246,7 @@ export class ConsensusNode implements SimNode {
   #apply(entry: Entry): void {
     const done = this.#machine.apply(entry);
     const { kind, text, details } = done;
-    this.#out.report({ index: entry.index, atMs: 0, kind, text, details: { ...details, hash: this.#machine.hash } });
+    this.#out.report({ index: entry.index, atMs: 0, kind, text, details });
     // In production, hosts wait for some decisions, and the leader announces these as committed at once.
     if (entry.index % awaitedEvery === 0) this.#raft.hurryCommitIndex();
     const proposal = this.#proposals.take(entry.index);
