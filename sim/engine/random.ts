@@ -4,9 +4,9 @@
  */
 export class Random {
   readonly seed: string;
-  #a: number;
-  #b: number;
-  #c: number;
+  #a = 0;
+  #b = 0;
+  #c = 0;
   #counter = 1;
 
   constructor(seed: string) {

@@ -115,10 +115,8 @@ export class Host {
   /** Number of starts: callbacks that an earlier process scheduled do not run in a later one. */
   #life = 0;
   readonly #inbox: Inbox;
-  /** Events that are passed to the node together with the next one. */
-  #gatheredEvents: Event[] = [];
-  /** For each of them, the hash of the message that it came in. */
-  #frames: number[] = [];
+  /** Events that are passed to the node together with the next one, and the hashes of the messages that they came in. */
+  #gathered: { events: Event[]; frames: number[] } | undefined;
   #orderedEffects: Effect[] = [];
   #isWriting = false;
   #wish = 0;
@@ -225,8 +223,7 @@ export class Host {
     this.#runner = undefined;
     this.#inbox.clear();
     this.#shutOut.clear();
-    this.#gatheredEvents = [];
-    this.#frames = [];
+    this.#gathered = undefined;
     this.#orderedEffects = [];
     this.#isWriting = false;
     this.clock.go(this.#parts.timeline.nowMs);
@@ -289,26 +286,30 @@ export class Host {
   #gather(event: Event, frame = 0): void {
     const { gatherMsMax, random } = this.#parts;
     if (gatherMsMax === 0) return this.feed(event, frame);
-    this.#gatheredEvents.push(event);
-    this.#frames.push(frame);
-    if (this.#gatheredEvents.length === 1) this.#later(random.between(0, gatherMsMax), () => this.#handleGathered());
+    const isFirst = this.#gathered === undefined;
+    this.#add(event, frame);
+    if (isFirst) this.#later(random.between(0, gatherMsMax), this.#handleGathered);
   }
 
   feed(event: Event, frame = 0): void {
-    if (this.#gatheredEvents.length === 0) return this.#handle([event], [frame]);
-    this.#gatheredEvents.push(event);
-    this.#frames.push(frame);
+    this.#add(event, frame);
     this.#handleGathered();
   }
 
-  #handleGathered(): void {
-    const gathered = this.#gatheredEvents;
-    const frames = this.#frames;
-    if (gathered.length === 0) return;
-    this.#gatheredEvents = [];
-    this.#frames = [];
-    this.#handle(gathered, frames);
+  #add(event: Event, frame: number): void {
+    // Most events come alone, and the first `push` to an empty array would reserve room for 17.
+    if (this.#gathered === undefined) this.#gathered = { events: [event], frames: [frame] };
+    else {
+      this.#gathered.events.push(event);
+      this.#gathered.frames.push(frame);
+    }
   }
+
+  readonly #handleGathered = (): void => {
+    const gathered = this.#gathered;
+    this.#gathered = undefined;
+    if (gathered !== undefined) this.#handle(gathered.events, gathered.frames);
+  };
 
   #handle(gathered: readonly Event[], frames: readonly number[]): void {
     const { trace, timeline, events } = this.#parts;
@@ -319,13 +320,15 @@ export class Host {
       trace.event(timeline.nowMs, this.id, event, frames[i]);
       events.happened(this.id, event);
     }
-    const at = this.#instant();
-    for (const effect of effectsOf(node, gathered, at)) {
-      if (effect.type === 'wakeAt') {
+    const effects = effectsOf(node, gathered, this.#instant());
+    for (let i = 0; i < effects.length; i++) {
+      const effect = effects[i] as Effect;
+      const { type } = effect;
+      if (type === 'wakeAt') {
         this.#wakeAt(effect.atMs);
         continue;
       }
-      if (effect.type === 'runTask') events.decided(this.id, effect);
+      if (type === 'runTask') events.decided(this.id, effect);
       if (passesWrites(effect)) this.#run(effect);
       else {
         events.queued(this.id, effect);
@@ -396,10 +399,11 @@ export class Host {
 
   #run(effect: Effect): void {
     const { trace, timeline, events } = this.#parts;
-    if (effect.type === 'send' || effect.type === 'publish') this.#send(effect);
+    const { type } = effect;
+    if (type === 'send' || type === 'publish') this.#send(effect);
     else {
       trace.effect(timeline.nowMs, this.id, effect);
-      (this.#execute[effect.type] as (effect: Effect) => void)(effect);
+      (this.#execute[type] as (effect: Effect) => void)(effect);
     }
     events.did(this.id, effect);
   }
@@ -545,5 +549,6 @@ export class Host {
 function effectsOf(node: SimNode, events: readonly Event[], at: Instant): readonly Effect[] {
   if (node.handleAll !== undefined) return node.handleAll(events, at);
   const effects = node.handle(events[0] as Event, at);
-  return events.length === 1 ? effects : effects.concat(...events.slice(1).map((event) => node.handle(event, at)));
+  for (let i = 1; i < events.length; i++) effects.push(...node.handle(events[i] as Event, at));
+  return effects;
 }

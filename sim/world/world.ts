@@ -441,8 +441,16 @@ export class World {
     requester?: string,
   ): Asked {
     const id = `q${++this.#requestCount}`;
-    const waiting = { state: 'waiting' as const, answeredMs: 0, outcome: undefined };
-    const openRequest: Asked = { id, node, operation, askedMs: this.nowMs, ...waiting, done };
+    const openRequest: Asked = {
+      id,
+      node,
+      operation,
+      askedMs: this.nowMs,
+      state: 'waiting',
+      answeredMs: 0,
+      outcome: undefined,
+      done,
+    };
     const host = this.host(node);
     for (const callback of this.#observers.asked) callback(node, id, operation);
     if (host.state === 'off') this.#end(openRequest, 'lost');
