@@ -30,13 +30,13 @@ interface View {
 async function expectOneCluster(kind: 'docker' | 'processes', count = 5): Promise<void> {
   await Testbed.with(kind, async (testbed) => {
     await testbed.up(count);
+    // One at a time: a node of a large cluster loads its routes with the first request, and all share the cores.
+    for (const { admin } of testbed.nodes) await testbed.call(admin, '/status', undefined, firstAnswerMsMax);
     let views: View[] = [];
     // Followers learn of the last joined node with the next heartbeat.
     await testbed.until('every node knows all members and one leader', async () => {
-      views = [];
-      // One at a time: a node of a large cluster loads its routes with the first request, and all share the cores.
-      for (const { admin } of testbed.nodes)
-        views.push((await testbed.call(admin, '/status', undefined, firstAnswerMsMax)).body as View);
+      const answers = await Promise.all(testbed.nodes.map(({ admin }) => testbed.call(admin, '/status')));
+      views = answers.map(({ body }) => body as View);
       const leaders = new Set(views.map(({ leader }) => leader?.id));
       return views.every(({ nodes, leader }) => nodes.length === count && leader !== null) && leaders.size === 1;
     });
