@@ -19,7 +19,7 @@ export function acceptAppend(state: State, request: AppendRequest): AppendReply 
     return acceptAppend(state, { ...request, previousIndex, previousTerm, entries: request.entries.slice(covered) });
   }
   const presentTerm = log.termAt(request.previousIndex);
-  if (presentTerm === undefined) return refused(state, request, log.lastIndex + 1, 0);
+  if (presentTerm === undefined) return refused(state, request, log.lastIndex + 1);
   if (presentTerm !== request.previousTerm) {
     if (request.previousIndex <= state.commitIndex) return undefined;
     // The reply names the first index of the conflicting term: the leader needs one round trip per term, not per entry.
@@ -47,7 +47,7 @@ function refused(
   { term, sentMs }: State,
   { round }: AppendRequest,
   conflictIndex: number,
-  conflictTerm: number,
+  conflictTerm = 0,
 ): AppendReply {
   return { term, round, matchIndex: 0, conflictIndex, conflictTerm, success: false, sentMs };
 }

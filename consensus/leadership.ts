@@ -43,7 +43,7 @@ export class Leadership {
   #backlogBytes = 0;
   /** The last result of `quorumAckMs`, which runs several times for each event, and what it was made of. */
   #quorumAck: { acks: number; voters: readonly string[]; atMs: number } = { acks: -1, voters: [], atMs: 0 };
-  /** Room for one time per voter, which spares an array for each reply. */
+  /** Buffer for each voter's last acknowledgement, reused because every reply needs it. */
   #acksMs = new Float64Array(0);
   #transfer: Transfer | undefined;
   #over = false;

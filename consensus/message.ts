@@ -153,23 +153,25 @@ export interface Outgoing {
 
 const checks: { [K in RaftMessageType]: (body: Bodies[K]) => string | undefined } = {
   voteRequest: (body) =>
-    counts(body, ['term', 'lastIndex', 'lastTerm']) ?? flag('pre', body.pre) ?? flag('transfer', body.transfer),
+    counts(body, ['term', 'lastIndex', 'lastTerm']) ??
+    flagFault('pre', body.pre) ??
+    flagFault('transfer', body.transfer),
   voteReply: (body) =>
     counts(body, ['term']) ??
     (body.committedIndex === undefined ? undefined : counts(body, ['committedIndex', 'committedTerm'])) ??
-    flag('pre', body.pre) ??
-    flag('granted', body.granted),
+    flagFault('pre', body.pre) ??
+    flagFault('granted', body.granted),
   appendRequest: checkAppend,
   appendReply: (body) =>
-    count('term', body.term) ??
-    count('matchIndex', body.matchIndex) ??
-    count('conflictIndex', body.conflictIndex) ??
-    count('conflictTerm', body.conflictTerm) ??
-    count('round', body.round) ??
-    optionalCount('sentMs', body.sentMs) ??
-    flag('success', body.success),
+    countFault('term', body.term) ??
+    countFault('matchIndex', body.matchIndex) ??
+    countFault('conflictIndex', body.conflictIndex) ??
+    countFault('conflictTerm', body.conflictTerm) ??
+    countFault('round', body.round) ??
+    optionalCountFault('sentMs', body.sentMs) ??
+    flagFault('success', body.success),
   snapshotChunk: checkChunk,
-  snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flag('installed', body.installed),
+  snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flagFault('installed', body.installed),
   relay: (body) => counts({ serial: 0, ...body }, ['term', 'serial']) ?? checkIds(body.children),
   relayReport: checkReport,
   transferLeadership: (body) => counts(body, ['term']) ?? checkReason(body.reason),
@@ -223,14 +225,14 @@ export function entriesFault(
 
 function checkAppend(body: AppendRequest): string | undefined {
   const fault =
-    count('term', body.term) ??
-    count('previousIndex', body.previousIndex) ??
-    count('previousTerm', body.previousTerm) ??
-    count('commitIndex', body.commitIndex) ??
-    count('round', body.round) ??
-    count('ageMs', body.ageMs) ??
-    optionalCount('answersMs', body.answersMs) ??
-    optionalCount('patiencePercent', body.patiencePercent);
+    countFault('term', body.term) ??
+    countFault('previousIndex', body.previousIndex) ??
+    countFault('previousTerm', body.previousTerm) ??
+    countFault('commitIndex', body.commitIndex) ??
+    countFault('round', body.round) ??
+    countFault('ageMs', body.ageMs) ??
+    optionalCountFault('answersMs', body.answersMs) ??
+    optionalCountFault('patiencePercent', body.patiencePercent);
   if (fault !== undefined) return fault;
   if (typeof body.leader !== 'string') return 'no leader';
   if ((body.previousIndex === 0) !== (body.previousTerm === 0)) return 'previous index and term do not fit';
@@ -270,20 +272,20 @@ function checkReport(body: RelayReport): string | undefined {
   return typeof rest === 'object' && rest !== null ? counts(rest, ['serial', 'matchIndex', 'ageMs']) : 'no summary';
 }
 
-/** For rare messages: reading fields by a list of names takes several times as long as calls of `count`. */
+/** For rare messages: reading fields by a list of names takes several times as long as calls of `countFault`. */
 function counts<B>(body: B, names: readonly (keyof B & string)[]): string | undefined {
-  return names.reduce<string | undefined>((fault, name) => fault ?? count(name, body[name]), undefined);
+  return names.reduce<string | undefined>((fault, name) => fault ?? countFault(name, body[name]), undefined);
 }
 
-function count(name: string, value: unknown): string | undefined {
-  return isCount(value) ? undefined : `${name} is not a count`;
+function countFault(name: string, value: unknown): string | undefined {
+  return isCount(value) ? undefined : `${name} is not a countFault`;
 }
 
-function optionalCount(name: string, value: unknown): string | undefined {
-  return value === undefined ? undefined : count(name, value);
+function optionalCountFault(name: string, value: unknown): string | undefined {
+  return value === undefined ? undefined : countFault(name, value);
 }
 
-function flag(name: string, value: unknown): string | undefined {
+function flagFault(name: string, value: unknown): string | undefined {
   return typeof value === 'boolean' ? undefined : `${name} is not true or false`;
 }
 

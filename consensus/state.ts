@@ -97,7 +97,7 @@ export class State {
   #keptCommitIndex: number;
   #savedMs: number;
   #lastVoters: Voters | undefined;
-  /** Undefined while empty: most outputs have no message or one, and the first `push` would reserve room for 17. */
+  /** Undefined while empty: most outputs have no message or one, and V8 allocates 17 slots at the first `push`. */
   #early: Outgoing[] | undefined;
   #late: Outgoing[] | undefined;
 

@@ -1,7 +1,7 @@
 import type { Entry } from './entry.ts';
 import type { Persist } from './persist.ts';
 
-/** A batch that knows where it comes from. A copy of it does not. */
+/** A `Persist` with a private reference to its `Writes`, which copies lack. A `WeakSet` of them would be slow. */
 class Batch implements Persist {
   readonly entries: Entry[];
   readonly #origin: Writes;
@@ -20,7 +20,7 @@ class Batch implements Persist {
 export class Writes {
   #pendingWrites: { write: object; sinceMs: number }[] = [];
 
-  /** Begins a batch, to which the caller adds what it has besides entries. */
+  /** Creates a pending batch. The caller sets its optional fields. */
   begin(entries: Entry[], nowMs: number): Persist {
     const write = new Batch(entries, this);
     this.#pendingWrites.push({ write, sinceMs: nowMs });

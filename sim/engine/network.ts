@@ -83,7 +83,7 @@ class End {
   readonly dialer: End;
   isOpen = true;
   /** Latest scheduled arrival at this end: a stream keeps its order. */
-  arrivesMs = Number.NEGATIVE_INFINITY;
+  arrivesMs = 0;
   /** Messages for this end that are held until the partition heals, as TCP would retransmit them. */
   readonly held: Uint8Array[] = [];
 

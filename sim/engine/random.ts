@@ -4,6 +4,7 @@
  */
 export class Random {
   readonly seed: string;
+  // With an initial value, V8 knows that these fields are always integers.
   #a = 0;
   #b = 0;
   #c = 0;

@@ -3,11 +3,13 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 /** An event, an effect, or an action of the world. */
 export type Mark = '<-' | '->' | '**';
 
+/** A step as text, with its virtual time. */
 export interface Line {
   atMs: number;
   text: string;
 }
 
+/** Lines kept per node. */
 const linesMax = 256;
 
 /**

@@ -10,7 +10,7 @@ export const entryPrefix = keys.entry(0).slice(0, -16);
 /** Prefix of the keys of task results on a disk. */
 export const resultPrefix = keys.result('', 0).slice(0, 'result/'.length);
 
-/** Caches the last value that was read, since several checkers read each write. */
+/** Caches the last value that was read, since several checkers read each write. A value must not change. */
 export function rememberingLast<V extends object, T>(read: (value: V) => T): (value: V) => T {
   let last: { value: V; record: T } | undefined;
   return (value) => {

@@ -21,6 +21,7 @@ import type { LinkTransport } from './links.ts';
 
 /** The node as a host sees it: the production `Node`, or another state machine with the same interface. */
 export interface SimNode {
+  /** Returns a new array, which the host may extend. */
   handle(event: Event, at: Instant): Effect[];
   /** Handles several events that arrived together; when omitted, the host calls `handle` for each. */
   handleAll?(events: readonly Event[], at: Instant): Effect[];
@@ -297,7 +298,7 @@ export class Host {
   }
 
   #add(event: Event, frame: number): void {
-    // Most events come alone, and the first `push` to an empty array would reserve room for 17.
+    // Most events come alone, and V8 allocates 17 slots at the first `push` to an empty array.
     if (this.#gathered === undefined) this.#gathered = { events: [event], frames: [frame] };
     else {
       this.#gathered.events.push(event);

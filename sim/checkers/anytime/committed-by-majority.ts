@@ -120,7 +120,7 @@ export class CommittedByMajority implements Checker {
   #learnMembers({ index, term, kind, data }: Entry): void {
     if (kind !== entryKinds.configuration || index <= this.#commitIndex) return;
     if (this.#proposed.some((known) => known.index === index && known.term === term)) return;
-    // V8 is slow with the frozen original.
+    // The voters are filtered at each commit, which V8 does slowly with the frozen original.
     const voters = [...(decodeConfiguration(data)?.voters ?? [])];
     this.#proposed.push({ index, term, voters, text: fromBytes(data) });
     this.#proposed.sort((a, b) => a.index - b.index);
