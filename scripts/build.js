@@ -213,12 +213,13 @@ function bundles() {
       outfile: 'dist/sim-flows.js',
     },
     { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
-    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs' },
+    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs', minifyWhitespace: true },
     {
       ...program,
       entryPoints: ['node/recover/main.ts'],
       outfile: 'dist/recover.mjs',
       plugins: [nativeLevel, lightHttp],
+      minifyWhitespace: true,
     },
     {
       ...shared,
