@@ -14,11 +14,13 @@ export const nextLookMs = ({ withinMs }: Work, leftMs: number, { taskTimeoutMs }
  * thread has taken no message since the last ping. A thread that responded is pinged again.
  */
 export function isBlocked(work: Work, board: ThreadBoard, { taskTimeoutMs }: TaskTimes, ping: () => void): boolean {
-  const { task, watchedMs, withinMs, isLate } = work;
+  const { task, probe, withinMs, isLate } = work;
   if (task === undefined || withinMs <= taskTimeoutMs || isLate) return false;
   const nowMs = board.nowMs();
-  if (watchedMs !== undefined && board.heardMs < watchedMs) return nowMs - watchedMs >= taskTimeoutMs;
-  work.watchedMs = nowMs;
+  const { heardMs } = board;
+  // A ping can arrive in less time than the clocks differ, so the thread's time is only compared with its own.
+  if (probe?.heardMs === heardMs) return nowMs - probe.sentMs >= taskTimeoutMs;
+  work.probe = { sentMs: nowMs, heardMs };
   ping();
   return false;
 }

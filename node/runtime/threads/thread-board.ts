@@ -10,8 +10,11 @@ const busy = 1;
 
 /**
  * Memory in which a thread shows what it is doing, even while it is too busy to answer. The node reads it. Only the
- * thread writes it, except that the node clears slots. Slots are numbered from 0. All times are of one clock. No lock
- * is needed, because the machines that Node runs on write aligned numbers of 8 bytes whole.
+ * thread writes it, except that the node clears slots. Slots are numbered from 0. No lock is needed, because the
+ * machines that Node runs on write aligned numbers of 8 bytes whole.
+ *
+ * Times are of the machine's clock. Each side measures its offset to it once, so the two can differ by milliseconds on a
+ * busy machine: their times give durations, but not the order of two events.
  */
 export class ThreadBoard {
   readonly memory: SharedArrayBuffer;

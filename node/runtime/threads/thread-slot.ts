@@ -28,8 +28,8 @@ export interface Work {
   withinMs: number;
   givenMs: number;
   pingedMs: number | undefined;
-  /** When the thread was last pinged during a long task, to see whether it still responds. */
-  watchedMs: number | undefined;
+  /** The last ping during a long task: when it was sent, and when the thread had last taken a message before it. */
+  probe: { sentMs: number; heardMs: number } | undefined;
   /** The time of the task was over, and its code was asked to give up. */
   isLate: boolean;
   /** Processor time of the thread when this work was first measured; 0 until then. */

@@ -317,7 +317,7 @@ export class AgentThread {
       withinMs,
       givenMs,
       pingedMs: undefined,
-      watchedMs: undefined,
+      probe: undefined,
       isLate: false,
       usedBeforeMs: 0,
       timer: undefined,

@@ -48,6 +48,13 @@ describe('an agent in its thread', () => {
     expect(JSON.parse(second.state)).toMatchObject({ count: 5 });
   });
 
+  test('a task that blocks its thread is ended long before its deadline', async () => {
+    create({ taskTimeoutMs: 300 });
+    await start('a');
+    stage.runner.run('a', 1, 't', bytes({ spin: true }), { deadlineMs: performance.now() + 3_600_000 });
+    expect((await failure('a')).reason).toBe('it held up its thread for 300 ms');
+  });
+
   test('a task that throws half-way leaves the state unchanged', async () => {
     const { state } = await start('a');
     const refused = await run('a', 't1', { add: 5, throw: 'not today' });

@@ -1,0 +1,39 @@
+import { describe, expect, test } from 'vitest';
+import { isBlocked } from '../../../node/runtime/threads/long-task.ts';
+import type { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
+import type { Work } from '../../../node/runtime/threads/thread-slot.ts';
+
+const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
+
+/** A thread at a task of an hour. `skewMs`: how far its clock is ahead of the node's. */
+function threadWith(skewMs: number) {
+  let nowMs = 1_000;
+  const board = { nowMs: () => nowMs, heardMs: nowMs + skewMs };
+  const work = { task: 't', withinMs: 3_600_000, isLate: false } as Work;
+  const thread = {
+    responds: true,
+    isBlockedAfter(ms: number): boolean {
+      nowMs += ms;
+      return isBlocked(work, board as ThreadBoard, times, () => {
+        if (thread.responds) board.heardMs = nowMs + 0.1 + skewMs;
+      });
+    },
+  };
+  return thread;
+}
+
+describe.each([-5, 0, 5])("a thread whose clock is %i ms ahead of the node's", (skewMs) => {
+  test('is not blocked as long as it takes each ping', () => {
+    const thread = threadWith(skewMs);
+    for (let check = 0; check < 5; check++) expect(thread.isBlockedAfter(times.taskTimeoutMs)).toBe(false);
+  });
+
+  test('is blocked when a ping has waited for the default time of a task', () => {
+    const thread = threadWith(skewMs);
+    expect(thread.isBlockedAfter(times.taskTimeoutMs)).toBe(false);
+    thread.responds = false;
+    expect(thread.isBlockedAfter(times.taskTimeoutMs)).toBe(false);
+    expect(thread.isBlockedAfter(times.taskTimeoutMs - 1)).toBe(false);
+    expect(thread.isBlockedAfter(1)).toBe(true);
+  });
+});
