@@ -278,7 +278,7 @@ function counts<B>(body: B, names: readonly (keyof B & string)[]): string | unde
 }
 
 function countFault(name: string, value: unknown): string | undefined {
-  return isCount(value) ? undefined : `${name} is not a countFault`;
+  return isCount(value) ? undefined : `${name} is not a count`;
 }
 
 function optionalCountFault(name: string, value: unknown): string | undefined {
