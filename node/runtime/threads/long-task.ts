@@ -26,6 +26,13 @@ export function isBlocked(work: Work, board: ThreadBoard, { taskTimeoutMs }: Tas
 }
 
 /**
+ * How long a shared thread may take no message while this work waits for it, ms. A later deadline extends that only to
+ * the time for which `isBlocked` lets a running task block the thread.
+ */
+export const silenceMsMax = ({ task, withinMs }: Work, { taskTimeoutMs }: TaskTimes): number =>
+  task === undefined ? withinMs : Math.min(withinMs, 2 * taskTimeoutMs);
+
+/**
  * Whether a task is to be asked to give up because its time is over. True once per task; the grace period begins then.
  */
 export function isToGiveUp(work: Work, nowMs: number, times: TaskTimes): boolean {

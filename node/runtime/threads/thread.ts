@@ -8,7 +8,7 @@ import { PrintedLines } from '../runner/printed-lines.ts';
 import { RateLimit } from '../runner/rate-limit.ts';
 import { timeOf, type WaitingTask } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
-import { isBlocked, isToGiveUp, nextLookMs } from './long-task.ts';
+import { isBlocked, isToGiveUp, nextLookMs, silenceMsMax } from './long-task.ts';
 import { piecesOf } from './slot-output.ts';
 import { ThreadBoard } from './thread-board.ts';
 import { checkedMessage } from './thread-message.ts';
@@ -343,11 +343,13 @@ export class AgentThread {
   #look(slot: ThreadSlot, work: Work): void {
     const begunMs = this.#board.begunMs(slot.number);
     const { limits } = this.#init;
+    if (this.#isShared && begunMs === 0) {
+      return this.#lookWhetherHeard(slot, work, work.givenMs, silenceMsMax(work, limits));
+    }
     const ping = (): void => this.#post.send({ type: 'ping', slot: slot.number });
     if (isBlocked(work, this.#board, limits, ping)) {
       return this.#break(this.#current() ?? slot, `it held up its thread for ${limits.taskTimeoutMs} ms`, true);
     }
-    if (this.#isShared && begunMs === 0) return this.#lookWhetherHeard(slot, work, work.givenMs);
     const leftMs = work.withinMs - (this.#board.nowMs() - (begunMs === 0 || work.isLate ? work.givenMs : begunMs));
     if (leftMs > 0) return this.#lookAfter(slot, work, nextLookMs(work, leftMs, limits));
     const { withinMs } = work;
@@ -357,15 +359,14 @@ export class AgentThread {
       return this.#lookAfter(slot, work, work.withinMs);
     }
     if (!this.#isShared || this.#board.currentSlot === slot.number) return this.#breakLate(slot, work);
-    if (work.pingedMs !== undefined) return this.#lookWhetherHeard(slot, work, work.pingedMs);
+    if (work.pingedMs !== undefined) return this.#lookWhetherHeard(slot, work, work.pingedMs, work.withinMs);
     // The answer may be on its way, or another agent may block the thread.
     work.pingedMs = this.#board.nowMs();
     ping();
     this.#lookAfter(slot, work, work.withinMs);
   }
 
-  #lookWhetherHeard(slot: ThreadSlot, work: Work, givenMs: number): void {
-    const { withinMs } = work;
+  #lookWhetherHeard(slot: ThreadSlot, work: Work, givenMs: number, withinMs: number): void {
     const leftMs = withinMs - (this.#board.nowMs() - Math.max(givenMs, this.#board.heardMs));
     if (leftMs > 0) return this.#lookAfter(slot, work, leftMs);
     const current = this.#current();

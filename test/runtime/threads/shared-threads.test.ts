@@ -1,4 +1,5 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -177,6 +178,23 @@ describe('an agent that ends the thread that it shares', () => {
     expect((await stage.failure('bad')).reason).toMatch(`the 48 MB of ${what} that the agents of a thread share`);
     expect((await stage.failure('good')).reason).toMatch(others);
     expect(innocents()).toEqual(['good']);
+  });
+
+  test('a long task does not wait for a blocked thread until its deadline', async () => {
+    const hourMs = 3_600_000;
+    // A blocking system call would use no processor time.
+    create({ taskTimeoutMs: 1_500, taskCpuMsMax: hourMs });
+    await beginAll('good', 'bad');
+    const trigger = join(directory, 'trigger');
+    const blockOnTrigger = `
+      const fs = process.getBuiltinModule('node:fs'), path = ${JSON.stringify(trigger)};
+      setInterval(() => { if (fs.existsSync(path)) { fs.rmSync(path); spin(1e9); } }, 5);`;
+    await stage.run('bad', 't', blockOnTrigger);
+    await writeFile(trigger, '');
+    await expect.poll(() => existsSync(trigger), { timeout: 60_000 }).toBe(false);
+    stage.runner.run('good', 1, 'long', bytes(''), { deadlineMs: performance.now() + hourMs });
+    expect((await stage.failure('bad')).reason).toMatch(/held up the thread.* for 3000 ms/);
+    expect(await stage.failure('good')).toMatchObject({ innocent: true, atRest: true });
   });
 
   test('an agent whose time ran out behind another one is not blamed', async () => {
