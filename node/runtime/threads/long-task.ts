@@ -18,7 +18,7 @@ export function isBlocked(work: Work, board: ThreadBoard, { taskTimeoutMs }: Tas
   if (task === undefined || withinMs <= taskTimeoutMs || isLate) return false;
   const nowMs = board.nowMs();
   const { heardMs } = board;
-  // A ping can arrive in less time than the clocks differ, so the thread's time is only compared with its own.
+  // The two clocks can differ by more than a ping takes, so `heardMs` is compared only with its earlier value.
   if (probe?.heardMs === heardMs) return nowMs - probe.sentMs >= taskTimeoutMs;
   work.probe = { sentMs: nowMs, heardMs };
   ping();

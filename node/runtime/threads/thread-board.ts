@@ -13,8 +13,8 @@ const busy = 1;
  * thread writes it, except that the node clears slots. Slots are numbered from 0. No lock is needed, because the
  * machines that Node runs on write aligned numbers of 8 bytes whole.
  *
- * Times are of the machine's clock. Each side measures its offset to it once, so the two can differ by milliseconds on a
- * busy machine: their times give durations, but not the order of two events.
+ * The node and the thread each measure their offset to the machine's clock once. Their times can differ by
+ * milliseconds, so they cannot order two events that are closer together than that.
  */
 export class ThreadBoard {
   readonly memory: SharedArrayBuffer;

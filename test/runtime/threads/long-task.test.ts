@@ -5,7 +5,7 @@ import type { Work } from '../../../node/runtime/threads/thread-slot.ts';
 
 const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
 
-/** A thread at a task of an hour. `skewMs`: how far its clock is ahead of the node's. */
+/** A thread that runs a one-hour task. `skewMs`: how far its clock is ahead of the node's. */
 function threadWith(skewMs: number) {
   let nowMs = 1_000;
   const board = { nowMs: () => nowMs, heardMs: nowMs + skewMs };
