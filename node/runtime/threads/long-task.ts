@@ -26,8 +26,8 @@ export function isBlocked(work: Work, board: ThreadBoard, { taskTimeoutMs }: Tas
 }
 
 /**
- * How long a shared thread may take no message while this work waits for it, ms. A later deadline extends that only to
- * the time for which `isBlocked` lets a running task block the thread.
+ * How long a shared thread may be unresponsive while this work waits for it, ms. A long task allows two timeouts, as in
+ * `isBlocked`: one until the ping, and one for its answer.
  */
 export const silenceMsMax = ({ task, withinMs }: Work, { taskTimeoutMs }: TaskTimes): number =>
   task === undefined ? withinMs : Math.min(withinMs, 2 * taskTimeoutMs);

@@ -182,7 +182,7 @@ describe('an agent that ends the thread that it shares', () => {
 
   test('a long task does not wait for a blocked thread until its deadline', async () => {
     const hourMs = 3_600_000;
-    // A blocking system call would use no processor time.
+    // The loop stands in for a blocking system call, which the limit of processor time would not catch.
     create({ taskTimeoutMs: 1_500, taskCpuMsMax: hourMs });
     await beginAll('good', 'bad');
     const trigger = join(directory, 'trigger');
