@@ -8,7 +8,6 @@ import { PrintedLines } from '../runner/printed-lines.ts';
 import { RateLimit } from '../runner/rate-limit.ts';
 import { timeOf, type WaitingTask } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
-import { isBlocked, isToGiveUp, nextLookMs, silenceMsMax } from './long-task.ts';
 import { piecesOf } from './slot-output.ts';
 import { ThreadBoard } from './thread-board.ts';
 import { checkedMessage } from './thread-message.ts';
@@ -16,6 +15,7 @@ import { ThreadPost } from './thread-post.ts';
 import { ThreadPrograms } from './thread-programs.ts';
 import type { SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
 import { isAtIt, ThreadTime } from './thread-time.ts';
+import { isBlocked, isToGiveUp, nextLookMs, silenceMsMax } from './time-limits.ts';
 import type { ToWorker } from './worker.ts';
 
 export interface AgentThreadLimits extends TaskTimes {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { isBlocked } from '../../../node/runtime/threads/long-task.ts';
 import type { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
 import type { Work } from '../../../node/runtime/threads/thread-slot.ts';
+import { isBlocked } from '../../../node/runtime/threads/time-limits.ts';
 
 const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
 
