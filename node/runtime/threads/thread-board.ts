@@ -3,10 +3,12 @@ import { machineMs } from './machine-clock.ts';
 const heard = 0;
 const current = 1;
 const enteredAt = 2;
-const firstSlot = 3;
-const cellsOfSlot = 2;
+const allBusy = 3;
+const firstSlot = 4;
+const cellsOfSlot = 3;
 const begunAt = 0;
 const busy = 1;
+const allBusyAtBegin = 2;
 
 /**
  * Memory in which a thread shows what it is doing, even while it is too busy to answer. The node reads it. Only the
@@ -61,6 +63,13 @@ export class ThreadBoard {
     return this.currentSlot === slot ? begun + this.nowMs() - (this.#cells[enteredAt] ?? 0) : begun;
   }
 
+  /** Time for which the code of other slots has run since the thread began the current work of this one. */
+  othersBusyMs(slot: number): number {
+    const cells = this.#cells;
+    const runningMs = this.currentSlot === undefined ? 0 : this.nowMs() - (cells[enteredAt] ?? 0);
+    return runningMs + (cells[allBusy] ?? 0) - (cells[cellOf(slot, allBusyAtBegin)] ?? 0) - this.busyMs(slot);
+  }
+
   /** Resets a slot before its agent gets new work. */
   clear(slot: number): void {
     this.#cells[cellOf(slot, begunAt)] = 0;
@@ -76,6 +85,7 @@ export class ThreadBoard {
     const cells = this.#cells;
     const nowMs = this.nowMs();
     cells[cellOf(slot, busy)] = 0;
+    cells[cellOf(slot, allBusyAtBegin)] = cells[allBusy] ?? 0;
     cells[cellOf(slot, begunAt)] = nowMs;
     cells[enteredAt] = nowMs;
   }
@@ -87,7 +97,9 @@ export class ThreadBoard {
     const before = this.currentSlot;
     if (before !== undefined) {
       const cell = cellOf(before, busy);
-      cells[cell] = (cells[cell] ?? 0) + nowMs - (cells[enteredAt] ?? 0);
+      const ranMs = nowMs - (cells[enteredAt] ?? 0);
+      cells[cell] = (cells[cell] ?? 0) + ranMs;
+      cells[allBusy] = (cells[allBusy] ?? 0) + ranMs;
     }
     cells[enteredAt] = nowMs;
     cells[current] = slot === undefined ? 0 : slot + 1;

@@ -32,6 +32,8 @@ export interface Work {
   probe: { sentMs: number; heardMs: number } | undefined;
   /** The time of the task was over, and its code was asked to give up. */
   isLate: boolean;
+  /** Time for which other agents had run during this work when its grace period began; 0 until then. */
+  othersBeforeMs: number;
   /** Processor time of the thread when this work was first measured; 0 until then. */
   usedBeforeMs: number;
   /** Set once the work has exceeded its processor time. */

@@ -15,7 +15,7 @@ import { ThreadPost } from './thread-post.ts';
 import { ThreadPrograms } from './thread-programs.ts';
 import type { SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
 import { isAtIt, ThreadTime } from './thread-time.ts';
-import { isBlocked, isToGiveUp, nextLookMs, silenceMsMax } from './time-limits.ts';
+import { extendedLeftMs, isBlocked, isToGiveUp, nextLookMs, silenceMsMax, timeLeftMs } from './time-limits.ts';
 import type { ToWorker } from './worker.ts';
 
 export interface AgentThreadLimits extends TaskTimes {
@@ -271,7 +271,7 @@ export class AgentThread {
         return true;
       }
       case 'pong':
-        if (work?.pingedMs !== undefined) this.#breakLate(slot, work);
+        if (work?.pingedMs !== undefined) this.#extendOrBreak(slot, work);
         return true;
       case 'failed':
         this.#vacate(slot);
@@ -319,6 +319,7 @@ export class AgentThread {
       pingedMs: undefined,
       probe: undefined,
       isLate: false,
+      othersBeforeMs: 0,
       usedBeforeMs: 0,
       timer: undefined,
     };
@@ -332,6 +333,7 @@ export class AgentThread {
   }
 
   #lookAfter(slot: ThreadSlot, work: Work, ms: number): void {
+    clearTimeout(work.timer);
     work.timer = setTimeout(() => this.#look(slot, work), Math.max(1, ms));
     work.timer.unref();
   }
@@ -343,35 +345,42 @@ export class AgentThread {
   #look(slot: ThreadSlot, work: Work): void {
     const begunMs = this.#board.begunMs(slot.number);
     const { limits } = this.#init;
-    if (this.#isShared && begunMs === 0) {
-      return this.#lookWhetherHeard(slot, work, work.givenMs, silenceMsMax(work, limits));
-    }
+    if (this.#isShared && begunMs === 0) return this.#lookWhetherHeard(slot, work, work.givenMs);
     const ping = (): void => this.#post.send({ type: 'ping', slot: slot.number });
     if (isBlocked(work, this.#board, limits, ping)) {
       return this.#break(this.#current() ?? slot, `it held up its thread for ${limits.taskTimeoutMs} ms`, true);
     }
-    const leftMs = work.withinMs - (this.#board.nowMs() - (begunMs === 0 || work.isLate ? work.givenMs : begunMs));
+    const leftMs = timeLeftMs(work, slot.number, this.#board);
     if (leftMs > 0) return this.#lookAfter(slot, work, nextLookMs(work, leftMs, limits));
     const { withinMs } = work;
     // A task that was not begun cannot be given up, and an agent that leaves was already asked to give up.
-    if (begunMs !== 0 && !slot.isLeaving && isToGiveUp(work, this.#board.nowMs(), limits)) {
+    if (begunMs !== 0 && !slot.isLeaving && isToGiveUp(work, slot.number, this.#board, limits)) {
       this.cancel(slot, work.task ?? '', timeIsOver(withinMs));
       return this.#lookAfter(slot, work, work.withinMs);
     }
-    if (!this.#isShared || this.#board.currentSlot === slot.number) return this.#breakLate(slot, work);
-    if (work.pingedMs !== undefined) return this.#lookWhetherHeard(slot, work, work.pingedMs, work.withinMs);
+    if (!this.#isShared) return this.#breakLate(slot, work);
+    if (this.#board.currentSlot === slot.number) return this.#extendOrBreak(slot, work);
+    if (work.pingedMs !== undefined) return this.#lookWhetherHeard(slot, work, work.pingedMs);
     // The answer may be on its way, or another agent may block the thread.
     work.pingedMs = this.#board.nowMs();
     ping();
     this.#lookAfter(slot, work, work.withinMs);
   }
 
-  #lookWhetherHeard(slot: ThreadSlot, work: Work, givenMs: number, withinMs: number): void {
+  #lookWhetherHeard(slot: ThreadSlot, work: Work, givenMs: number): void {
+    const withinMs = silenceMsMax(work, this.#init.limits);
     const leftMs = withinMs - (this.#board.nowMs() - Math.max(givenMs, this.#board.heardMs));
     if (leftMs > 0) return this.#lookAfter(slot, work, leftMs);
     const current = this.#current();
     const heldUp = current && 'it held up the thread that it shares with others for';
     this.#break(current, `${heldUp ?? 'its thread read no message within'} ${withinMs} ms`, true);
+  }
+
+  #extendOrBreak(slot: ThreadSlot, work: Work): void {
+    const leftMs = extendedLeftMs(work, slot.number, this.#board, this.#init.limits);
+    if (leftMs <= 0) return this.#breakLate(slot, work);
+    work.pingedMs = undefined;
+    this.#lookAfter(slot, work, leftMs);
   }
 
   #breakLate(slot: ThreadSlot, { otherwise, withinMs }: Work): void {

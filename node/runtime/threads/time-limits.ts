@@ -26,20 +26,35 @@ export function isBlocked(work: Work, board: ThreadBoard, { taskTimeoutMs }: Tas
 }
 
 /**
- * How long a shared thread may be unresponsive while this work waits for it, ms. A long task allows two timeouts, as in
- * `isBlocked`: one until the ping, and one for its answer.
+ * How long a shared thread may be unresponsive while this work waits for it, ms. Another agent may block it for the
+ * default time of a task, even if this work has less. A long task allows two timeouts, as in `isBlocked`: one until the
+ * ping, and one for its answer.
  */
 export const silenceMsMax = ({ task, withinMs }: Work, { taskTimeoutMs }: TaskTimes): number =>
-  task === undefined ? withinMs : Math.min(withinMs, 2 * taskTimeoutMs);
+  Math.max(taskTimeoutMs, task === undefined ? withinMs : Math.min(withinMs, 2 * taskTimeoutMs));
+
+/** Time until the limit of a slot's work, ms. */
+export function timeLeftMs({ withinMs, isLate, givenMs }: Work, slot: number, board: ThreadBoard): number {
+  const begunMs = board.begunMs(slot);
+  return withinMs - (board.nowMs() - (begunMs === 0 || isLate ? givenMs : begunMs));
+}
+
+/**
+ * Time until a slot's work ends its shared thread, ms. The limit is extended by the time for which other agents ran, but
+ * at most by the default time of a task, since a thread may always be busy.
+ */
+export const extendedLeftMs = (work: Work, slot: number, board: ThreadBoard, { taskTimeoutMs }: TaskTimes): number =>
+  timeLeftMs(work, slot, board) + Math.min(board.othersBusyMs(slot) - work.othersBeforeMs, taskTimeoutMs);
 
 /**
  * Whether a task is to be asked to give up because its time is over. True once per task; the grace period begins then.
  */
-export function isToGiveUp(work: Work, nowMs: number, times: TaskTimes): boolean {
+export function isToGiveUp(work: Work, slot: number, board: ThreadBoard, times: TaskTimes): boolean {
   if (work.task === undefined || work.isLate) return false;
   work.isLate = true;
   work.otherwise += whyLate(work.withinMs, times);
-  work.givenMs = nowMs;
+  work.givenMs = board.nowMs();
+  work.othersBeforeMs = board.othersBusyMs(slot);
   work.withinMs = times.taskGraceMs;
   return true;
 }

@@ -14,7 +14,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 const AsyncFunction = (async () => {}).constructor;
 const spin = (ms) => { for (const end = performance.now() + ms; performance.now() < end; ); };
 export default {
-  init: ({ agent }) => ({ agent, tasks: 0 }),
+  async init({ agent }) {
+    return { agent, tasks: 0 };
+  },
   async handle(state, task, context) {
     state.tasks += 1;
     const result = await new AsyncFunction('threadId', 'delay', 'spin', 'context', task)(threadId, delay, spin, context);
@@ -22,6 +24,8 @@ export default {
   },
 };`;
 const forever = 'await new Promise(() => {})';
+const untilAborted = "await new Promise((done) => context.signal.addEventListener('abort', done))";
+const hourMs = 3_600_000;
 
 let directory: string;
 let stage: RunnerStage;
@@ -41,6 +45,8 @@ const beginAll = (...agents: string[]) => Promise.all(agents.map((agent) => begi
 const threadOf = async (agent: string, epoch = 1) =>
   (await stage.run(agent, `where ${agent}`, 'return threadId', epoch)).value;
 const tell = (agent: string, task: string, script: string) => stage.runner.run(agent, 1, task, bytes(script));
+const tellLong = (agent: string, task: string, script: string) =>
+  stage.runner.run(agent, 1, task, bytes(script), { deadlineMs: performance.now() + hourMs });
 const failures = (): Record<string, string> =>
   Object.fromEntries(stage.happened.flatMap((one) => (one.kind === 'failed' ? [[one.agent, one.reason]] : [])));
 const innocents = (): string[] =>
@@ -181,7 +187,6 @@ describe('an agent that ends the thread that it shares', () => {
   });
 
   test('a long task does not wait for a blocked thread until its deadline', async () => {
-    const hourMs = 3_600_000;
     // The loop stands in for a blocking system call, which the limit of processor time would not catch.
     create({ taskTimeoutMs: 1_500, taskCpuMsMax: hourMs });
     await beginAll('good', 'bad');
@@ -192,7 +197,7 @@ describe('an agent that ends the thread that it shares', () => {
     await stage.run('bad', 't', blockOnTrigger);
     await writeFile(trigger, '');
     await expect.poll(() => existsSync(trigger), { timeout: 60_000 }).toBe(false);
-    stage.runner.run('good', 1, 'long', bytes(''), { deadlineMs: performance.now() + hourMs });
+    tellLong('good', 'long', '');
     expect((await stage.failure('bad')).reason).toMatch(/held up the thread.* for 3000 ms/);
     expect(await stage.failure('good')).toMatchObject({ innocent: true, atRest: true });
   });
@@ -219,10 +224,61 @@ describe('an agent that ends the thread that it shares', () => {
   });
 });
 
+describe('an agent that blocks a shared thread within its own limits', () => {
+  /** Gives `busy` a task that blocks the thread when another agent calls `block()`. That call resolves afterwards. */
+  async function blockOnCall(ms: number): Promise<void> {
+    const called = 'await new Promise((call) => { globalThis.block = () => new Promise(call); context.progress(0); })';
+    tellLong('busy', 't', `const done = ${called}; spin(${ms}); done()`);
+    await begun('busy', 't');
+  }
+
+  /** The result of the agent's task, or why the agent failed. */
+  const outcomeOf = (agent: string): Promise<unknown> =>
+    Promise.race([
+      stage.first('ran', (one) => one.agent === agent).then(({ value }) => value),
+      stage.failure(agent).then(({ reason }) => reason),
+    ]);
+
+  test('the grace period of another agent is extended', async () => {
+    create({ taskTimeoutMs: 2_500, taskGraceMs: 500 });
+    await beginAll('late', 'busy');
+    await blockOnCall(1_200);
+    tell('late', 't', `${untilAborted}; await block(); await delay(50); return 'gave up'`);
+    expect(await outcomeOf('late')).toBe('gave up');
+  });
+
+  test('the start of another agent waits for the thread', async () => {
+    create({ startTimeoutMs: 2_000 });
+    await begin('busy');
+    tell('busy', 't', 'context.progress(0); spin(2_300)');
+    await begun('busy', 't');
+    void begin('new');
+    tell('new', 't', "return 'started'");
+    expect(await outcomeOf('new')).toBe('started');
+  });
+
+  test('the time limit of a start that has begun is extended', async () => {
+    const source = scripted.replace('return { agent,', 'await globalThis.block?.(); await delay(50); return { agent,');
+    create({ startTimeoutMs: 2_000 });
+    await begin('busy', 1, source);
+    await blockOnCall(2_300);
+    void begin('new', 1, source);
+    tell('new', 't', "return 'started'");
+    expect(await outcomeOf('new')).toBe('started');
+  });
+
+  test('an agent that never answers is blamed even if the thread is always busy', async () => {
+    create({ taskTimeoutMs: 1_500, taskGraceMs: 500, taskCpuMsMax: hourMs });
+    await beginAll('late', 'busy');
+    tellLong('busy', 't', 'for (;;) { spin(100); await new Promise(setImmediate); }');
+    tell('late', 't', forever);
+    expect(await outcomeOf('late')).toMatch(/^it did not answer task t within 1500 ms/);
+  });
+});
+
 describe('an agent that is stopped in a shared thread', () => {
   test('the running task is given up, and nothing more is heard of it', async () => {
     await beginAll('a', 'b');
-    const untilAborted = "await new Promise((done) => context.signal.addEventListener('abort', done))";
     tell('a', 't', `context.progress(0); ${untilAborted}; context.progress(1); console.log('gave up')`);
     await begun('a', 't');
     stage.runner.stop('a', 1);
