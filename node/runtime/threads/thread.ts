@@ -255,6 +255,8 @@ export class AgentThread {
     const message = checkedMessage(received);
     if (message?.type === 'program') return this.#programs.note(message);
     const slot = message && this.#slots[message.slot];
+    // An agent may leave or fail between a ping and its answer.
+    if (message?.type === 'pong' && slot === undefined) return;
     if (message === undefined || slot === undefined || !this.#accept(slot, message)) {
       this.#break(this.#current() ?? slot, 'its thread sent an unexpected message');
     }

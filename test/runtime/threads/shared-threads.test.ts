@@ -56,6 +56,12 @@ const linesOf = (agent: string): string[] =>
 /** Resolves once the task has reported its start. */
 const begun = (agent: string, task: string): Promise<Happened> =>
   stage.first('progress', (one) => one.agent === agent && one.task === task);
+/** The result of the agent's task, or why the agent failed. */
+const outcomeOf = (agent: string): Promise<unknown> =>
+  Promise.race([
+    stage.first('ran', (one) => one.agent === agent).then(({ value }) => value),
+    stage.failure(agent).then(({ reason }) => reason),
+  ]);
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'shared-'));
@@ -232,13 +238,6 @@ describe('an agent that blocks a shared thread within its own limits', () => {
     await begun('busy', 't');
   }
 
-  /** The result of the agent's task, or why the agent failed. */
-  const outcomeOf = (agent: string): Promise<unknown> =>
-    Promise.race([
-      stage.first('ran', (one) => one.agent === agent).then(({ value }) => value),
-      stage.failure(agent).then(({ reason }) => reason),
-    ]);
-
   test('the grace period of another agent is extended', async () => {
     create({ taskTimeoutMs: 2_500, taskGraceMs: 500 });
     await beginAll('late', 'busy');
@@ -289,6 +288,16 @@ describe('an agent that is stopped in a shared thread', () => {
       'progress',
       'printed',
     ]);
+  });
+
+  test('the thread continues if the agent leaves before a ping for it is answered', async () => {
+    create({ taskTimeoutMs: 1_500 });
+    await beginAll('a', 'b');
+    tellLong('a', 't', untilAborted);
+    tellLong('b', 't', "context.progress(0); spin(1_700); await delay(200); return 'done'");
+    await begun('b', 't');
+    stage.runner.stop('a', 1);
+    expect(await outcomeOf('b')).toBe('done');
   });
 
   test('a task that does not end within the time for a task ends the thread', async () => {
