@@ -15,7 +15,7 @@ import { ThreadPost } from './thread-post.ts';
 import { ThreadPrograms } from './thread-programs.ts';
 import type { SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
 import { isAtIt, ThreadTime } from './thread-time.ts';
-import { extendedLeftMs, isBlocked, isToGiveUp, nextLookMs, silenceMsMax, timeLeftMs } from './time-limits.ts';
+import { beginGrace, extendedLeftMs, isBlocked, nextLookMs, silenceMsMax, timeLeftMs } from './time-limits.ts';
 import type { ToWorker } from './worker.ts';
 
 export interface AgentThreadLimits extends TaskTimes {
@@ -341,8 +341,8 @@ export class AgentThread {
   }
 
   /**
-   * Checks the time limit of an agent's work. In a shared thread, time counts from when the thread began the work:
-   * before that, and while the code of other agents runs, the agent is not to blame.
+   * Checks the time limit of an agent's work. In a shared thread, time counts from when the thread began the work, and
+   * the limit that ends the thread is extended while other agents run.
    */
   #look(slot: ThreadSlot, work: Work): void {
     const begunMs = this.#board.begunMs(slot.number);
@@ -355,9 +355,10 @@ export class AgentThread {
     const leftMs = timeLeftMs(work, slot.number, this.#board);
     if (leftMs > 0) return this.#lookAfter(slot, work, nextLookMs(work, leftMs, limits));
     const { withinMs } = work;
-    // A task that was not begun cannot be given up, and an agent that leaves was already asked to give up.
-    if (begunMs !== 0 && !slot.isLeaving && isToGiveUp(work, slot.number, this.#board, limits)) {
-      this.cancel(slot, work.task ?? '', timeIsOver(withinMs));
+    // A task that was not begun cannot be given up.
+    if (begunMs !== 0 && work.task !== undefined && !work.isLate) {
+      beginGrace(work, slot.number, this.#board, limits);
+      this.cancel(slot, work.task, timeIsOver(withinMs));
       return this.#lookAfter(slot, work, work.withinMs);
     }
     if (!this.#isShared) return this.#breakLate(slot, work);

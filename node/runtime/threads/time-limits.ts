@@ -46,15 +46,11 @@ export function timeLeftMs({ withinMs, isLate, givenMs }: Work, slot: number, bo
 export const extendedLeftMs = (work: Work, slot: number, board: ThreadBoard, { taskTimeoutMs }: TaskTimes): number =>
   timeLeftMs(work, slot, board) + Math.min(board.othersBusyMs(slot) - work.othersBeforeMs, taskTimeoutMs);
 
-/**
- * Whether a task is to be asked to give up because its time is over. True once per task; the grace period begins then.
- */
-export function isToGiveUp(work: Work, slot: number, board: ThreadBoard, times: TaskTimes): boolean {
-  if (work.task === undefined || work.isLate) return false;
+/** Replaces the time limit of a task, which is over, with the grace period. */
+export function beginGrace(work: Work, slot: number, board: ThreadBoard, times: TaskTimes): void {
   work.isLate = true;
   work.otherwise += whyLate(work.withinMs, times);
   work.givenMs = board.nowMs();
   work.othersBeforeMs = board.othersBusyMs(slot);
   work.withinMs = times.taskGraceMs;
-  return true;
 }

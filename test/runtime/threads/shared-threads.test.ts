@@ -300,8 +300,18 @@ describe('an agent that is stopped in a shared thread', () => {
     expect(await outcomeOf('b')).toBe('done');
   });
 
-  test('a task that does not end within the time for a task ends the thread', async () => {
-    create({ taskTimeoutMs: 500 });
+  test('its task has the grace period after its time', async () => {
+    create({ taskTimeoutMs: 1_000 });
+    await beginAll('a', 'b');
+    tell('a', 't', 'context.progress(0); await (globalThis.ended = delay(1_300))');
+    tellLong('b', 't', "await ended; return 'done'");
+    await begun('a', 't');
+    stage.runner.stop('a', 1);
+    expect(await outcomeOf('b')).toBe('done');
+  });
+
+  test('a task that does not end within its grace period ends the thread', async () => {
+    create({ taskTimeoutMs: 500, taskGraceMs: 200 });
     await beginAll('a', 'b');
     tell('a', 't', `context.progress(0); ${forever}`);
     await begun('a', 't');
