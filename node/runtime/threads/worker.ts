@@ -248,7 +248,15 @@ function runningSlot(): number | undefined {
 /** From here on the board shows which agent's code runs, and output is marked with that agent's slot. */
 function share(shown: ThreadBoard): void {
   isShared = true;
-  createHook({ before: () => shown.enter(runningSlot()), after: () => shown.enter(undefined) }).enable();
+  // Callbacks can nest, as with `AsyncResource.bind`, and the outer code continues after the inner.
+  const outerSlots: (number | undefined)[] = [];
+  createHook({
+    before: () => {
+      outerSlots.push(shown.currentSlot);
+      shown.enter(runningSlot());
+    },
+    after: () => shown.enter(outerSlots.pop()),
+  }).enable();
   // The exception ends the thread, and the node reads from the board whose code threw it.
   process.on('uncaughtExceptionMonitor', () => shown.enter(runningSlot()));
   for (const stream of [process.stdout, process.stderr]) markOutput(stream, runningSlot);

@@ -150,6 +150,11 @@ describe('an agent that ends the thread that it shares', () => {
   test.each([
     ['spins', 'spin(1e9)', /did not answer task t within 700 ms/],
     ['spins after it waited', 'await delay(20); spin(1e9)', /did not answer task t within 700 ms/],
+    [
+      'spins after a nested async scope',
+      "process.getBuiltinModule('node:async_hooks').AsyncResource.bind(() => {})(); spin(1e9)",
+      /did not answer task t within 700 ms/,
+    ],
     ['waits for what never comes', forever, /did not answer task t within 700 ms/],
     ['ends the thread', 'await null; process.exit(3)', /ended with code 3/],
     ['throws outside its tasks', `setTimeout(() => { throw new Error('loose') }, 20); ${forever}`, /outside.*: loose/],
