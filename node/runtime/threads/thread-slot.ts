@@ -34,8 +34,11 @@ export interface Work {
   isLate: boolean;
   /** Time for which other agents had run during this work when its grace period began; 0 until then. */
   othersBeforeMs: number;
-  /** Processor time of the thread when this work was first measured; 0 until then. */
-  usedBeforeMs: number;
+  /**
+   * The last measurement: the processor time of the thread, the time for which this agent's code had run, and the
+   * processor time charged to this work.
+   */
+  measured: { usedMs: number; busyMs: number; spentMs: number } | undefined;
   /** Set once the work has exceeded its processor time. */
   overrun?: Overrun;
   timer: NodeJS.Timeout | undefined;

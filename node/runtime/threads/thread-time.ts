@@ -84,10 +84,12 @@ export class ThreadTime {
     const { board, isShared, cpuMsMax } = this.#init;
     for (const slot of slots) {
       if (slot.work === undefined || !isAtIt(slot, board)) continue;
-      slot.work.usedBeforeMs ||= usedMs;
-      const sinceMs = usedMs - slot.work.usedBeforeMs;
-      // Processor time of the thread since then, but no more than the time for which this agent's code ran.
-      const spentMs = isShared ? Math.min(sinceMs, board.busyMs(slot.number)) : sinceMs;
+      const busyMs = board.busyMs(slot.number);
+      const before = slot.work.measured ?? { usedMs, busyMs, spentMs: 0 };
+      const sinceMs = usedMs - before.usedMs;
+      // Each interval is charged by itself: code that blocked earlier ran for long without using the processor.
+      const spentMs = before.spentMs + (isShared ? Math.min(sinceMs, busyMs - before.busyMs) : sinceMs);
+      slot.work.measured = { usedMs, busyMs, spentMs };
       if (spentMs <= cpuMsMax) continue;
       const { task } = slot.work;
       slot.work.overrun ??= new Overrun('cpu');

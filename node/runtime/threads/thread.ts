@@ -322,7 +322,7 @@ export class AgentThread {
       probe: undefined,
       isLate: false,
       othersBeforeMs: 0,
-      usedBeforeMs: 0,
+      measured: undefined,
       timer: undefined,
     };
     slot.work = work;

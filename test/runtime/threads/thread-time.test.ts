@@ -1,12 +1,12 @@
 import type { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import type { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
-import type { ThreadSlot } from '../../../node/runtime/threads/thread-slot.ts';
+import type { ThreadSlot, Work } from '../../../node/runtime/threads/thread-slot.ts';
 import { ThreadTime } from '../../../node/runtime/threads/thread-time.ts';
 
 /** A thread with one idle agent, examined every second. */
-function stage() {
-  const thread = { nowMs: 1_000, heardMs: 500, waitedMs: 900, usedMs: 100, timesAsked: 0 };
+function stage(isShared = false) {
+  const thread = { nowMs: 1_000, heardMs: 500, waitedMs: 900, usedMs: 100, busyMs: 0, timesAsked: 0 };
   const worker = {
     performance: { eventLoopUtilization: () => ({ idle: thread.waitedMs }) },
     cpuUsage: async () => {
@@ -17,12 +17,13 @@ function stage() {
   const board = {
     nowMs: () => thread.nowMs,
     begunMs: () => 400,
+    busyMs: () => thread.busyMs,
     get heardMs() {
       return thread.heardMs;
     },
   } as unknown as ThreadBoard;
   const slot = { number: 0, work: undefined } as ThreadSlot;
-  const time = new ThreadTime({ worker, board, isShared: false, cpuMsMax: 5_000 });
+  const time = new ThreadTime({ worker, board, isShared, cpuMsMax: 5_000 });
   const lookAfter = (waitedMs: number) => {
     thread.nowMs += 1_000;
     thread.waitedMs += waitedMs;
@@ -51,4 +52,20 @@ test('a thread that pauses or gets messages may continue, and an idle one is not
   thread.timesAsked = 0;
   for (let at = 0; at < 20; at++) expect(await lookAfter(999)).toBeUndefined();
   expect(thread.timesAsked).toBe(0);
+});
+
+test('a task that blocked a shared thread is not charged for the later processor time of others', async () => {
+  const { thread, slot, lookAfter } = stage(true);
+  slot.work = { task: 't' } as Work;
+  const runsFor = async (seconds: number, busyMs: number, waitedMs: number) => {
+    for (let at = 0; at < seconds; at++) {
+      thread.busyMs += busyMs;
+      const overspent = await lookAfter(waitedMs);
+      if (overspent !== undefined) return overspent;
+    }
+    return undefined;
+  };
+  expect(await runsFor(20, 1_000, 1_000), 'the task blocks').toBeUndefined();
+  expect(await runsFor(20, 0, 0), 'others compute').toBeUndefined();
+  expect(await runsFor(20, 1_000, 0), 'the task computes').toMatchObject({ culprit: slot });
 });
