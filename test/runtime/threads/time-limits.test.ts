@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
+import { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
 import type { Work } from '../../../node/runtime/threads/thread-slot.ts';
-import { isBlocked } from '../../../node/runtime/threads/time-limits.ts';
+import { beginGrace, extendedLeftMs, isBlocked } from '../../../node/runtime/threads/time-limits.ts';
 
 const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
 
@@ -36,4 +36,29 @@ describe.each([-5, 0, 5])("a thread whose clock is %i ms ahead of the node's", (
     expect(thread.isBlockedAfter(times.taskTimeoutMs - 1)).toBe(false);
     expect(thread.isBlockedAfter(1)).toBe(true);
   });
+});
+
+test('a limit is extended only by the time for which other agents ran since it began', () => {
+  const board = ThreadBoard.forSlots(2);
+  let nowMs = 1_000;
+  board.nowMs = () => nowMs;
+  const run = (slot: number | undefined, ms: number): void => {
+    board.enter(slot);
+    nowMs += ms;
+  };
+  const work = { task: 't', withinMs: 30_000, isLate: false, othersBeforeMs: 0 } as Work;
+  const leftMs = (): number => extendedLeftMs(work, 0, board, times);
+  run(1, 7_000);
+  run(0, 0);
+  board.begin(0);
+  run(0, 100);
+  run(undefined, 200);
+  run(1, 4_000);
+  expect(leftMs()).toBe(29_700);
+  beginGrace(work, 0, board, times);
+  run(1, 2_000);
+  run(0, 300);
+  expect(leftMs()).toBe(700);
+  run(1, 28_700);
+  expect(leftMs()).toBe(0);
 });
