@@ -252,7 +252,8 @@ function share(shown: ThreadBoard): void {
   const outerSlots: (number | undefined)[] = [];
   createHook({
     before: () => {
-      outerSlots.push(shown.currentSlot);
+      // Outside any callback no agent runs, even if the board still shows one whose uncaught error was handled.
+      outerSlots.push(outerSlots.length === 0 ? undefined : shown.currentSlot);
       shown.enter(runningSlot());
     },
     after: () => shown.enter(outerSlots.pop()),

@@ -197,6 +197,15 @@ describe('an agent that ends the thread that it shares', () => {
     expect(innocents()).toEqual(['good']);
   });
 
+  test('an idle agent that once handled an uncaught error is not blamed', async () => {
+    create({ sharedMbMax: 48 });
+    await beginAll('good', 'bad');
+    const handled = "await new Promise((done) => process.once('uncaughtException', done))";
+    await stage.run('good', 't', `void Promise.reject(new Error('lost')); ${handled}`);
+    tell('bad', 't', `globalThis.held = new Uint8Array(100 * 2 ** 20); ${forever}`);
+    expect((await stage.failure('bad')).reason).toMatch(/^it needs more than the 48 MB of buffers/);
+  });
+
   test('a long task does not wait for a blocked thread until its deadline', async () => {
     // The loop stands in for a blocking system call, which the limit of processor time would not catch.
     create({ taskTimeoutMs: 1_500, taskCpuMsMax: hourMs });
