@@ -87,7 +87,7 @@ export class ThreadTime {
       const busyMs = board.busyMs(slot.number);
       const before = slot.work.measured ?? { usedMs, busyMs, spentMs: 0 };
       const sinceMs = usedMs - before.usedMs;
-      // Each interval is charged by itself: code that blocked earlier ran for long without using the processor.
+      // The minimum is taken per interval. Over totals, a blocking call would be charged the processor time of others.
       const spentMs = before.spentMs + (isShared ? Math.min(sinceMs, busyMs - before.busyMs) : sinceMs);
       slot.work.measured = { usedMs, busyMs, spentMs };
       if (spentMs <= cpuMsMax) continue;

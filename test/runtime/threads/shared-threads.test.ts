@@ -314,7 +314,7 @@ describe('an agent that is stopped in a shared thread', () => {
     expect(await outcomeOf('b')).toBe('done');
   });
 
-  test('its task has the grace period after its time', async () => {
+  test('its task gets the grace period after its time limit', async () => {
     create({ taskTimeoutMs: 1_000 });
     await beginAll('a', 'b');
     tell('a', 't', 'context.progress(0); await (globalThis.ended = delay(1_300))');
