@@ -70,6 +70,7 @@ import { createRemoteRunner } from './runtime/remote/remote-runner.ts';
 import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts';
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
+import { thrownText } from './runtime/runner/thrown-text.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
 import { noteRefusal, openDisk, type Rejoin, removeRefusal } from './runtime/store/quarantine.ts';
@@ -119,6 +120,8 @@ let announceEnd: ((code: number, reason: string) => Promise<void>) | undefined;
 let lastMoment: NodeJS.Timeout | undefined;
 /** Time on the monotonic clock by which a node that was asked to stop has to be gone. */
 let goneByMs: number | undefined;
+/** Whether the exit code is decided, and the process only closes what it has open. */
+let isEnding = false;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
 let links: LinksOnDemand;
@@ -696,6 +699,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     setTimeout(() => {
       void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
     }, endWithinMs).unref();
+    isEnding = true;
     const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
     void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(code));
@@ -770,8 +774,19 @@ function fail(error: unknown, log: Logger): void {
   process.stderr.write(`${text}\n`);
   // Another process that runs as this node would lose its connections to this process.
   if (announceEnd === undefined || error instanceof StoreBusy || error instanceof OriginalRuns) process.exit(code);
+  isEnding = true;
   const end = (): never => process.exit(code);
   announceEnd(code, shortReason(error, text)).then(end, end);
+}
+
+/**
+ * Logs an error that no code caught, and ends the node. A node that is ending already keeps its exit code, by which a
+ * supervisor decides whether to start it again.
+ */
+function onUncaught(thrown: unknown): void {
+  const error = thrown instanceof Error ? thrown : new Error(thrownText(thrown));
+  log.error({ stack: error.stack }, `uncaught error: ${error.message}`);
+  if (!isEnding) fail(error, log);
 }
 
 /**
@@ -804,7 +819,7 @@ const lines = new LogLines(process.stdout.fd, process.env['CONCLAVE_LOG_FILE']);
 process.on('exit', () => lines.flushSync());
 const log = pino({ base: null }, lines);
 const waitLog = new WaitLog((text) => log.warn(text));
-process.on('unhandledRejection', (error) => fail(error, log));
+process.on('uncaughtException', onUncaught).on('unhandledRejection', onUncaught);
 holdAfterFailure(process.env, log)
   .then(() => {
     const environment = readEnvironment(process.env);
