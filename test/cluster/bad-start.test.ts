@@ -332,8 +332,11 @@ describeWithDocker('a container that is asked to stop', () => {
       const { nodes } = await testbed.status();
       const leaving = nodes.find(({ leader }) => !leader)?.name ?? '';
       await testbed.fleet.stop(leaving);
+      // The assertions show the log, because the end of a long output may be all that is kept.
+      const log = await testbed.fleet.logs(leaving, 20);
+      expect(log).not.toContain('uncaught error');
       // The node exits within its own limit, so the fleet need not kill it, which would show as 137.
-      expect((await testbed.fleet.list()).find(({ name }) => name === leaving)).toMatchObject({ exitCode: 0 });
+      expect((await testbed.fleet.list()).find(({ name }) => name === leaving)?.exitCode, log).toBe(0);
       const after = await testbed.status();
       expect(after.nodes.find(({ name }) => name === leaving)?.membership).toBe('left');
       expect(after.agents.every(({ status, host_name: host }) => status === 'active' && host !== leaving)).toBe(true);
