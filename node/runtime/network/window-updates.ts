@@ -32,21 +32,36 @@ export function saveWindowUpdates(stream: Stream): void {
   };
 }
 
+/**
+ * Keeps a closed stream from sending window updates. Yamux sends the first one of an outgoing stream in a microtask. If
+ * the connection is aborted before that, the write throws where no caller can catch it, and the process ends.
+ */
+function skipUpdatesWhenClosed(stream: Stream & Windowed): Stream & Windowed {
+  const { sendWindowUpdate } = stream;
+  stream.sendWindowUpdate = () => {
+    if (stream.status === 'open' || stream.status === 'closing') sendWindowUpdate.call(stream);
+  };
+  return stream;
+}
+
 /** Methods of a yamux muxer that are missing in its public interface. */
-interface Accepting {
+interface StreamHooks {
+  onCreateStream(options: unknown): Stream & Windowed;
   onRemoteStream(stream: Stream): void;
 }
 
-/** Yamux with fewer window updates on all incoming streams, also on those of gossip and other libp2p protocols. */
+/** Yamux with fewer window updates on all streams, also on those of gossip and other libp2p protocols. */
 export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
   return () => {
     const factory = yamux()();
     const create = factory.createStreamMuxer.bind(factory);
     factory.createStreamMuxer = (connection) => {
       const muxer = create(connection);
-      const accepting = muxer as unknown as Accepting;
-      const accept = accepting.onRemoteStream.bind(muxer);
-      accepting.onRemoteStream = (stream) => {
+      const hooks = muxer as unknown as StreamHooks;
+      const open = hooks.onCreateStream.bind(muxer);
+      hooks.onCreateStream = (options) => skipUpdatesWhenClosed(open(options));
+      const accept = hooks.onRemoteStream.bind(muxer);
+      hooks.onRemoteStream = (stream) => {
         saveWindowUpdates(stream);
         accept(stream);
       };

@@ -1,6 +1,7 @@
 import type { Stream } from '@libp2p/interface';
-import { expect, test } from 'vitest';
-import { saveWindowUpdates } from '../../../node/runtime/network/window-updates.ts';
+import { multiaddrConnectionPair } from '@libp2p/utils';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { saveWindowUpdates, yamuxWithFewUpdates } from '../../../node/runtime/network/window-updates.ts';
 
 test('the window is announced when a stream is accepted, and then each time that half of it is used', () => {
   const told: number[] = [];
@@ -24,4 +25,20 @@ test('a stream of another kind is not modified', () => {
   const stream = { send: () => true } as unknown as Stream;
   saveWindowUpdates(stream);
   expect(Object.keys(stream)).toEqual(['send']);
+});
+
+test('a stream whose connection is aborted in the turn that opens it writes nothing more', async () => {
+  // Yamux enlarges the window of a stream that is younger than four round trips, so the clock stands still.
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [connection, otherEnd] = multiaddrConnectionPair();
+  const muxer = yamuxWithFewUpdates()().createStreamMuxer(connection);
+  yamuxWithFewUpdates()().createStreamMuxer(otherEnd);
+  await (muxer as unknown as { ping(): Promise<number> }).ping();
+
+  const opening = muxer.createStream();
+  connection.abort(new Error('hung up'));
+  const send = vi.spyOn(connection, 'send');
+  await opening;
+  expect(send).not.toHaveBeenCalled();
 });
