@@ -1,11 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { Marks } from '../../../../sim/marks/marks.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';
 
 const agent = 'counter';
-const { fenceMs } = defaultSettings;
+const { fenceMs, hostSilentMs } = defaultSettings;
 const bytes = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 const valueOf = (outcome: Outcome | undefined): unknown =>
   outcome?.ok
@@ -18,6 +19,7 @@ const valueOf = (outcome: Outcome | undefined): unknown =>
  */
 class Scene {
   readonly cluster: Cluster;
+  readonly marks: Marks;
   readonly host: string;
   readonly others: string[];
   readonly outside: string[] = [];
@@ -25,8 +27,11 @@ class Scene {
 
   /** `led`: whether the leader is a holder. */
   constructor(seed: string, led = false) {
-    this.cluster = new Cluster(seed, { nodes: 7 }, { agents: 1, clients: 0, holders: 3 }).begin();
+    this.cluster = new Cluster(seed, { nodes: 7 }, { agents: 1, clients: 0, holders: 3 });
     const { world } = this.cluster;
+    this.marks = new Marks(world);
+    world.watch(this.marks);
+    this.cluster.begin();
     // The first nodes are the first choice for holders, so a later one should lead.
     while (!led && ['n1', 'n2'].includes(this.cluster.leader)) {
       const first = this.cluster.leader;
@@ -71,12 +76,12 @@ class Scene {
     return outcome.result as AgentView;
   }
 
-  stuck(): NonNullable<AgentView['stuck']> {
+  stuck(lookEveryMs = 1_000): NonNullable<AgentView['stuck']> {
     let stuck: AgentView['stuck'];
     for (let i = 0; i < 60; i++) {
       stuck = this.view().stuck;
       if (stuck !== undefined && stuck.survivors.length > 0) return stuck;
-      this.cluster.world.runFor(1_000);
+      this.cluster.world.runFor(lookEveryMs);
     }
     throw this.cluster.world.failure('it is not said to be stuck');
   }
@@ -270,6 +275,30 @@ describe('an agent that lost most of its holders', () => {
     scene.cluster.world.runUntil(() => scene.view().waits !== undefined, 5_000, 'the next leader');
     expect(placedMs()).toBeGreaterThan(1_000);
     expect(valueOf(scene.task(20_000))).toEqual({ total: 6 });
+  });
+
+  test('a former host with a slow clock still answers after the decision, but not once the agent is placed', () => {
+    const scene = new Scene('cut off');
+    const { world, leader } = scene.cluster;
+    // Both count from the host's last reply, so with equal clocks the host stops before the loss is offered.
+    world.host(scene.host).clock.setRate(0.8, world.nowMs);
+    const away = [scene.host, scene.others[1] ?? ''];
+    // The host hears the leader until just before the leader gives up on it.
+    for (const node of away) world.cut(node, leader);
+    world.runFor(hostSilentMs - 300);
+    world.partition([away]);
+    const [survivor] = scene.stuck(50).survivors;
+    expect(scene.recover(survivor?.epoch ?? 0, survivor?.sequence ?? 0)).toMatchObject({ ok: true });
+    const askFormerHost = (): Outcome | undefined => {
+      const asked = scene.begin(100, scene.host);
+      world.runUntil(() => asked.state !== 'waiting', 30_000, 'the answer of the former host');
+      return asked.outcome;
+    };
+    expect(valueOf(askFormerHost())).toEqual({ total: 6 });
+    // That task belongs to the accepted loss.
+    expect(valueOf(scene.task(30_000))).toEqual({ total: 6 });
+    expect(askFormerHost()).toMatchObject({ ok: false });
+    expect([...scene.marks.hit.keys()]).toContain('old-host-answered-after-the-loss');
   });
 
   test('a deletion after the decision waits for the former host as well', () => {
