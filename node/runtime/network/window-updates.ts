@@ -1,4 +1,4 @@
-import type { Stream } from '@libp2p/interface';
+import type { MessageStream, Stream } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
 
 /** Fields of a yamux stream that are missing in its public interface. */
@@ -33,13 +33,13 @@ export function saveWindowUpdates(stream: Stream): void {
 }
 
 /**
- * Keeps a closed stream from sending window updates. Yamux sends the first one of an outgoing stream in a microtask. If
- * the connection is aborted before that, the write throws where no caller can catch it, and the process ends.
+ * Skips window updates once the connection is closed. Yamux sends the first one of an outgoing stream in a microtask.
+ * If the connection is aborted before that, the write throws where no caller can catch it, and the process ends.
  */
-function skipUpdatesWhenClosed(stream: Stream & Windowed): Stream & Windowed {
+function skipUpdatesWhenClosed(stream: Stream & Windowed, connection: MessageStream): Stream & Windowed {
   const { sendWindowUpdate } = stream;
   stream.sendWindowUpdate = () => {
-    if (stream.status === 'open' || stream.status === 'closing') sendWindowUpdate.call(stream);
+    if (connection.writeStatus === 'writable') sendWindowUpdate.call(stream);
   };
   return stream;
 }
@@ -50,7 +50,7 @@ interface StreamHooks {
   onRemoteStream(stream: Stream): void;
 }
 
-/** Yamux with fewer window updates on all streams, also on those of gossip and other libp2p protocols. */
+/** Yamux with fewer window updates on all incoming streams, also on those of gossip and other libp2p protocols. */
 export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
   return () => {
     const factory = yamux()();
@@ -59,7 +59,7 @@ export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
       const muxer = create(connection);
       const hooks = muxer as unknown as StreamHooks;
       const open = hooks.onCreateStream.bind(muxer);
-      hooks.onCreateStream = (options) => skipUpdatesWhenClosed(open(options));
+      hooks.onCreateStream = (options) => skipUpdatesWhenClosed(open(options), connection);
       const accept = hooks.onRemoteStream.bind(muxer);
       hooks.onRemoteStream = (stream) => {
         saveWindowUpdates(stream);
