@@ -120,8 +120,9 @@ let announceEnd: ((code: number, reason: string) => Promise<void>) | undefined;
 let lastMoment: NodeJS.Timeout | undefined;
 /** Time on the monotonic clock by which a node that was asked to stop has to be gone. */
 let goneByMs: number | undefined;
-/** Whether the exit code is decided, and the process only closes what it has open. */
-let isEnding = false;
+let isStarted = false;
+/** Exit code of a node that is ending. The first cause decides it. */
+let endCode: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
 let links: LinksOnDemand;
@@ -671,7 +672,7 @@ function undoStop({ adminPort, adminHost }: Environment): void {
 async function run(environment: Environment, log: Logger): Promise<void> {
   let leave = (): void => {
     log.info({ code: 0 }, 'asked to stop before it had started: ending');
-    process.exit(0);
+    process.exit(endCode ?? 0);
   };
   // The handlers are set before any slow step, because the first process of a container has no default handlers for
   // signals.
@@ -697,12 +698,12 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     const leftMs = goneByMs === undefined ? agentsEndWithinMs : goneByMs - performance.now();
     const agentsMs = Math.min(agentsEndWithinMs, leftMs - endWithinMs);
     setTimeout(() => {
-      void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(code));
+      void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(endCode));
     }, endWithinMs).unref();
-    isEnding = true;
+    endCode ??= code;
     const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
     if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
-    void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(code));
+    void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(endCode));
   };
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   links = createLinks(environment, () => host, log);
@@ -733,6 +734,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   await listen(environment);
   await host.start();
+  isStarted = true;
   registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);
   log.info({ id: transport.self, name: environment.name, addresses: transport.addresses() }, 'started');
@@ -774,8 +776,8 @@ function fail(error: unknown, log: Logger): void {
   process.stderr.write(`${text}\n`);
   // Another process that runs as this node would lose its connections to this process.
   if (announceEnd === undefined || error instanceof StoreBusy || error instanceof OriginalRuns) process.exit(code);
-  isEnding = true;
-  const end = (): never => process.exit(code);
+  endCode ??= code;
+  const end = (): never => process.exit(endCode);
   announceEnd(code, shortReason(error, text)).then(end, end);
 }
 
@@ -786,7 +788,10 @@ function fail(error: unknown, log: Logger): void {
 function onUncaught(thrown: unknown): void {
   const error = thrown instanceof Error ? thrown : new Error(thrownText(thrown));
   log.error({ stack: error.stack }, `uncaught error: ${error.message}`);
-  if (!isEnding) fail(error, log);
+  if (endCode !== undefined) return;
+  // The start would go on while the other nodes are told.
+  if (!isStarted) announceEnd = undefined;
+  fail(error, log);
 }
 
 /**

@@ -333,7 +333,7 @@ describeWithDocker('a container that is asked to stop', () => {
       const leaving = nodes.find(({ leader }) => !leader)?.name ?? '';
       await testbed.fleet.stop(leaving);
       // The assertions show the log, because the end of a long output may be all that is kept.
-      const log = await testbed.fleet.logs(leaving, 20);
+      const log = await testbed.fleet.logs(leaving);
       expect(log).not.toContain('uncaught error');
       // The node exits within its own limit, so the fleet need not kill it, which would show as 137.
       expect((await testbed.fleet.list()).find(({ name }) => name === leaving)?.exitCode, log).toBe(0);
