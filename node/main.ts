@@ -669,6 +669,20 @@ function undoStop({ adminPort, adminHost }: Environment): void {
   if (!api.server.listening) api.server.listen(adminPort, adminHost);
 }
 
+/** Closes what the node has open and ends the process, also if the closing takes too long. */
+function shutDown({ dataDirectory }: Environment, host: LiveHost, code: number, reason: string): void {
+  log[code === 0 ? 'info' : 'error']({ code, reason }, 'ending');
+  const leftMs = goneByMs === undefined ? agentsEndWithinMs : goneByMs - performance.now();
+  const agentsMs = Math.min(agentsEndWithinMs, leftMs - endWithinMs);
+  setTimeout(() => {
+    void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(endCode));
+  }, endWithinMs).unref();
+  endCode ??= code;
+  const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(dataDirectory)];
+  if (code === exitCodes.damaged) over.push(noteRefusal(dataDirectory, reason));
+  void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(endCode));
+}
+
 async function run(environment: Environment, log: Logger): Promise<void> {
   let leave = (): void => {
     log.info({ code: 0 }, 'asked to stop before it had started: ending');
@@ -693,18 +707,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     logReport(report, log);
     host.dispatch({ type: 'seen', report });
   };
-  const exit: Exit = (code, reason) => {
-    log[code === 0 ? 'info' : 'error']({ code, reason }, 'ending');
-    const leftMs = goneByMs === undefined ? agentsEndWithinMs : goneByMs - performance.now();
-    const agentsMs = Math.min(agentsEndWithinMs, leftMs - endWithinMs);
-    setTimeout(() => {
-      void Promise.race([runner?.stopAll(), delay(agentsMs)]).finally(() => process.exit(endCode));
-    }, endWithinMs).unref();
-    endCode ??= code;
-    const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(environment.dataDirectory)];
-    if (code === exitCodes.damaged) over.push(noteRefusal(environment.dataDirectory, reason));
-    void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(endCode));
-  };
+  const exit: Exit = (code, reason) => shutDown(environment, host, code, reason);
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   links = createLinks(environment, () => host, log);
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
