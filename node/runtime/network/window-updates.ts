@@ -1,4 +1,5 @@
 import type { MessageStream, Stream } from '@libp2p/interface';
+import type { AbstractMessageStream } from '@libp2p/utils';
 import { yamux } from '@libp2p/yamux';
 
 /** Fields of a yamux stream that are missing in its public interface. */
@@ -39,7 +40,7 @@ export function saveWindowUpdates(stream: Stream): void {
 function skipUpdatesWhenClosed(stream: Stream & Windowed, connection: MessageStream): Stream & Windowed {
   const { sendWindowUpdate } = stream;
   stream.sendWindowUpdate = () => {
-    if (connection.writeStatus === 'writable') sendWindowUpdate.call(stream);
+    if ((connection as AbstractMessageStream).writeStatus === 'writable') sendWindowUpdate.call(stream);
   };
   return stream;
 }
