@@ -54,6 +54,19 @@ export async function staysTaken(port: number, host?: string): Promise<boolean> 
 
 /** Range below the ephemeral ports, which outgoing connections could take while a node is down. */
 const freePorts = { min: 20_000, max: 32_767, triesMax: 100 };
+/** Keeps peer ports away from round numbers, which people choose as the admin ports of their next cluster. */
+const peerPortShift = 371;
+
+/**
+ * Returns a free peer port for the node with this admin port. A node listens only seconds after its port was chosen, and
+ * not while it is stopped, so a random port could be given out twice. Clusters on one machine have different admin
+ * ports, and the peer port follows from these unless it is taken. Throws like `freePort`.
+ */
+export async function peerPortFor(adminPort: number): Promise<number> {
+  const { min, max } = freePorts;
+  const port = min + ((adminPort + peerPortShift) % (max - min + 1));
+  return (await isPortTaken(port)) ? freePort() : port;
+}
 
 /** Returns a port that was free a moment ago. Throws `FleetError` when none is found. */
 export async function freePort(host = '127.0.0.1'): Promise<number> {

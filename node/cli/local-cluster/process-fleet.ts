@@ -25,7 +25,7 @@ import {
   isRemoved,
   type Replacer,
 } from '../../../docker/fleet.ts';
-import { checkPorts, freePort } from '../../../docker/host-port.ts';
+import { checkPorts, freePort, peerPortFor } from '../../../docker/host-port.ts';
 import {
   announcedOf,
   boundHostOf,
@@ -327,11 +327,11 @@ class ProcessFleet implements Fleet {
     const peerPorts = new Set(present.map((record) => record.peerPort));
     const isTaken = (port: number): boolean => adminPorts.includes(port) || peerPorts.has(port);
     for (const number of numbers) {
-      let peerPort = await freePort();
+      const adminPort = portFirst + number - 1;
+      let peerPort = await peerPortFor(adminPort);
       for (let tries = 0; isTaken(peerPort) && tries < 100; tries++) peerPort = await freePort();
       peerPorts.add(peerPort);
       const expect = number <= founders ? founders : 0;
-      const adminPort = portFirst + number - 1;
       planned.push({
         name: `node-${number}`,
         number,
