@@ -6,8 +6,8 @@ import { cp, mkdir, open, readdir, readFile, statfs, writeFile } from 'node:fs/p
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { freePort } from '../../docker/host-port.ts';
 import { describeWithDocker } from '../docker-engine.ts';
+import { freePorts } from '../ports.ts';
 import { damageStore, live, newNode, start, untilReady } from './harness/node-process.ts';
 import { Testbed } from './harness/testbed.ts';
 
@@ -173,7 +173,7 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
     await live(env, async () => {
       for (const damage of [async () => {}, () => damageStore(data)]) {
         await damage();
-        const second = { ...env, CONCLAVE_ADMIN_PORT: String(await freePort()), CONCLAVE_JOIN: '127.0.0.1:9' };
+        const second = { ...env, CONCLAVE_ADMIN_PORT: String(await freePorts()), CONCLAVE_JOIN: '127.0.0.1:9' };
         const { code, text } = await start(second).ended;
         expect([code, text]).toEqual([73, expect.stringMatching(/in use: another node runs on it/)]);
         expect((await readdir(data)).sort()).toEqual([
@@ -195,7 +195,7 @@ test('a process on a copy of a running node ends and names both, and the node co
   const node = await live(env, async () => {
     await expect.poll(() => existsSync(join(env['CONCLAVE_DATA'] ?? '', 'running'))).toBe(true);
     await cp(env['CONCLAVE_DATA'] ?? '', copy, { recursive: true });
-    const further = { CONCLAVE_DATA: copy, CONCLAVE_NAME: 'further', CONCLAVE_ADMIN_PORT: String(await freePort()) };
+    const further = { CONCLAVE_DATA: copy, CONCLAVE_NAME: 'further', CONCLAVE_ADMIN_PORT: String(await freePorts()) };
     const { code, text } = await start({ ...env, ...further }).ended;
     expect([code, text]).toEqual([
       73,

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../docker/host-port.ts';
 import { EngineImitation } from '../docker/engine-imitation.ts';
+import { freePorts } from '../ports.ts';
 import { damageStore, newNode, start, untilReady } from './harness/node-process.ts';
 
 type Environment = Record<string, string>;
@@ -40,13 +40,13 @@ function run(env: Environment): ReturnType<typeof start> {
 
 /** A second node with the same keys, which joins the first one. */
 async function joining(env: Environment, directory: string, port: number): Promise<Environment> {
-  const own = { CONCLAVE_NAME: 'second', CONCLAVE_DATA: directory, CONCLAVE_ADMIN_PORT: String(await freePort()) };
+  const own = { CONCLAVE_NAME: 'second', CONCLAVE_DATA: directory, CONCLAVE_ADMIN_PORT: String(await freePorts()) };
   return { ...env, ...own, CONCLAVE_EXPECT: '0', CONCLAVE_JOIN: `127.0.0.1:${port}` };
 }
 
 test('a node removes the containers that it left once the cluster has admitted it, and not before', async () => {
   const { directory, env } = await newNode();
-  const port = await freePort();
+  const port = await freePorts();
   const { engine, env: containers } = await engineWith(directory, 'mine', { 'conclave.owner': 'mine' });
   const node = run({ ...(await joining(env, join(directory, 'second'), port)), ...containers });
   await expect.poll(node.log, { timeout: 60_000 }).toMatch(/cannot reach the join address/);
@@ -58,7 +58,7 @@ test('a node removes the containers that it left once the cluster has admitted i
 
 test('a node on a damaged copy of a data directory leaves the containers of the original alone', async () => {
   const { directory, env } = await newNode();
-  const port = await freePort();
+  const port = await freePorts();
   const data = env['CONCLAVE_DATA'] ?? '';
   const { env: containers } = await engineWith(directory, 'original', {});
   run({ ...env, ...containers, CONCLAVE_LISTEN: `/ip4/127.0.0.1/tcp/${port}` });

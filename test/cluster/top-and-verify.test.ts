@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freePort } from '../../docker/host-port.ts';
 import { openHome } from '../../node/cli/local-cluster/home.ts';
 import { createProcessFleet } from '../../node/cli/local-cluster/process-fleet.ts';
 import type { Report } from '../../node/cli/verify/run.ts';
+import { freePorts } from '../ports.ts';
 
 const command = fileURLToPath(new URL('../../bin/conclave.js', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'conclave-verify-'));
@@ -45,7 +45,7 @@ async function expectNothingLeft(): Promise<void> {
 beforeAll(async () => {
   await until(async () => {
     await start(['down']).ended;
-    const port = String(await freePort());
+    const port = String(await freePorts(4));
     await up(['3', '--processes', '--port', port]);
     await up(['4'], { CONCLAVE_SITE: 'edge' });
   });

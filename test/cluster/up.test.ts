@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { freePort } from '../../docker/host-port.ts';
+import { freePorts } from '../ports.ts';
 
 const command = fileURLToPath(new URL('../../bin/conclave.js', import.meta.url));
 
@@ -39,7 +39,7 @@ function conclave(args: string[], env: Record<string, string>): Promise<Ended> {
 describe('conclave up', () => {
   test('up refuses when DOCKER_HOST names an engine that does not answer, unless processes are asked for', async () => {
     const env = { CONCLAVE_HOME: directory, DOCKER_HOST: `unix://${directory}/none.sock` };
-    const args = ['1', '--name', 'no-docker', '--port', String(await freePort())];
+    const args = ['1', '--name', 'no-docker', '--port', String(await freePorts())];
     const refused = await conclave(['up', ...args], env);
     expect([refused.code, refused.text]).toEqual([69, expect.stringMatching(/none\.sock.*unset DOCKER_HOST/)]);
     const up = await conclave(['up', ...args, '--processes', '--json'], env);
@@ -49,7 +49,7 @@ describe('conclave up', () => {
   });
 
   test('up names the taken port, and leaves nothing behind', async () => {
-    const port = await freePort();
+    const port = await freePorts();
     const taken = createServer().listen(port, '127.0.0.1');
     try {
       const up = await conclave(['up', '1', '--processes', '--name', 'taken', '--port', String(port)], {
@@ -77,7 +77,7 @@ describe('conclave up', () => {
     const env = { CONCLAVE_HOME: directory, NODE_USE_ENV_PROXY: '1', ...proxies };
     const run = (...args: string[]): Promise<Ended> => conclave([...args, '--name', 'proxied'], env);
     try {
-      const up = await run('up', '1', '--processes', '--port', String(await freePort()), '--json');
+      const up = await run('up', '1', '--processes', '--port', String(await freePorts()), '--json');
       const nodes = await run('nodes', '--json');
       const events = await run('events', '--json');
       await run('down');

@@ -5,11 +5,11 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { findAdminAddress, ownAddress } from '../../docker/admin-address.ts';
 import { createDockerFleet, type DockerFleet } from '../../docker/docker-fleet.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
-import { isPortTaken } from '../../docker/host-port.ts';
 import { bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type Home, openHome } from '../../node/cli/local-cluster/home.ts';
+import { freePorts } from '../ports.ts';
 import { EngineImitation } from './engine-imitation.ts';
-import { freePortRange, makeStandIn, type StandIn } from './stand-in.ts';
+import { makeStandIn, type StandIn } from './stand-in.ts';
 
 let standIn: StandIn;
 let imitation: EngineImitation;
@@ -80,7 +80,7 @@ describe('nodes on a remote engine', () => {
   let portFirst: number;
 
   beforeEach(async () => {
-    portFirst = await freePortRange(1, isPortTaken);
+    portFirst = await freePorts();
     home = openHome(join(standIn.directory, 'home'));
     fleet = await createDockerFleet({ ...standIn, name: 'far', home, portFirst, base: 'any:1', engine });
   });

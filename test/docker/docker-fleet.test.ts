@@ -6,13 +6,13 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { labels, networkOf } from '../../docker/container.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
 import type { FleetNode } from '../../docker/fleet.ts';
-import { isPortTaken } from '../../docker/host-port.ts';
 import { askAny, bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type DockerFleet, type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import type { Home } from '../../node/cli/local-cluster/home.ts';
 import { signToken } from '../../node/cli/local-cluster/token.ts';
+import { freePorts } from '../ports.ts';
 import { newSecret } from '../webhook-receiver.ts';
-import { freePortRange, makeStandIn, type StandIn, until } from './stand-in.ts';
+import { makeStandIn, type StandIn, until } from './stand-in.ts';
 
 const engine = await connectEngine().catch(() => undefined);
 const unique = `test-${process.pid}-${Date.now().toString(36).slice(-5)}`;
@@ -58,7 +58,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   beforeAll(async () => {
     standIn = await makeStandIn();
-    portFirst = await freePortRange(6, isPortTaken);
+    portFirst = await freePorts(6);
     ({ fleet, home } = await open(unique, { portFirst }));
     ({ nodes } = await bringUp({ fleet, home, count: 3 }));
   }, 120_000);
@@ -128,7 +128,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     vi.stubEnv('CONCLAVE_CAPABILITIES', 'gpu');
     vi.stubEnv('OTEL_SERVICE_NAME', 'shop');
     vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'key=very-secret-too');
-    const told = await open(`${unique}-t`, { portFirst: await freePortRange(1, isPortTaken) });
+    const told = await open(`${unique}-t`, { portFirst: await freePorts() });
     try {
       const { nodes: made } = await bringUp({ ...told, count: 1 });
       const container = fleet.engine.getContainer(made[0]?.handle ?? '');
@@ -155,7 +155,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
   });
 
   it('a node with unusable settings is created anew with its old disk', async () => {
-    const told = await open(`${unique}-w`, { portFirst: await freePortRange(1, isPortTaken) });
+    const told = await open(`${unique}-w`, { portFirst: await freePorts() });
     try {
       vi.stubEnv('CONCLAVE_VOTERS', '9');
       await expect(bringUp({ ...told, count: 1 })).rejects.toMatchObject({ exitCode: 70 });
@@ -181,7 +181,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     expect(JSON.stringify([plain, without])).not.toMatch(/docker\.sock|CONCLAVE_(CONTAINER|INTERPRETERS)/);
     const name = `${unique}-e`;
     const programs = { interpreters: ['node=/usr/local/bin/node'], containers: ['talk:1', 'talk:2'] };
-    const able = await open(name, { portFirst: await freePortRange(1, isPortTaken), programs });
+    const able = await open(name, { portFirst: await freePorts(), programs });
     const { nodes: made } = await bringUp({ ...able, count: 1 });
     const { HostConfig: host, Config, Image } = await inspect(made[0]?.handle ?? '');
     expect(Config.Env).toEqual(
@@ -225,7 +225,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   it('a node that an interrupted up had only created is started', async () => {
     const name = `${unique}-c`;
-    const half = await open(name, { portFirst: await freePortRange(2, isPortTaken) });
+    const half = await open(name, { portFirst: await freePorts(2) });
     await half.fleet.up(1);
     const { handle } = (await half.fleet.list())[0] as FleetNode;
     const { Config, HostConfig } = await fleet.engine.getContainer(handle).inspect();
@@ -240,7 +240,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   it('an interrupted start stops at once, and the next one succeeds', async () => {
     const name = `${unique}-i`;
-    const short = await open(name, { portFirst: await freePortRange(2, isPortTaken) });
+    const short = await open(name, { portFirst: await freePorts(2) });
     const abort = new AbortController();
     const onProgress = ({ text }: { text: string }): void => {
       if (text.startsWith('starting')) abort.abort();
@@ -292,7 +292,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   it('a taken port is named, and nothing is left behind', async () => {
     const server = createServer();
-    const port = await freePortRange(3, isPortTaken);
+    const port = await freePorts(3);
     await new Promise<void>((resolve) => server.listen(port + 1, '127.0.0.1', resolve));
     const name = `${unique}-p`;
     const taken = await open(name, { portFirst: port });
@@ -310,7 +310,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       Image: (await fleet.engine.getContainer(node('node-1').handle).inspect()).Image,
     });
     try {
-      const refused = await open(name, { portFirst: await freePortRange(3, isPortTaken) });
+      const refused = await open(name, { portFirst: await freePorts(3) });
       await expect(bringUp({ ...refused, count: 3 })).rejects.toThrow(/is already in use.*not of this cluster/s);
       expect(await leftovers(fleet.engine, name)).toEqual([]);
       expect(await refused.home.secrets()).toBeUndefined();
@@ -321,7 +321,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   it('down names a network that another container uses, and removes the rest once that has left', async () => {
     const name = `${unique}-n`;
-    const short = await open(name, { portFirst: await freePortRange(1, isPortTaken) });
+    const short = await open(name, { portFirst: await freePorts() });
     await bringUp({ ...short, count: 1 });
     const network = fleet.engine.getNetwork(networkOf(name));
     const Container = (await fleet.list()).find(({ state }) => state === 'running')?.handle ?? '';
@@ -337,7 +337,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
 
   it('down removes everything', async () => {
     const name = `${unique}-d`;
-    const short = await open(name, { portFirst: await freePortRange(1, isPortTaken) });
+    const short = await open(name, { portFirst: await freePorts() });
     await bringUp({ ...short, count: 1 });
     expect(await leftovers(fleet.engine, name)).toHaveLength(4);
     expect(await short.fleet.down()).toHaveLength(4);

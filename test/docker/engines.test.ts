@@ -2,15 +2,15 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { isPortTaken } from '../../docker/host-port.ts';
 import { withGiven } from '../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../docker/upgrade/node-setup.ts';
 import { type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import { openHome } from '../../node/cli/local-cluster/home.ts';
 import { withEngine } from '../../node/cli/options/fleet-options.ts';
+import { freePorts } from '../ports.ts';
 import { EngineImitation } from './engine-imitation.ts';
-import { freePortRange, makeStandIn, type StandIn } from './stand-in.ts';
+import { makeStandIn, type StandIn } from './stand-in.ts';
 
 let standIn: StandIn;
 let engines: [EngineImitation, EngineImitation];
@@ -40,8 +40,8 @@ async function setupOn(base: string, secrets = {}): Promise<NodeSetup> {
 
 beforeEach(async () => {
   standIn = await makeStandIn();
-  portFirst = await freePortRange(5, isPortTaken);
-  const port = await freePortRange(5, isPortTaken);
+  portFirst = await freePorts(5);
+  const port = await freePorts(5);
   engines = [new EngineImitation({ info: { ID: 'a' } }), new EngineImitation({ info: { ID: 'b' } })];
   hosts = await Promise.all(
     engines.map(async (engine, at) => {

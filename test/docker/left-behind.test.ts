@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createDockerFleet, type DockerFleet } from '../../docker/docker-fleet.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
-import { isPortTaken } from '../../docker/host-port.ts';
 import { openHome } from '../../node/cli/local-cluster/home.ts';
+import { freePorts } from '../ports.ts';
 import { type Asked, EngineImitation } from './engine-imitation.ts';
-import { freePortRange, makeStandIn, type StandIn } from './stand-in.ts';
+import { makeStandIn, type StandIn } from './stand-in.ts';
 
 let standIn: StandIn;
 let imitation: EngineImitation;
@@ -40,7 +40,7 @@ beforeEach(async () => {
   imitation = new EngineImitation();
   imitation.addImage('any:1');
   engine = await connectEngine({ DOCKER_HOST: await imitation.listen(join(standIn.directory, 'docker.sock')) });
-  portFirst = await freePortRange(3, isPortTaken);
+  portFirst = await freePorts(3);
 });
 afterEach(async () => {
   await imitation.close();

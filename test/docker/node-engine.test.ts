@@ -2,10 +2,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createDockerFleet } from '../../docker/docker-fleet.ts';
 import { connectEngine } from '../../docker/engine.ts';
-import { isPortTaken } from '../../docker/host-port.ts';
 import { openHome } from '../../node/cli/local-cluster/home.ts';
+import { freePorts } from '../ports.ts';
 import { type Asked, EngineImitation, type FakeContainer } from './engine-imitation.ts';
-import { freePortRange, makeStandIn, type StandIn } from './stand-in.ts';
+import { makeStandIn, type StandIn } from './stand-in.ts';
 
 let standIn: StandIn;
 let imitation: EngineImitation;
@@ -30,7 +30,7 @@ function socketsAre(found: Record<string, object>): void {
 async function up(containers: string[] | undefined) {
   const engine = await connectEngine({ DOCKER_HOST: `unix://${socketPath}` });
   const home = openHome(join(standIn.directory, 'home'));
-  const portFirst = await freePortRange(1, isPortTaken);
+  const portFirst = await freePorts();
   const programs = { containers };
   const fleet = await createDockerFleet({ ...standIn, name: 'c', home, portFirst, programs, base: 'any:1', engine });
   return fleet.up(1);

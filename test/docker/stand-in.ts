@@ -110,13 +110,3 @@ export async function until(what: string, condition: () => Promise<boolean>, wit
     await delay(30);
   }
 }
-
-/** The first of `count` free ports, away from those in common use. */
-export async function freePortRange(count: number, isTaken: (port: number) => Promise<boolean>): Promise<number> {
-  for (let tries = 0; tries < 50; tries++) {
-    const first = 20_000 + Math.floor(Math.random() * 10_000);
-    const taken = await Promise.all(Array.from({ length: count }, (_, index) => isTaken(first + index)));
-    if (!taken.includes(true)) return first;
-  }
-  throw new Error('no free ports');
-}

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
 import type { Report } from '../../../node/cli/verify/run.ts';
 import { errors } from '../../../node/core/model/errors.ts';
 import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
+import { freePorts } from '../../ports.ts';
 import { Printed, type Served, serve } from '../run.ts';
 
 let here: Served;
@@ -56,7 +56,7 @@ describe('conclave verify with --admin and --token', () => {
   });
 
   it('a wrong port fails the phase of the addresses, with exit code 3', async () => {
-    const { code, phase } = await verify({ admin: `127.0.0.1:${await freePort()}` });
+    const { code, phase } = await verify({ admin: `127.0.0.1:${await freePorts()}` });
     expect(code).toBe(3);
     expect(phase).toMatchObject({
       addresses: having('failed', /refuses the connection/, /Check the port/),

@@ -19,7 +19,8 @@ import { ProcessRecords } from '../../../node/cli/local-cluster/process-record.t
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
 import { type Console } from '../../../node/cli/output/output.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { freePortRange, makeStandIn, type StandIn, until } from '../../docker/stand-in.ts';
+import { makeStandIn, type StandIn, until } from '../../docker/stand-in.ts';
+import { freePorts } from '../../ports.ts';
 
 const waitedMs = 60_000;
 
@@ -54,7 +55,7 @@ const openProcesses = () =>
 beforeEach(async () => {
   standIn = await makeStandIn();
   home = openHome(join(standIn.directory, 'state', 'local'));
-  port = await freePortRange(6, isPortTaken);
+  port = await freePorts(6);
   printed = { out: '', err: '' };
 });
 afterEach(async () => {

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { canListen } from '../../../docker/host-port.ts';
 import { openFleet } from '../../../node/cli/local-cluster/fleet.ts';
 import { nodeNameOfHost } from '../../../node/core/primitives/name-text.ts';
+import { freePorts } from '../../ports.ts';
 import { start, untilReady } from '../harness/node-process.ts';
-import { freePortsFrom } from '../harness/testbed.ts';
 import { changeHostsUnderLoad, startConclave, succeed } from './hosts.ts';
 
 /** macOS has only 127.0.0.1. */
@@ -39,7 +39,7 @@ describe.skipIf(!hasAddresses)('hosts as processes on 127.0.0.x', () => {
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'conclave-hosts-'));
-    portFirst = await freePortsFrom(3 * hostsMax + 3);
+    portFirst = await freePorts(3 * hostsMax + 3);
     first = newHost();
     await conclave('up', '3', ...first.options);
   });

@@ -11,9 +11,9 @@ import type { NodeSecrets } from '../../../docker/fleet.ts';
 import { ensureImage } from '../../../docker/image.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
+import { freePorts } from '../../ports.ts';
 import { findPython, importPython, type Python } from '../../python.ts';
 import { untilReady } from '../harness/node-process.ts';
-import { freePortsFrom } from '../harness/testbed.ts';
 import { changeHostsUnderLoad, succeed } from './hosts.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -94,7 +94,7 @@ describeWithDocker('hosts as containers on two networks with a router between th
       const [here, there] = [await makeLan(engine, `${prefix}-a`), await makeLan(engine, `${prefix}-b`)];
       await startRouter(engine, here, there);
 
-      const portFirst = await freePortsFrom(6);
+      const portFirst = await freePorts(6);
       const nodes = new Map<string, Container>();
       let started = 0;
       // As under compose: a node has the name of its host, and announces the addresses that it finds there.

@@ -3,9 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
 import { Printed } from '../../cli/run.ts';
+import { freePorts } from '../../ports.ts';
 
 async function conclave(...argv: string[]) {
   const console = { out: new Printed(), err: new Printed() };
@@ -21,7 +21,7 @@ test('a cluster of "up --https" is used by its fingerprint, records who asked, a
     expect(existsSync(join(directory, 'conclave'))).toBe(false);
     await rm(directory, { recursive: true });
   });
-  const { admin, https } = await conclave('up', '1', '--processes', '--https', '--port', String(await freePort()));
+  const { admin, https } = await conclave('up', '1', '--processes', '--https', '--port', String(await freePorts()));
   expect(admin).toMatch(/^https:/);
   const { token } = await conclave('token', '--role', 'operate', '--token-name', 'bot');
   await conclave('kv', 'put', 'k', 'v', '--admin', admin, '--token', token, '--tls-fingerprint', https.fingerprint);

@@ -4,10 +4,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { readLogFrames, secretsArchive } from '../../../docker/container.ts';
 import { connectEngine } from '../../../docker/engine.ts';
-import { freePort } from '../../../docker/host-port.ts';
 import { ensureImage } from '../../../docker/image.ts';
 import { DnsServer } from '../../dns-server.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
+import { freePorts } from '../../ports.ts';
 import { newNode, type Started, start } from '../harness/node-process.ts';
 
 /** Each way runs once in the suite; 20 and more on demand. */
@@ -59,7 +59,7 @@ test.runIf(process.platform === 'linux')(
   'three nodes found one cluster by a name that appears late, and meet again when all its addresses change',
   options,
   async () => {
-    const [dns, port] = [await DnsServer.start(), await freePort()];
+    const [dns, port] = [await DnsServer.start(), await freePorts()];
     const startAt = await threeNodes(dns, `all.test:${port}`);
     const [before, after] = [2, 5].map((first) => names.map((_, at) => `127.0.0.${first + at}`)) as [
       string[],
@@ -78,7 +78,7 @@ test.runIf(process.platform === 'linux')(
 test('three nodes on one host found one cluster by the SRV records of one name', options, async () => {
   const dns = await DnsServer.start();
   const ports = new Set<number>();
-  while (ports.size < names.length) ports.add(await freePort());
+  while (ports.size < names.length) ports.add(await freePorts());
   dns.addresses.set('host.node.test', ['127.0.0.1']);
   dns.services.set(
     'conclave.service.test',

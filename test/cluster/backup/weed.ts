@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
 import { expect, vi } from 'vitest';
 import { credentials } from '../../backup/s3-server.ts';
-import { freePortsFrom } from '../harness/testbed.ts';
+import { freePorts } from '../../ports.ts';
 
 /** Starts SeaweedFS on loopback as an S3 store with the bucket `backups`, which demands `credentials`. */
 export async function startWeed(directory: string): Promise<{ endpoint: string; stop(): Promise<void> }> {
@@ -17,7 +17,7 @@ export async function startWeed(directory: string): Promise<{ endpoint: string; 
     actions: ['Admin', 'Read', 'Write', 'List'],
   };
   await writeFile(config, JSON.stringify({ identities: [identity] }));
-  const first = await freePortsFrom(8);
+  const first = await freePorts(8);
   const ports = ['s3', 'master', 'volume', 'filer'].flatMap((part, at) => [
     `-${part}.port=${first + 2 * at}`,
     `-${part}.port.grpc=${first + 2 * at + 1}`,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import type { AuditAnswer } from '../../../node/api/routes/access/audit-routes.ts';
+import { freePorts } from '../../ports.ts';
 import { findPython } from '../../python.ts';
 import { Testbed } from '../harness/testbed.ts';
 
@@ -37,7 +37,7 @@ async function runClient(script: string, ...given: string[]): Promise<string[]> 
 }
 
 async function startContainer(name: string, heartbeatS: number, password = passwords.sites): Promise<Container> {
-  const port = await freePort();
+  const port = await freePorts();
   const { child, lines } = start('agent_container.py', {
     CENTRAL_MANAGER_URL: adminOf(0),
     REDIS_URL: redisUrl,

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
+import { freePorts } from '../../ports.ts';
 
 const program = fileURLToPath(new URL('../../../dist/node.mjs', import.meta.url));
 
@@ -26,7 +26,7 @@ export async function newNode(): Promise<{ directory: string; env: Record<string
     CONCLAVE_NAME: 'alone',
     CONCLAVE_LISTEN: '/ip4/127.0.0.1/tcp/0',
     CONCLAVE_EXPECT: '1',
-    CONCLAVE_ADMIN_PORT: String(await freePort()),
+    CONCLAVE_ADMIN_PORT: String(await freePorts()),
     CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
     CONCLAVE_TYPES: fileURLToPath(new URL('../../../dist/agents', import.meta.url)),

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '../../../docker/host-port.ts';
+import { peerPortFor } from '../../../docker/host-port.ts';
 
 /** Fills a testbed with the packed directory of a stopped cluster, and gives its nodes ports that are free here. */
 export const unpackStored =
@@ -13,7 +13,7 @@ export const unpackStored =
     for (const node of await readdir(join(directory, 'nodes'))) {
       const file = join(directory, 'nodes', node, 'process.json');
       const record = JSON.parse(await readFile(file, 'utf8')) as { number: number };
-      const ports = { adminPort: portFirst + record.number - 1, peerPort: await freePort() };
-      await writeFile(file, JSON.stringify({ ...record, ...ports }));
+      const adminPort = portFirst + record.number - 1;
+      await writeFile(file, JSON.stringify({ ...record, adminPort, peerPort: await peerPortFor(adminPort) }));
     }
   };

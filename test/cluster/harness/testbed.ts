@@ -8,12 +8,12 @@ import { fileURLToPath } from 'node:url';
 import type { AgentPrograms } from '../../../docker/agent-programs.ts';
 import { createDockerFleet, type DockerFleet } from '../../../docker/docker-fleet.ts';
 import type { Fleet, FleetNode } from '../../../docker/fleet.ts';
-import { isPortTaken } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { bringUp } from '../../../node/cli/local-cluster/bring-up.ts';
 import { type Home, openHome } from '../../../node/cli/local-cluster/home.ts';
 import { createProcessFleet } from '../../../node/cli/local-cluster/process-fleet.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
+import { freePorts } from '../../ports.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const pollMs = 100;
@@ -23,8 +23,6 @@ const pollMsPerNode = 20;
 const askedTogether = 5;
 /** The number of nodes in the largest cluster of a test. */
 const portsMax = 40;
-const portRanges = 8;
-const portsOfRange = 1_250;
 
 export interface TestbedOptions {
   programs?: AgentPrograms;
@@ -60,7 +58,7 @@ export class Testbed {
     const name = `test-${process.pid}-${Math.floor(performance.now())}`;
     const home = openHome(join(directory, name));
     const distDirectory = join(root, 'dist');
-    const portFirst = await freePortsFrom(portsMax);
+    const portFirst = await freePorts(portsMax);
     await fill?.(home.directory, portFirst);
     const shared = { name, home, distDirectory, portFirst, programs };
     const dockerfile = join(root, 'docker', 'Dockerfile');
@@ -196,18 +194,4 @@ export class Testbed {
       await delay(Math.max(pollMs, pollMsPerNode * this.nodes.length));
     }
   }
-}
-
-/**
- * The first of several free ports, below those that the system gives to outgoing connections. Test files that run at the
- * same time have ranges of their own, because a port that was found free is taken only when the node listens.
- */
-export async function freePortsFrom(count: number): Promise<number> {
-  const range = Number(process.env.VITEST_POOL_ID ?? 0) % portRanges;
-  for (let attempt = 0; attempt < 50; attempt++) {
-    const first = 20_000 + range * portsOfRange + Math.floor(Math.random() * (portsOfRange - count));
-    const taken = await Promise.all(Array.from({ length: count }, (_, at) => isPortTaken(first + at)));
-    if (!taken.includes(true)) return first;
-  }
-  throw new Error('no free ports');
 }

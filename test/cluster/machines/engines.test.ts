@@ -3,8 +3,9 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort, isAnswered } from '../../../docker/host-port.ts';
+import { isAnswered } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { freePorts } from '../../ports.ts';
 import { firstRelease } from '../first-release/program.ts';
 import { canHaveLab, type Machine, openLab, outcomeOf, outputOf, patience, root, run, terminate } from './lab.ts';
 import { startLoad } from './steady-load.ts';
@@ -12,7 +13,7 @@ import { startLoad } from './steady-load.ts';
 /** Starts an sshd on loopback with keys of its own. Returns its port, and a directory with an `ssh` that has the keys. */
 async function startSshd(directory: string): Promise<{ port: number; bin: string }> {
   const at = (file: string): string => join(directory, file);
-  const port = await freePort();
+  const port = await freePorts();
   for (const key of ['host', 'user']) await run('ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', at(key));
   const server = [`ListenAddress 127.0.0.1:${port}`, `HostKey ${at('host')}`, `AuthorizedKeysFile ${at('user.pub')}`];
   await writeFile(

@@ -8,8 +8,8 @@ import { connectEngine } from '../../../docker/engine.ts';
 import { ensureImage } from '../../../docker/image.ts';
 import type { SiteAnswer } from '../../../node/api/routes/sites/site-json.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
+import { freePorts } from '../../ports.ts';
 import { startProxy } from '../../runtime/sites/tunnel-proxy.ts';
-import { freePortsFrom } from '../harness/testbed.ts';
 import { OwnedCluster, patience, Ticker } from './owned-cluster.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -30,7 +30,7 @@ async function prepare() {
   const outside = await engine.createNetwork({ Name: `conclave-${prefix}-outside` });
   onTestFinished(async () => void (await outside.remove()));
   const address = (await outside.inspect()).IPAM?.Config?.[0]?.Gateway ?? '';
-  const port = await freePortsFrom(10);
+  const port = await freePorts(10);
   return {
     directory,
     address,

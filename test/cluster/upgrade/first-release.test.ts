@@ -5,9 +5,9 @@ import { describe, expect, test } from 'vitest';
 import type { ReportJson } from '../../../node/cli/commands/events.ts';
 import type { NodeJson } from '../../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
+import { freePorts } from '../../ports.ts';
 import { hasFirstRelease } from '../first-release/program.ts';
 import { say } from '../harness/storm.ts';
-import { freePortsFrom } from '../harness/testbed.ts';
 import { FirstReleaseCluster, type Place } from './first-release-cluster.ts';
 
 /** Two rolling upgrades of five nodes under load take too long for CI, where rolling.test.ts stands in. */
@@ -29,7 +29,7 @@ async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: numbe
 async function thereAndBack(kind: Place['kind']): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'conclave-upgrade-'));
   const name = `upgrade-${process.pid}-${kind.slice(0, 4)}`;
-  const cluster = new FirstReleaseCluster({ kind, name, directory, portFirst: await freePortsFrom(5) });
+  const cluster = new FirstReleaseCluster({ kind, name, directory, portFirst: await freePorts(5) });
   const nodes = async () => (await cluster.conclave<{ nodes: NodeJson[] }>('nodes')).nodes;
   try {
     await cluster.up();

@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../docker/host-port.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../../../node/core/model/errors.ts';
 import { endpointOf, type InvitationContent } from '../../../node/core/primitives/invitation-text.ts';
@@ -17,6 +16,7 @@ import { Sponsor } from '../../../node/runtime/join/sponsor.ts';
 import { HostNames } from '../../../node/runtime/network/host-names.ts';
 import { joinPreamble } from '../../../node/runtime/network/join-preamble.ts';
 import { createTransport } from '../../../node/runtime/network/transport.ts';
+import { freePorts } from '../../ports.ts';
 
 const networkKey = Buffer.from(`/key/swarm/psk/1.0.0/\n/base16/\n${randomBytes(32).toString('hex')}`);
 const dayMs = 86_400_000;
@@ -136,7 +136,7 @@ describe('the join exchange', () => {
 
   test('spends no use on a host that cannot be reached back, and names each address that was tried', async () => {
     const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
-    const [closed, other] = [await freePort(), await freePort()];
+    const [closed, other] = [await freePorts(), await freePorts()];
     const server = createServer((socket) => socket.on('error', nothing).end('HTTP/1.1 400\r\n'));
     await once(server.listen(other, '127.0.0.1'), 'listening');
     onTestFinished(() => void server.close());
