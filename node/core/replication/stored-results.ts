@@ -27,8 +27,7 @@ export class ResultsAhead {
 
   /** Keys of the results that are on disk. */
   *keys(): Iterable<string> {
-    for (const { sequence } of this.#all.slice(0, this.#writtenCount))
-      yield keys.result(this.#agent, sequence, this.number);
+    yield* keysOf(this.#agent, this.number, this.#all.slice(0, this.#writtenCount));
   }
 }
 
@@ -124,13 +123,12 @@ export class StoredResults {
 
   /** Keys of the results on disk, as of this call. */
   keys(): Iterable<string> {
-    const agent = this.#agent;
-    const number = this.#number;
-    const all = this.all();
-    return (function* () {
-      for (const { sequence } of all) yield keys.result(agent, sequence, number);
-    })();
+    return keysOf(this.#agent, this.#number, this.all());
   }
+}
+
+function* keysOf(agent: string, table: number, results: readonly TaskResult[]): Iterable<string> {
+  for (const { sequence } of results) yield keys.result(agent, sequence, table);
 }
 
 /** Whether both results have the same bytes on disk. */
