@@ -1,10 +1,8 @@
 import type { Write } from '../../node/core/interface/effect.ts';
-import { keys, tableOf } from '../../node/core/log/records.ts';
+import { tableOf } from '../../node/core/log/records.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type HolderRecord, TaskResult } from '../../node/core/wire/messages.ts';
-import { holderOf, rememberingLast, resultPrefix } from './written.ts';
-
-const holderPrefix = keys.holder('');
+import { holderOf, holderPrefix, rememberingLast, resultPrefix } from './written.ts';
 
 /** A write of an agent's result, or of the holder's record that makes the results before it part of a step. */
 interface ResultWrite {

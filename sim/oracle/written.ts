@@ -7,6 +7,9 @@ import { Entry, HolderRecord } from '../../node/core/wire/messages.ts';
 /** Prefix of the keys of log entries on a disk. */
 export const entryPrefix = keys.entry(0).slice(0, -16);
 
+/** Prefix of the keys of holders' records on a disk. */
+export const holderPrefix = keys.holder('');
+
 /** Prefix of the keys of task results on a disk. */
 export const resultPrefix = keys.result('', 0).slice(0, 'result/'.length);
 
@@ -46,5 +49,21 @@ export const logWritesIn = rememberingLast((writes: readonly Write[]): readonly 
     else if (key === keys.hardState) found.push({ type: 'term', term: termOf(value) });
     else if (key === keys.snapshot) found.push({ type: 'snapshot', record: snapshotRecordIn(value) });
   }
+  return found;
+});
+
+/** A write of the record that a holder keeps for an agent. */
+export interface HolderWrite {
+  agent: string;
+  /** Undefined when the record was deleted. */
+  record: HolderRecord | undefined;
+}
+
+/** Decodes the writes of a batch that concern holders' records, in their order: once for all observers. */
+export const holderWritesIn = rememberingLast((writes: readonly Write[]): readonly HolderWrite[] => {
+  const found: HolderWrite[] = [];
+  for (const { key, value } of writes)
+    if (key.startsWith(holderPrefix))
+      found.push({ agent: key.slice(holderPrefix.length), record: value && holderOf(value) });
   return found;
 });

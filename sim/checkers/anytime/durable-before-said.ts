@@ -4,7 +4,7 @@ import { fromBytes } from '../../../node/core/primitives/text.ts';
 import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
 import type { HolderRecord } from '../../../node/core/wire/messages.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
-import { entryOf, holderOf, logWritesIn } from '../../oracle/written.ts';
+import { entryOf, holderWritesIn, logWritesIn } from '../../oracle/written.ts';
 
 type Held = Pick<HolderRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 
@@ -20,7 +20,6 @@ type Judge = (body: Message['body'], disk: OnDisk, to: NodeId) => string | undef
 
 /** Maximum number of entries in one append request. */
 const overwrittenMax = 512;
-const holderPrefix = keys.holder('');
 
 /**
  * When a frame leaves a node, the node's disk already holds what the frame claims: votes, entries, seals and
@@ -77,10 +76,8 @@ class OnDisk {
       const { index, term } = write.entry;
       this.entryTerms.set(index, Math.min(this.entryTerms.get(index) ?? term, term));
     }
-    for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(holderPrefix)) continue;
-      const agent = key.slice(holderPrefix.length);
-      const record = holderOf(value);
+    for (const { agent, record } of holderWritesIn(writes)) {
+      if (record === undefined) continue;
       // A holder that released its state did have that state on disk.
       const { epoch, sequence } = record.epoch > 0 ? record : (this.held.get(agent) ?? record);
       this.held.set(agent, { epoch, sequence, sealedEpoch: record.sealedEpoch });

@@ -1,11 +1,9 @@
 import type { EffectOf, Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
-import { holderOf } from '../../../oracle/written.ts';
+import { holderWritesIn } from '../../../oracle/written.ts';
 
-const holderPrefix = keys.holder('');
 /** Share of the fence that must have passed: the leader's clock may run up to a fifth too fast. */
 const clockShare = 0.8;
 
@@ -34,12 +32,12 @@ export class DeletionSealed implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(holderPrefix)) continue;
-      const { sealedEpoch, epoch } = holderOf(value);
+    for (const { agent, record } of holderWritesIn(writes)) {
+      if (record === undefined) continue;
+      const { sealedEpoch, epoch } = record;
       // Most of these writes are steps of the epoch that is sealed.
       if (sealedEpoch === epoch) continue;
-      const seal = `${node} ${key} ${sealedEpoch}`;
+      const seal = `${node} ${agent} ${sealedEpoch}`;
       if (!this.#sealedMs.has(seal)) this.#sealedMs.set(seal, this.#times.nowMs());
     }
   }
@@ -53,7 +51,7 @@ export class DeletionSealed implements Checker {
     const goneMs = proposedMs(index);
     if (goneMs - proposedMs(deletion.earlier[0] ?? deletedAt) >= clockShare * fenceMs) return;
     const isSealed = (node: NodeId, epoch: number): boolean =>
-      (this.#sealedMs.get(`${node} ${keys.holder(agent)} ${epoch}`) ?? Number.POSITIVE_INFINITY) <= goneMs;
+      (this.#sealedMs.get(`${node} ${agent} ${epoch}`) ?? Number.POSITIVE_INFINITY) <= goneMs;
     const epochs = [...deletion.earlier, deletedAt];
     const unsealed = deletion.holders.filter((node) => !epochs.some((epoch) => isSealed(node, epoch)));
     if (2 * unsealed.length <= deletion.holders.length) return;

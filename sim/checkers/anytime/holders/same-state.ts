@@ -1,10 +1,7 @@
 import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
-import { holderOf } from '../../../oracle/written.ts';
-
-const holderPrefix = keys.holder('');
+import { holderWritesIn } from '../../../oracle/written.ts';
 
 /** Holders that have the same step of the same epoch have the same state, whichever changes led to it. */
 export class SameState implements Checker {
@@ -16,11 +13,11 @@ export class SameState implements Checker {
   readonly #steps = new Map<string, { epoch: number; sums: Map<number, { checksum: number; node: NodeId }> }>();
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { key, value } of writes) {
-      if (value === undefined || !key.startsWith(holderPrefix)) continue;
-      const { epoch, sequence, checksum } = holderOf(value);
+    for (const { agent, record } of holderWritesIn(writes)) {
+      if (record === undefined) continue;
+      const { epoch, sequence, checksum } = record;
       // Steps of an older epoch are not compared, since other nodes may have replaced theirs by now.
-      if (epoch > 0) this.#compare(node, key.slice(holderPrefix.length), epoch, sequence, checksum);
+      if (epoch > 0) this.#compare(node, agent, epoch, sequence, checksum);
     }
   }
 

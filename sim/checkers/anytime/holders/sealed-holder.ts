@@ -1,17 +1,15 @@
 import type { EffectOf, Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
-import { holderOf } from '../../../oracle/written.ts';
+import { holderWritesIn } from '../../../oracle/written.ts';
 
 type Held = Pick<HolderRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 
 type Report = EffectOf<'report'>['report'];
 
 const activeMax = 256;
-const holderPrefix = keys.holder('');
 
 /**
  * The promises of a holder only grow: it accepts no epoch below its seal, and its copy of the state never goes back.
@@ -48,18 +46,15 @@ export class SealedHolder implements Checker {
     this.finish();
     // The other members refuse such a node. Until it reaches one of them, it cannot know what it has forgotten.
     if (this.#isOlder(node)) return;
-    for (const { key, value } of writes) {
-      if (!key.startsWith(holderPrefix)) continue;
-      const place = `${node} ${key}`;
+    for (const { agent, record } of holderWritesIn(writes)) {
+      const place = `${node} ${agent}`;
       const before = this.#heldSteps.get(place);
-      if (value === undefined) {
+      if (record === undefined) {
         this.#heldSteps.delete(place);
         continue;
       }
-      const { sealedEpoch, epoch, sequence } = holderOf(value);
-      const now = { sealedEpoch, epoch, sequence };
-      if (before !== undefined) this.#compare(node, key.slice(holderPrefix.length), before, now);
-      this.#heldSteps.set(place, now);
+      if (before !== undefined) this.#compare(node, agent, before, record);
+      this.#heldSteps.set(place, record);
     }
   }
 

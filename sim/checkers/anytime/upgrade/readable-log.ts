@@ -6,7 +6,7 @@ import { decodeCommand } from '../../../../node/core/state-machine/command.ts';
 import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { LedgerMember } from '../../../oracle/ledger.ts';
-import { entryOf, entryPrefix } from '../../../oracle/written.ts';
+import { logWritesIn } from '../../../oracle/written.ts';
 
 /**
  * The commands that may be in a log of each released version; all others need the newest one. The first release refuses the
@@ -60,9 +60,9 @@ export class ReadableLog implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const write of writes) {
-      if (write.value === undefined || !write.key.startsWith(entryPrefix)) continue;
-      const { index, kind, data } = entryOf(write.value);
+    for (const write of logWritesIn(writes)) {
+      if (write.type !== 'entry') continue;
+      const { index, kind, data } = write.entry;
       if (kind !== entryKinds.command) continue;
       const command = decodeCommand(data);
       if (command.kind === 'logVersionRaise')
