@@ -22,8 +22,7 @@ export function inBackground(job, projects = []) {
     child.on('message', (message) => (counts = message));
     child.on('error', reject);
     child.on('close', (code, signal) => {
-      if (counts === undefined) console.log(`FAILED ${job} in the background: ended with ${signal ?? code}`);
-      resolve(counts ?? { passed: 0, failed: 1 });
+      resolve(counts ?? { passed: 0, failed: 1, failures: [`${job} in the background: ended with ${signal ?? code}`] });
     });
   });
 }

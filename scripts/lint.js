@@ -29,7 +29,7 @@ export const lintSteps = [
   { name: 'imports', command: ['depcruise', '--config', '.dependency-cruiser.cjs', ...folders] },
 ];
 
-/** Runs a step and prints its name and time, and the output of the tool if it found something. */
+/** Runs a step and prints its name and time, and the output of the tool if it found something. Returns its failures. */
 async function runStep({ name, command: [tool, ...args] }) {
   const startMs = performance.now();
   const env = { ...process.env, PATH: `${tools}${delimiter}${process.env.PATH ?? ''}` };
@@ -40,14 +40,14 @@ async function runStep({ name, command: [tool, ...args] }) {
   const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
   console.log(`${code === 0 ? '  ok  ' : 'FAILED'} lint: ${name} (${seconds} s)`);
   if (code !== 0) process.stdout.write(Buffer.concat(said));
-  return code === 0;
+  return code === 0 ? [] : [`lint: ${name}: ${Buffer.concat(said)}`];
 }
 
 /** Runs all steps at the same time, since most of them use one core, and counts the results. */
 export async function lint() {
   generateWire();
-  const passed = (await Promise.all(lintSteps.map(runStep))).filter(Boolean).length;
-  return { passed, failed: lintSteps.length - passed };
+  const failures = (await Promise.all(lintSteps.map(runStep))).flat();
+  return { passed: lintSteps.length - failures.length, failed: failures.length, failures };
 }
 
 if (process.argv[1] === self) {

@@ -5,7 +5,8 @@ const plural = (count, word) => `${count} ${word}${count === 1 ? '' : 's'}`;
 
 /** A reporter for vitest that counts results; `counts` is complete when the run has ended. */
 export class LeanReporter {
-  counts = { passed: 0, failed: 0, skipped: 0 };
+  /** `failures`: the name and first reason of each failure. */
+  counts = { passed: 0, failed: 0, skipped: 0, failures: [] };
   #say;
   #startedMs = new Map();
 
@@ -51,6 +52,7 @@ export class LeanReporter {
   }
 
   #fail(name, errors) {
+    this.counts.failures.push(`${name}: ${errors[0]?.message ?? ''}`);
     this.#say(`FAILED ${name}`);
     for (const { message, diff, stack } of errors) {
       const places = (stack ?? '').split('\n').filter((line) => /^\s+at /.test(line) && !line.includes('node_modules'));

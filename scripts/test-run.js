@@ -12,6 +12,9 @@ export async function runTests({ projects = [], filters = [] }) {
   await vitest.close();
   const { passed, failed, skipped } = reporter.counts;
   if (passed + failed + skipped > 0) return reporter.counts;
-  console.log(`FAILED no test was found${projects.length > 0 ? ` in ${projects.join(', ')}` : ''}`);
-  return { passed: 0, failed: 1, skipped: 0 };
+  return {
+    passed: 0,
+    failed: 1,
+    failures: [`no test was found${projects.length > 0 ? ` in ${projects.join(', ')}` : ''}`],
+  };
 }

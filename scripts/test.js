@@ -1,5 +1,5 @@
-// All checks of a change: build, lint, tests. Ends with one line of counts. Arguments choose tests by path, as in `npm
-// test -- test/sim`; the lint steps always run.
+// All checks of a change: build, lint, tests. Ends with the failures and one line of counts. Arguments choose tests by
+// path, as in `npm test -- test/sim`; the lint steps always run.
 import { fileURLToPath } from 'node:url';
 import config from '../vitest.config.ts';
 import { inBackground } from './background.js';
@@ -12,6 +12,7 @@ process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL('../node_modules/.cache
 
 const computing = ['pure', 'simulator'];
 const clusters = ['cluster'];
+const repeated = { failuresMax: 10, lengthMax: 400 };
 
 /**
  * Runs the tests that wait in two rounds, the clusters last. The computing tests use the processor time that both leave,
@@ -26,6 +27,14 @@ async function checkAll() {
   return [first, ...second];
 }
 
+/** Prints the failures once more, one line each: they are hard to find in the long output, and a CI may keep only its end. */
+function repeatFailures(failures) {
+  const { failuresMax, lengthMax } = repeated;
+  for (const failure of failures.slice(0, failuresMax))
+    console.log(`FAILED ${failure.trim().replaceAll(/\s+/g, ' ').slice(0, lengthMax)}`);
+  if (failures.length > failuresMax) console.log(`and ${failures.length - failuresMax} more failures`);
+}
+
 try {
   if (isStale()) await buildAll();
 } catch (error) {
@@ -35,6 +44,7 @@ try {
 }
 const filters = process.argv.slice(2);
 const results = filters.length === 0 ? await checkAll() : [await lint(), await runTests({ filters })];
+repeatFailures(results.flatMap(({ failures }) => failures));
 const total = (kind) => results.reduce((sum, counts) => sum + (counts[kind] ?? 0), 0);
 const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
 console.log(`${total('passed')} passed, ${total('failed')} failed${skipped}`);
