@@ -1,5 +1,4 @@
-import type { MessageStream, Stream } from '@libp2p/interface';
-import type { AbstractMessageStream } from '@libp2p/utils';
+import type { Stream } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
 
 /** Fields of a yamux stream that are missing in its public interface. */
@@ -34,13 +33,18 @@ export function saveWindowUpdates(stream: Stream): void {
 }
 
 /**
- * Skips window updates once the connection is closed. Yamux sends the first one of an outgoing stream in a microtask.
- * If the connection is aborted before that, the write throws where no caller can catch it, and the process ends.
+ * Drops window updates once the connection is closed. Yamux sends the first one of an outgoing stream in a microtask.
+ * If the connection is aborted before that, the write throws where no caller can catch it, and the process ends. The
+ * connection's status cannot be checked instead: Noise stays writable while the layer below it closes.
  */
-function skipUpdatesWhenClosed(stream: Stream & Windowed, connection: MessageStream): Stream & Windowed {
+function dropUpdatesWhenClosed(stream: Stream & Windowed): Stream & Windowed {
   const { sendWindowUpdate } = stream;
   stream.sendWindowUpdate = () => {
-    if ((connection as AbstractMessageStream).writeStatus === 'writable') sendWindowUpdate.call(stream);
+    try {
+      sendWindowUpdate.call(stream);
+    } catch (error) {
+      if ((error as Error).name !== 'StreamStateError') throw error;
+    }
   };
   return stream;
 }
@@ -60,7 +64,7 @@ export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
       const muxer = create(connection);
       const hooks = muxer as unknown as StreamHooks;
       const open = hooks.onCreateStream.bind(muxer);
-      hooks.onCreateStream = (options) => skipUpdatesWhenClosed(open(options), connection);
+      hooks.onCreateStream = (options) => dropUpdatesWhenClosed(open(options));
       const accept = hooks.onRemoteStream.bind(muxer);
       hooks.onRemoteStream = (stream) => {
         saveWindowUpdates(stream);

@@ -1,4 +1,4 @@
-import type { Stream } from '@libp2p/interface';
+import type { MultiaddrConnection, Stream } from '@libp2p/interface';
 import { multiaddrConnectionPair } from '@libp2p/utils';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { saveWindowUpdates, yamuxWithFewUpdates } from '../../../node/runtime/network/window-updates.ts';
@@ -27,7 +27,10 @@ test('a stream of another kind is not modified', () => {
   expect(Object.keys(stream)).toEqual(['send']);
 });
 
-test('a stream whose connection is aborted in the turn that opens it writes nothing more', async () => {
+test.each([
+  ['is aborted', (connection: MultiaddrConnection) => connection.abort(new Error('hung up'))],
+  ['begins to close', (connection: MultiaddrConnection) => void connection.close()],
+])('a window update is dropped if the connection %s in the turn that opens a stream', async (_, end) => {
   // Yamux enlarges the window of a stream that is younger than four round trips, so the clock stands still.
   vi.useFakeTimers({ toFake: ['Date'] });
   onTestFinished(() => void vi.useRealTimers());
@@ -37,8 +40,9 @@ test('a stream whose connection is aborted in the turn that opens it writes noth
   await (muxer as unknown as { ping(): Promise<number> }).ping();
 
   const opening = muxer.createStream();
-  connection.abort(new Error('hung up'));
+  end(connection);
   const send = vi.spyOn(connection, 'send');
   await opening;
-  expect(send).not.toHaveBeenCalled();
+  // The run fails if this error is uncaught.
+  expect(send.mock.results).toMatchObject([{ type: 'throw', value: { name: 'StreamStateError' } }]);
 });
