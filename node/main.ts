@@ -775,11 +775,11 @@ function fail(error: unknown, log: Logger): void {
     code = exitCodes.portTaken;
     text = `A port is taken: ${known.message}. Nothing was changed. Set CONCLAVE_ADMIN_PORT to a free one.`;
   }
-  log.fatal({ code }, text);
+  log.fatal({ code, ...(code === exitCodes.internal && { stack: known.stack }) }, text);
   process.stderr.write(`${text}\n`);
-  // Another process that runs as this node would lose its connections to this process.
-  if (announceEnd === undefined || error instanceof StoreBusy || error instanceof OriginalRuns) process.exit(code);
   endCode ??= code;
+  // Another process that runs as this node would lose its connections to this process.
+  if (announceEnd === undefined || error instanceof StoreBusy || error instanceof OriginalRuns) process.exit(endCode);
   const end = (): never => process.exit(endCode);
   announceEnd(code, shortReason(error, text)).then(end, end);
 }

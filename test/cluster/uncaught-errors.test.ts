@@ -53,6 +53,14 @@ describe('an error that no code of a node catches', () => {
     expect(node.log()).not.toContain('"msg":"started"');
   });
 
+  test('an exception in a step of the start is logged with its stack', async () => {
+    const defect =
+      "import { Server } from 'node:http'; Server.prototype.listen = () => { throw new Error('planted'); };";
+    const node = startWith(defect, (await newNode()).env);
+    expect((await node.ended).code).toBe(70);
+    await expect.poll(node.log).toContain(stack);
+  });
+
   test('an exception during the shutdown is logged, and the exit code stays', async () => {
     const node = await readyWith(throwAfter('closeAllConnections'));
     node.kill('SIGTERM');
