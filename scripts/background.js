@@ -4,6 +4,7 @@ import { fork } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { failedRun } from './reporter.js';
 
 const self = fileURLToPath(import.meta.url);
 /** A tenth of the usual weight. With less, a test could reach its time limit while the processors are busy. */
@@ -22,7 +23,7 @@ export function inBackground(job, projects = []) {
     child.on('message', (message) => (counts = message));
     child.on('error', reject);
     child.on('close', (code, signal) => {
-      resolve(counts ?? { passed: 0, failed: 1, failures: [`${job} in the background: ended with ${signal ?? code}`] });
+      resolve(counts ?? failedRun(`${job} in the background: ended with ${signal ?? code}`));
     });
   });
 }

@@ -1,6 +1,6 @@
 // One run of vitest, with its counts.
 import { startVitest } from 'vitest/node';
-import { LeanReporter } from './reporter.js';
+import { failedRun, LeanReporter } from './reporter.js';
 
 /**
  * Runs the tests of these projects of vitest.config.ts (default: all) whose paths contain one of the filters. A run
@@ -12,9 +12,5 @@ export async function runTests({ projects = [], filters = [] }) {
   await vitest.close();
   const { passed, failed, skipped } = reporter.counts;
   if (passed + failed + skipped > 0) return reporter.counts;
-  return {
-    passed: 0,
-    failed: 1,
-    failures: [`no test was found${projects.length > 0 ? ` in ${projects.join(', ')}` : ''}`],
-  };
+  return failedRun(`no test was found${projects.length > 0 ? ` in ${projects.join(', ')}` : ''}`);
 }

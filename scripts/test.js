@@ -23,8 +23,9 @@ async function checkAll() {
   const others = projects.filter((name) => ![...computing, ...clusters].includes(name));
   const computed = inBackground('tests', computing);
   const first = await runTests({ projects: others });
-  const second = await Promise.all([runTests({ projects: clusters }), inBackground('lint'), computed]);
-  return [first, ...second];
+  const second = await Promise.all([inBackground('lint'), computed, runTests({ projects: clusters })]);
+  // The lint comes first, so that many failed tests do not push it out of the repeated failures.
+  return [...second, first];
 }
 
 /** Prints the failures once more, one line each: they are hard to find in the long output, and a CI may keep only its end. */
