@@ -59,8 +59,8 @@ const peerPortShift = 371;
 
 /**
  * Returns a free peer port for the node with this admin port. A node listens only seconds after its port was chosen, and
- * not while it is stopped, so a random port could be given out twice. Clusters on one machine have different admin
- * ports, and the peer port follows from these unless it is taken. Throws like `freePort`.
+ * not while it is stopped, so a random port could be given out twice. Admin ports are unique on a machine, so the peer
+ * port is derived from the admin port. If that port is taken, a random one is used. Throws like `freePort`.
  */
 export async function peerPortFor(adminPort: number): Promise<number> {
   const { min, max } = freePorts;

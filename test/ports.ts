@@ -4,7 +4,7 @@ import { isPortTaken } from '../docker/host-port.ts';
 const ranges = { first: 11_000, count: 8, ports: 1_100 };
 const triesMax = 50;
 
-/** Number of ports that this worker has given out or skipped. Other test runs on the machine begin elsewhere. */
+/** Number of ports that this worker has given out or skipped. It begins at random, as another run may use the range. */
 let used = Math.floor(Math.random() * ranges.ports);
 
 /**

@@ -41,14 +41,10 @@ async function expectNothingLeft(): Promise<void> {
   expect(JSON.parse((await start(['agents']).ended).out)).toMatchObject({ agents: [] });
 }
 
-/** Three nodes at one site, and a fourth at another. Their admin ports follow the first, and may be taken. */
+/** Three nodes at one site, and a fourth at another. */
 beforeAll(async () => {
-  await until(async () => {
-    await start(['down']).ended;
-    const port = String(await freePorts(4));
-    await up(['3', '--processes', '--port', port]);
-    await up(['4'], { CONCLAVE_SITE: 'edge' });
-  });
+  await up(['3', '--processes', '--port', String(await freePorts(4))]);
+  await up(['4'], { CONCLAVE_SITE: 'edge' });
 });
 afterAll(async () => {
   await fleet.down();

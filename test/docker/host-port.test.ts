@@ -5,12 +5,12 @@ import { isPortTaken, peerPortFor } from '../../docker/host-port.ts';
 import { freePorts } from '../ports.ts';
 
 test('nodes with different admin ports get different peer ports before any of them listens', async () => {
-  // Among this many random ports, two would nearly always be the same.
-  const count = 400;
-  const first = await freePorts(count);
-  const ports = new Set<number>();
-  for (let at = 0; at < count; at++) ports.add(await peerPortFor(first + at));
-  expect(ports.size).toBe(count);
+  const first = await freePorts(2);
+  const choose = async () => [await peerPortFor(first), await peerPortFor(first + 1)];
+  const ports = await choose();
+  expect(ports[0]).not.toBe(ports[1]);
+  // Random ports would differ from these.
+  expect(await choose()).toEqual(ports);
 });
 
 test('a node gets another peer port if a program listens on its usual one', async () => {

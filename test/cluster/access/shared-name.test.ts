@@ -77,15 +77,15 @@ test.runIf(process.platform === 'linux')(
 
 test('three nodes on one host found one cluster by the SRV records of one name', options, async () => {
   const dns = await DnsServer.start();
-  const ports = new Set<number>();
-  while (ports.size < names.length) ports.add(await freePorts());
+  const portFirst = await freePorts(names.length);
+  const ports = names.map((_, at) => portFirst + at);
   dns.addresses.set('host.node.test', ['127.0.0.1']);
   dns.services.set(
     'conclave.service.test',
-    [...ports].map((port) => ({ name: 'host.node.test', port })),
+    ports.map((port) => ({ name: 'host.node.test', port })),
   );
   const startAt = await threeNodes(dns, 'srv:conclave.service.test');
-  expect(await untilAllMembers(startAt([...ports].map((port) => ({ ip: '127.0.0.1', port }))).logs)).toBe(1);
+  expect(await untilAllMembers(startAt(ports.map((port) => ({ ip: '127.0.0.1', port }))).logs)).toBe(1);
 });
 
 describeWithDocker('containers with one alias', () => {
