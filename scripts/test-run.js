@@ -12,5 +12,6 @@ export async function runTests({ projects = [], filters = [] }) {
   await vitest.close();
   const { passed, failed, skipped } = reporter.counts;
   if (passed + failed + skipped > 0) return reporter.counts;
-  return failedRun(`no test was found${projects.length > 0 ? ` in ${projects.join(', ')}` : ''}`);
+  const searched = [...projects, ...filters].join(', ');
+  return failedRun(`no test was found${searched === '' ? '' : ` in ${searched}`}`);
 }
