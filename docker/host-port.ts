@@ -58,9 +58,9 @@ const freePorts = { min: 20_000, max: 32_767, triesMax: 100 };
 const peerPortShift = 371;
 
 /**
- * Returns a free peer port for the node with this admin port. A node listens only seconds after its port was chosen, and
- * not while it is stopped, so a random port could be given out twice. Admin ports are unique on a machine, so the peer
- * port is derived from the admin port. If that port is taken, a random one is used. Throws like `freePort`.
+ * Returns a free peer port for the node with this admin port. The port is unbound until the node starts, so two clusters
+ * could pick the same random one. It is therefore derived from the admin port, which is unique on a machine. Falls back
+ * to `freePort` if the derived port is in use.
  */
 export async function peerPortFor(adminPort: number): Promise<number> {
   const { min, max } = freePorts;

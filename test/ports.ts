@@ -4,19 +4,19 @@ import { isPortTaken } from '../docker/host-port.ts';
 const ranges = { first: 11_000, count: 8, ports: 1_100 };
 const triesMax = 50;
 
-/** Number of ports that this worker has given out or skipped. It begins at random, as another run may use the range. */
-let used = Math.floor(Math.random() * ranges.ports);
+/** Offset of the next port in this worker's range. It starts at random, as another test run may use the same range. */
+let next = Math.floor(Math.random() * ranges.ports);
 
 /**
- * Returns the first of `count` free ports. A port that was found free is taken only when a node listens, so each worker
- * has a range of its own, and gives its ports out in turn.
+ * Returns the first of `count` consecutive free ports. A port is unbound until a node starts, so the probe alone cannot
+ * keep two tests apart: each vitest worker has its own range and allocates from it in order.
  */
 export async function freePorts(count = 1): Promise<number> {
   const range = Number(process.env.VITEST_POOL_ID ?? 0) % ranges.count;
   for (let tries = 0; tries < triesMax; tries++) {
-    if (used + count > ranges.ports) used = 0;
-    const first = ranges.first + range * ranges.ports + used;
-    used += count;
+    if (next + count > ranges.ports) next = 0;
+    const first = ranges.first + range * ranges.ports + next;
+    next += count;
     const taken = await Promise.all(Array.from({ length: count }, (_, at) => isPortTaken(first + at)));
     if (!taken.includes(true)) return first;
   }

@@ -9,7 +9,7 @@ test('nodes with different admin ports get different peer ports before any of th
   const choose = async () => [await peerPortFor(first), await peerPortFor(first + 1)];
   const ports = await choose();
   expect(ports[0]).not.toBe(ports[1]);
-  // Random ports would differ from these.
+  // A random choice would give other ports the second time.
   expect(await choose()).toEqual(ports);
 });
 
