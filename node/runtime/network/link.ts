@@ -17,7 +17,7 @@ const openTimeoutMs = 5_000;
 const answerMsMaxDefault = 5_000;
 
 export interface LinkEvents {
-  /** The stream is open: frames can be sent. */
+  /** The stream is open. */
   up(): void;
   /** The stream could not be opened, or it closed. Another connection to the peer may still work. */
   failed(): void;
@@ -57,10 +57,6 @@ export class Link {
     this.#answerMsMax = answerMsMax;
   }
 
-  get isUp(): boolean {
-    return this.#stream !== undefined;
-  }
-
   /** The connection that carries the stream, or is being tried. */
   get connection(): Connection | undefined {
     return this.#connection;
@@ -78,7 +74,7 @@ export class Link {
       });
     } catch {
       if (this.#connection !== connection) return;
-      this.#connection = undefined;
+      this.close();
       this.#events.failed();
       return;
     }
@@ -100,6 +96,7 @@ export class Link {
       this.#flush();
     });
     this.#events.up();
+    this.#flush();
   }
 
   /** Call this when data arrives over a connection. */
@@ -120,18 +117,20 @@ export class Link {
     else this.#connection?.abort(new Error('replaced before it was used'));
   }
 
+  /** A frame waits while the stream is being opened, and is dropped if the link has no connection. */
   send(bytes: Uint8Array): void {
     const framesFull = this.#queue.length >= queueFramesMax;
-    if (this.#stream === undefined || framesFull || this.#queueBytes + bytes.byteLength > queueBytesMax) {
+    if (this.#connection === undefined || framesFull || this.#queueBytes + bytes.byteLength > queueBytesMax) {
       this.droppedCount += 1;
       return;
     }
     this.#check?.onSent();
     // A small frame that has to wait for the peer is copied: it would keep the whole buffer alive that it shares with
     // others (`briefBytes`).
-    this.#queue.push(this.#isDraining && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes);
+    const waits = this.#isDraining || this.#stream === undefined;
+    this.#queue.push(waits && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes);
     this.#queueBytes += bytes.byteLength;
-    if (this.#isFlushing || this.#isDraining) return;
+    if (this.#isFlushing || waits) return;
     // Frames that are sent in the same tick of the event loop leave in one write.
     this.#isFlushing = true;
     queueMicrotask(() => {

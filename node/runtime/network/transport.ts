@@ -305,7 +305,11 @@ class Libp2pTransport implements Transport {
 
   #onUp(node: NodeId): void {
     this.#failures.delete(node);
-    if (this.#connectedNodes.has(node)) return;
+    this.#reportConnected(node);
+  }
+
+  #reportConnected(node: NodeId): void {
+    if (this.#connectedNodes.has(node) || !this.#links.has(node)) return;
     this.#connectedNodes.add(node);
     this.#events?.connected(node);
     for (const frame of this.#waitingFrames.take(node)) this.send(node, frame);
@@ -361,7 +365,10 @@ class Libp2pTransport implements Transport {
     stream.inactivityTimeout = Number.MAX_SAFE_INTEGER;
     const reader = new FrameReader(frameBytesMax, (frame) => {
       // Data that is still buffered when the connection closes would arrive after `disconnected`, so it is ignored.
-      if (connection.status === 'open') this.#events?.frame(from, frame);
+      if (connection.status !== 'open') return;
+      // The stream of the peer may be open before that of this node.
+      this.#reportConnected(from);
+      this.#events?.frame(from, frame);
     });
     stream.addEventListener('message', ({ data }) => {
       this.#links.get(from)?.heard(connection);
@@ -520,8 +527,8 @@ class Libp2pTransport implements Transport {
   }
 
   send(node: NodeId, bytes: Uint8Array, waits = false): void {
-    if (waits && !this.#connectedNodes.has(node)) this.#waitingFrames.add(node, bytes, performance.now());
-    else this.#links.get(node)?.send(bytes);
+    if (this.#connectedNodes.has(node)) this.#links.get(node)?.send(bytes);
+    else if (waits) this.#waitingFrames.add(node, bytes, performance.now());
   }
 
   sendBeside(node: NodeId, bytes: Uint8Array): void {

@@ -7,6 +7,7 @@ import type { NodeId, Topic, TraceContext } from '../../core/wire/message.ts';
 
 /** Events from the network for the live host. Frames are raw bytes: the host decodes and checks them. */
 export interface TransportEvents {
+  /** Precedes the first frame of that node, as in the simulator, so that the frame can be answered. */
   connected(node: NodeId): void;
   /** The last connection to that node closed. */
   disconnected(node: NodeId): void;

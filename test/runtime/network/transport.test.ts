@@ -20,6 +20,8 @@ interface Heard {
   /** Join addresses that led to the node itself, or whose name has no address. */
   astray: string[];
   frames: Uint8Array[];
+  /** Called after the event is recorded. */
+  on: { connected?(node: string): void; frame?(from: string, bytes: Uint8Array): void };
   gossip: { from: string; topic: Topic; text: string }[];
 }
 
@@ -53,12 +55,27 @@ async function start(networkKey: Uint8Array = sharedKey, more: Partial<Transport
   const listen = ['/ip4/127.0.0.1/tcp/0'];
   const transport = await createTransport({ identity, listen, announce: [], networkKey, ...more });
   open.push(transport);
-  const heard: Heard = { transport, connected: [], disconnected: [], failed: [], astray: [], frames: [], gossip: [] };
+  const heard: Heard = {
+    transport,
+    connected: [],
+    disconnected: [],
+    failed: [],
+    astray: [],
+    frames: [],
+    on: {},
+    gossip: [],
+  };
   await transport.start({
-    connected: (node) => heard.connected.push(node),
+    connected: (node) => {
+      heard.connected.push(node);
+      heard.on.connected?.(node);
+    },
     disconnected: (node) => heard.disconnected.push(node),
     dialFailed: (address, cause) => void (cause === 'unreachable' ? heard.failed : heard.astray).push(address),
-    frame: (_from, bytes) => heard.frames.push(bytes.slice()),
+    frame: (from, bytes) => {
+      heard.frames.push(bytes.slice());
+      heard.on.frame?.(from, bytes);
+    },
     gossip: (from, topic, bytes) => heard.gossip.push({ from, topic, text: Buffer.from(bytes).toString() }),
   });
   return heard;
@@ -300,6 +317,30 @@ describe('the transport', () => {
       clearInterval(talking);
       for (const end of ends) end.destroy();
     }
+  });
+
+  test('a peer is reported as connected before its first frame, and the answer to that frame arrives', async () => {
+    const [busy, other] = [await start(), await start()];
+    // A busy node reads several packets at once, here the greeting together with the acceptance of its own stream.
+    const port = Number(busy.transport.addresses()[0]?.split('/').at(-1));
+    const between = await openDoor((socket) => {
+      const toBusy = connect(port, '127.0.0.1').on('error', () => {});
+      toBusy.pipe(socket);
+      const reading = setInterval(() => toBusy.write(socket.read() ?? ''), 50);
+      socket.on('close', () => toBusy.destroy());
+      doors.push(() => clearInterval(reading));
+    });
+    let connectedAtGreeting: string[] | undefined;
+    other.on.connected = (node) => other.transport.send(node, bytes(1, 1));
+    busy.on.frame = (from) => {
+      connectedAtGreeting = [...busy.connected];
+      busy.transport.send(from, bytes(1, 2));
+    };
+    other.transport.dial(busy.transport.self, [between]);
+    await vi.waitFor(() => expect(busy.frames).toHaveLength(1), 60_000);
+    expect(connectedAtGreeting).toEqual([other.transport.self]);
+    await vi.waitFor(() => expect(other.frames).toEqual([bytes(1, 2)]), 60_000);
+    expect(busy.connected).toEqual([other.transport.self]);
   });
 
   test('the loss of a peer is reported once, soon, and so is its return', async () => {
