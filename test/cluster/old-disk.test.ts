@@ -56,11 +56,15 @@ test('a node that is put back from a snapshot is refused, rejoins by one command
     for (const { name } of testbed.nodes) await fleet.kill(name);
     await rm(dataOf('node-1'), { recursive: true });
     await cp(copy, dataOf('node-1'), { recursive: true });
-    await fleet.start('node-1');
     await fleet.start('node-2');
-    // The exit code is recorded a moment after the process is gone.
-    await testbed.until('node-1 has ended', async () => (await fleet.list())[0]?.exitCode !== undefined);
-    expect((await fleet.list())[0]?.exitCode).toBe(65);
+    // The last messages of a node are lost if its peer stands still meanwhile. A supervisor would start it again.
+    await testbed.until('node-2 has refused node-1', async () => {
+      await fleet.start('node-1');
+      // The exit code is recorded a moment after the process is gone.
+      await testbed.until('node-1 has ended', async () => (await fleet.list())[0]?.exitCode !== undefined);
+      expect((await fleet.list())[0]?.exitCode).toBe(65);
+      return (await fleet.logs('node-2')).includes('"kind":"joinRefused"');
+    });
     expect(await fleet.logs('node-1')).toMatch(/"code":65,.*node-1 is an older copy.*node-2 knows/);
 
     const told = await exitedEarly(fleet, testbed.nodes[0] as FleetNode);
@@ -79,10 +83,7 @@ test('a node that is put back from a snapshot is refused, rejoins by one command
     expect((body as { keys: unknown[] }).keys).toHaveLength(20);
     await testbed.until('every node has the event', async () => {
       const events = (await testbed.call(admin, '/events?follow=false')).body as EventJson[];
-      // The node may have ended before it asked for admission.
-      return events.some(
-        ({ kind, text }) => ['joinRefused', 'nodeEnded'].includes(kind) && /^node-1 .*older copy/.test(text),
-      );
+      return events.some(({ kind, text }) => kind === 'joinRefused' && /^node-1 .*older copy/.test(text));
     });
 
     expect(await rejoin('node-1')).toMatchObject({ code: 0 });
