@@ -373,7 +373,8 @@ export class AgentThread {
   #lookWhetherHeard(slot: ThreadSlot, work: Work, givenMs: number): void {
     const withinMs = silenceMsMax(work, this.#init.limits);
     const leftMs = withinMs - (this.#board.nowMs() - Math.max(givenMs, this.#board.heardMs));
-    if (leftMs > 0) return this.#lookAfter(slot, work, leftMs);
+    // The thread may begin the work at any moment, and the work's own limit may be shorter than this wait.
+    if (leftMs > 0) return this.#lookAfter(slot, work, Math.min(leftMs, work.withinMs));
     const current = this.#current();
     const heldUp = current && 'it held up the thread that it shares with others for';
     this.#break(current, `${heldUp ?? 'its thread read no message within'} ${withinMs} ms`, true);

@@ -36,8 +36,12 @@ function create(limits: Partial<WorkerLimits> = {}): void {
   );
 }
 
-function begin(agent: string, epoch = 1, source = scripted, isolation: 'agent' | 'type' = 'type') {
+function start(agent: string, epoch = 1, source = scripted, isolation: 'agent' | 'type' = 'type'): void {
   stage.runner.start({ agent, agentType: 'scripted', epoch, source, isolation, state: undefined });
+}
+
+function begin(agent: string, epoch = 1, source = scripted, isolation: 'agent' | 'type' = 'type') {
+  start(agent, epoch, source, isolation);
   return stage.first('started', (one) => one.agent === agent && one.epoch === epoch);
 }
 
@@ -268,6 +272,16 @@ describe('an agent that blocks a shared thread within its own limits', () => {
     void begin('new');
     tell('new', 't', "return 'started'");
     expect(await outcomeOf('new')).toBe('started');
+  });
+
+  test('a start that hangs after it waited for the thread fails by its own time limit', async () => {
+    const source = scripted.replace('return { agent,', `if (agent === 'new') ${forever}; return { agent,`);
+    create({ startTimeoutMs: 2_000, taskTimeoutMs: hourMs });
+    await begin('busy', 1, source);
+    tell('busy', 't', 'context.progress(0); spin(2_300)');
+    await begun('busy', 't');
+    start('new', 1, source);
+    expect((await stage.failure('new')).reason).toBe('it did not start within 2000 ms');
   });
 
   test('the time limit of a start that has begun is extended', async () => {
