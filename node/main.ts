@@ -685,8 +685,9 @@ function shutDown({ dataDirectory }: Environment, host: LiveHost, code: number, 
 
 async function run(environment: Environment, log: Logger): Promise<void> {
   let leave = (): void => {
-    log.info({ code: 0 }, 'asked to stop before it had started: ending');
-    process.exit(endCode ?? 0);
+    const code = endCode ?? 0;
+    log.info({ code }, 'asked to stop before it had started: ending');
+    process.exit(code);
   };
   // The handlers are set before any slow step, because the first process of a container has no default handlers for
   // signals.
