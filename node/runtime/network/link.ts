@@ -74,7 +74,7 @@ export class Link {
       });
     } catch {
       if (this.#connection !== connection) return;
-      this.close();
+      this.#connection = undefined;
       this.#events.failed();
       return;
     }
@@ -117,10 +117,10 @@ export class Link {
     else this.#connection?.abort(new Error('replaced before it was used'));
   }
 
-  /** A frame waits while the stream is being opened, and is dropped if the link has no connection. */
+  /** While the link has no stream, the frame waits for the next one. */
   send(bytes: Uint8Array): void {
     const framesFull = this.#queue.length >= queueFramesMax;
-    if (this.#connection === undefined || framesFull || this.#queueBytes + bytes.byteLength > queueBytesMax) {
+    if (framesFull || this.#queueBytes + bytes.byteLength > queueBytesMax) {
       this.droppedCount += 1;
       return;
     }
@@ -178,15 +178,17 @@ export class Link {
     return leaving;
   }
 
+  /** Gives up the connection. Frames that were queued for its stream are lost with that stream. */
   close(): void {
     const stream = this.#stream;
-    this.#stream = undefined;
     this.#connection = undefined;
+    if (stream === undefined) return;
+    this.#stream = undefined;
     this.#check = undefined;
     this.#queue = [];
     this.#queueBytes = 0;
     this.#rest = undefined;
     this.#isDraining = false;
-    stream?.abort(new Error('the link is closed'));
+    stream.abort(new Error('the link is closed'));
   }
 }

@@ -368,7 +368,7 @@ class Libp2pTransport implements Transport {
       if (connection.status !== 'open') return;
       // The stream of the peer may be open before that of this node.
       this.#reportConnected(from);
-      this.#events?.frame(from, frame);
+      if (this.#connectedNodes.has(from)) this.#events?.frame(from, frame);
     });
     stream.addEventListener('message', ({ data }) => {
       this.#links.get(from)?.heard(connection);

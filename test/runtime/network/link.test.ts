@@ -77,6 +77,22 @@ test('a frame whose first piece was sent is completed, however slow the peer is'
   expect(isSame(arrived, frames.slice(0, frames.length - link.droppedCount))).toBe(true);
 });
 
+test('frames wait for the first stream through a failed attempt and a change of the connection', async () => {
+  const writes: { bytes: Uint8Array }[] = [];
+  const stream = { addEventListener: () => {}, send: (bytes: Uint8Array) => writes.push({ bytes }) > 0 };
+  const connectionWith = (opening: Promise<unknown>) => ({ newStream: () => opening }) as unknown as Connection;
+  const link = new Link({ up: () => {}, failed: () => {} }, new SendTurns());
+  const failing = link.open(connectionWith(Promise.reject(new Error('reset'))));
+  link.send(Uint8Array.of(1));
+  await failing;
+  link.send(Uint8Array.of(2));
+  void link.open(connectionWith(new Promise(() => {})));
+  link.send(Uint8Array.of(3));
+  link.close();
+  await link.open(connectionWith(Promise.resolve(stream)));
+  expect(framesIn(writes).map(([first]) => first)).toEqual([1, 2, 3]);
+});
+
 test('a link waits longer for an answer while its time limits are stretched', async () => {
   const now = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => now.mockRestore());

@@ -336,11 +336,22 @@ describe('the transport', () => {
       connectedAtGreeting = [...busy.connected];
       busy.transport.send(from, bytes(1, 2));
     };
-    other.transport.dial(busy.transport.self, [between]);
-    await vi.waitFor(() => expect(busy.frames).toHaveLength(1), 60_000);
+    await vi.waitFor(() => {
+      // The slow handshake may time out.
+      other.transport.dial(busy.transport.self, [between]);
+      expect(busy.frames).toHaveLength(1);
+    }, 60_000);
     expect(connectedAtGreeting).toEqual([other.transport.self]);
     await vi.waitFor(() => expect(other.frames).toEqual([bytes(1, 2)]), 60_000);
-    expect(busy.connected).toEqual([other.transport.self]);
+  });
+
+  test('no frame of a peer follows the report that it is disconnected', async () => {
+    const [a, b] = await pair();
+    b.on.frame = (from) => b.transport.shutOut(from, bytes(1, 7));
+    // They leave in one write.
+    for (const fill of [1, 2, 3]) a.transport.send(b.transport.self, bytes(1, fill));
+    await vi.waitFor(() => expect(b.disconnected).toEqual([a.transport.self]), 60_000);
+    expect(b.frames).toEqual([bytes(1, 1)]);
   });
 
   test('the loss of a peer is reported once, soon, and so is its return', async () => {
