@@ -57,7 +57,7 @@ test('a node that is put back from a snapshot is refused, rejoins by one command
     await rm(dataOf('node-1'), { recursive: true });
     await cp(copy, dataOf('node-1'), { recursive: true });
     await fleet.start('node-2');
-    // The last messages of a node are lost if its peer stands still meanwhile. A supervisor would start it again.
+    // The messages of an exiting node are best effort: a stalled peer misses them, and then needs another start.
     await testbed.until('node-2 has refused node-1', async () => {
       await fleet.start('node-1');
       // The exit code is recorded a moment after the process is gone.

@@ -178,7 +178,7 @@ export class Link {
     return leaving;
   }
 
-  /** Gives up the connection. Frames that were queued for its stream are lost with that stream. */
+  /** Detaches from the connection. Drops the queue if a stream was open; otherwise it is kept for the next attempt. */
   close(): void {
     const stream = this.#stream;
     this.#connection = undefined;

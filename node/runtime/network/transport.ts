@@ -366,8 +366,9 @@ class Libp2pTransport implements Transport {
     const reader = new FrameReader(frameBytesMax, (frame) => {
       // Data that is still buffered when the connection closes would arrive after `disconnected`, so it is ignored.
       if (connection.status !== 'open') return;
-      // The stream of the peer may be open before that of this node.
+      // Each direction has its own stream, so a frame can arrive before the outgoing one is open.
       this.#reportConnected(from);
+      // The handler of an earlier frame of the same read may have disconnected the peer.
       if (this.#connectedNodes.has(from)) this.#events?.frame(from, frame);
     });
     stream.addEventListener('message', ({ data }) => {
