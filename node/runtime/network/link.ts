@@ -19,8 +19,8 @@ const answerMsMaxDefault = 5_000;
 export interface LinkEvents {
   /** The stream is open. */
   up(): void;
-  /** The stream could not be opened, or it closed. Another connection to the peer may still work. */
-  failed(): void;
+  /** The stream over this connection could not be opened, or it closed. Another connection to the peer may still work. */
+  failed(connection: Connection): void;
 }
 
 /**
@@ -75,7 +75,7 @@ export class Link {
     } catch {
       if (this.#connection !== connection) return;
       this.#connection = undefined;
-      this.#events.failed();
+      this.#events.failed(connection);
       return;
     }
     if (this.#connection === connection) this.#use(stream, connection);
@@ -89,7 +89,7 @@ export class Link {
     stream.addEventListener('close', () => {
       if (this.#stream !== stream) return;
       this.close();
-      this.#events.failed();
+      this.#events.failed(connection);
     });
     stream.addEventListener('drain', () => {
       this.#isDraining = false;

@@ -285,7 +285,7 @@ class Libp2pTransport implements Transport {
     if (this.#shutOut.has(node)) return void this.#shutOut.dismiss(connection);
     let link = this.#links.get(node);
     if (link === undefined) {
-      const events = { up: () => this.#onUp(node), failed: () => this.#onLinkFailed(node, connection.remotePeer) };
+      const events = { up: () => this.#onUp(node), failed: (over: Connection) => this.#onLinkFailed(node, over) };
       link = new Link(events, this.#turns, this.#answerMsMax, () => this.#stretch);
       this.#links.set(node, link);
     }
@@ -316,10 +316,10 @@ class Libp2pTransport implements Transport {
   }
 
   /**
-   * Reopens a failed stream over any open connection, with exponential backoff. After too many failures the peer is
-   * disconnected.
+   * Reopens a failed stream, with exponential backoff. The open connections take turns, since a dead one may still count as
+   * open. After too many failures the peer is disconnected.
    */
-  #onLinkFailed(node: NodeId, peer: PeerId): void {
+  #onLinkFailed(node: NodeId, failed: Connection): void {
     const failures = (this.#failures.get(node) ?? 0) + 1;
     this.#failures.set(node, failures);
     if (failures > linkFailuresMax) {
@@ -329,9 +329,10 @@ class Libp2pTransport implements Transport {
     const reopen = () => {
       const link = this.#links.get(node);
       if (link === undefined || this.#isStopped) return;
-      const [open] = this.#libp2p.getConnections(peer).filter((connection) => connection.status === 'open');
-      if (open === undefined) this.#drop(node);
-      else void link.open(open);
+      const open = this.#libp2p.getConnections(failed.remotePeer).filter(({ status }) => status === 'open');
+      const next = open[open.findIndex(({ id }) => id === failed.id) + 1] ?? open[0];
+      if (next === undefined) this.#drop(node);
+      else void link.open(next);
     };
     setTimeout(reopen, linkRetryMs * 2 ** (failures - 1)).unref();
   }

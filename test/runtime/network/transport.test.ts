@@ -6,9 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { generateKey } from '@libp2p/pnet';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Topic } from '../../../node/core/wire/message.ts';
 import { HostNames } from '../../../node/runtime/network/host-names.ts';
+import { Link } from '../../../node/runtime/network/link.ts';
 import { createTransport, ListenFailed, type TransportInit } from '../../../node/runtime/network/transport.ts';
 import type { Transport } from '../../../node/runtime/runner/ports.ts';
 
@@ -317,6 +318,40 @@ describe('the transport', () => {
       clearInterval(talking);
       for (const end of ends) end.destroy();
     }
+  });
+
+  test('a link takes the second connection to a peer if the first one froze before its stream was open', async () => {
+    const identity = await generateKeyPair('Ed25519');
+    const [node, first, second] = [
+      await start(),
+      await start(sharedKey, { identity }),
+      await start(sharedKey, { identity }),
+    ];
+    const port = Number(node.transport.addresses()[0]?.split('/').at(-1));
+    const ends: Socket[] = [];
+    const between = await openDoor((socket) => {
+      const other = connect(port, '127.0.0.1').on('error', () => {});
+      ends.push(socket, other);
+      socket.pipe(other).pipe(socket);
+    });
+    const { open: openLink } = Link.prototype;
+    const opening = vi.spyOn(Link.prototype, 'open').mockImplementation(function (this: Link, connection) {
+      if (connection.remotePeer.toString() === first.transport.self) {
+        opening.mockRestore();
+        for (const end of ends) end.unpipe().pause();
+        second.transport.dial(node.transport.self, node.transport.addresses());
+      }
+      return openLink.call(this, connection);
+    });
+    onTestFinished(() => {
+      opening.mockRestore();
+      for (const end of ends) end.destroy();
+    });
+    second.on.connected = (peer) => second.transport.send(peer, bytes(1, 1));
+    node.on.frame = (from) => node.transport.send(from, bytes(1, 2));
+    first.transport.dial(node.transport.self, [between]);
+    await vi.waitFor(() => expect(second.frames.length + node.disconnected.length).toBeGreaterThan(0), 60_000);
+    expect([second.frames, node.disconnected]).toEqual([[bytes(1, 2)], []]);
   });
 
   test('a peer is reported as connected before its first frame, and the answer to that frame arrives', async () => {
