@@ -326,7 +326,7 @@ export class AgentThread {
       timer: undefined,
     };
     slot.work = work;
-    this.#lookAfter(slot, work, nextLookMs(work, withinMs, this.#init.limits));
+    this.#lookAfter(slot, work, nextLookMs(work, withinMs, givenMs, this.#init.limits));
   }
 
   #finish(slot: ThreadSlot): void {
@@ -353,7 +353,7 @@ export class AgentThread {
       return this.#break(this.#current() ?? slot, `it held up its thread for ${limits.taskTimeoutMs} ms`, true);
     }
     const leftMs = timeLeftMs(work, slot.number, this.#board);
-    if (leftMs > 0) return this.#lookAfter(slot, work, nextLookMs(work, leftMs, limits));
+    if (leftMs > 0) return this.#lookAfter(slot, work, nextLookMs(work, leftMs, this.#board.nowMs(), limits));
     const { withinMs } = work;
     // A task that was not begun cannot be given up.
     if (begunMs !== 0 && work.task !== undefined && !work.isLate) {

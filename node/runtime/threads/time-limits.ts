@@ -4,10 +4,13 @@ import type { Work } from './thread-slot.ts';
 
 /**
  * Time until the next check of a task, ms. A task that has more time than the default is also checked in between, to
- * see whether its thread still responds.
+ * see whether its thread still responds. That interval counts from the last ping, since a timer may fire early.
  */
-export const nextLookMs = ({ withinMs }: Work, leftMs: number, { taskTimeoutMs }: TaskTimes): number =>
-  withinMs > taskTimeoutMs ? Math.min(leftMs, taskTimeoutMs) : leftMs;
+export function nextLookMs(work: Work, leftMs: number, nowMs: number, { taskTimeoutMs }: TaskTimes): number {
+  const { withinMs, probe, isLate } = work;
+  if (withinMs <= taskTimeoutMs || isLate) return leftMs;
+  return Math.min(leftMs, taskTimeoutMs - (nowMs - (probe?.sentMs ?? nowMs)));
+}
 
 /**
  * Whether a thread has been blocked for the default time of a task, while one of its tasks has more time than that: the

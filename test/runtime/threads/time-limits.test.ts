@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ThreadBoard } from '../../../node/runtime/threads/thread-board.ts';
 import type { Work } from '../../../node/runtime/threads/thread-slot.ts';
-import { beginGrace, extendedLeftMs, isBlocked } from '../../../node/runtime/threads/time-limits.ts';
+import { beginGrace, extendedLeftMs, isBlocked, nextLookMs } from '../../../node/runtime/threads/time-limits.ts';
 
 const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
 
@@ -18,6 +18,7 @@ function threadWith(skewMs: number) {
         if (thread.responds) board.heardMs = nowMs + 0.1 + skewMs;
       });
     },
+    nextLookMs: () => nextLookMs(work, work.withinMs, nowMs, times),
   };
   return thread;
 }
@@ -36,6 +37,15 @@ describe.each([-5, 0, 5])("a thread whose clock is %i ms ahead of the node's", (
     expect(thread.isBlockedAfter(times.taskTimeoutMs - 1)).toBe(false);
     expect(thread.isBlockedAfter(1)).toBe(true);
   });
+});
+
+test('a timer that fires early does not postpone the check of a ping by another timeout', () => {
+  const thread = threadWith(0);
+  thread.responds = false;
+  expect(thread.isBlockedAfter(thread.nextLookMs())).toBe(false);
+  expect(thread.nextLookMs()).toBe(times.taskTimeoutMs);
+  expect(thread.isBlockedAfter(times.taskTimeoutMs - 1)).toBe(false);
+  expect(thread.nextLookMs()).toBe(1);
 });
 
 test('a limit is extended only by the time for which other agents ran since it began', () => {
