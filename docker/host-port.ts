@@ -89,6 +89,14 @@ export function portTaken(port: number, node: string, hasNodes: boolean): FleetE
   );
 }
 
+/** Throws `FleetError` when the peer port of a stopped node is in use. The other nodes know it by that port. */
+export async function checkOwnPeerPort(port: number, node: string): Promise<void> {
+  if (!(await staysTaken(port))) return;
+  throw new FleetError(
+    `Port ${port}, the peer port of ${node}, is taken by another program. ${whatIsLeft(true)} End that program and try again.`,
+  );
+}
+
 /**
  * Throws `FleetError` when one of the ports is in use or out of range; `hasNodes` as for `portTaken`. Whether a port of
  * another machine is in use is not checked.

@@ -25,7 +25,7 @@ import {
   isRemoved,
   type Replacer,
 } from '../../../docker/fleet.ts';
-import { checkPorts, freePort, peerPortFor } from '../../../docker/host-port.ts';
+import { checkOwnPeerPort, checkPorts, freePort, peerPortFor } from '../../../docker/host-port.ts';
 import {
   announcedOf,
   boundHostOf,
@@ -516,7 +516,9 @@ class ProcessFleet implements Fleet {
     const record = await this.#record(node);
     if (record.process !== undefined && (await stateOfProcess(record.process)) !== undefined) return;
     await checkPorts(record.adminPort - record.number + 1, [record.number], true);
-    await this.#checkPeerPorts([record.number]);
+    const { joinAddress } = await this.#options.home.hostSettings();
+    if (joinAddress === undefined) await checkOwnPeerPort(record.peerPort, nameOf(record));
+    else await checkPeerPorts(joinAddress, [record.number]);
     await this.#spawn(record);
   }
 

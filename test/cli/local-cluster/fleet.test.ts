@@ -1,10 +1,11 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFile, mkdir, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join, resolve } from 'node:path';
 import { Writable } from 'node:stream';
 import { decodeProtectedHeader, importSPKI, jwtVerify } from 'jose';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { isPortTaken } from '../../../docker/host-port.ts';
 import { down } from '../../../node/cli/commands/down.ts';
 import { kill } from '../../../node/cli/commands/kill.ts';
@@ -15,7 +16,7 @@ import { type Home, homeDirectory, openHome } from '../../../node/cli/local-clus
 import { claimHome } from '../../../node/cli/local-cluster/home-claim.ts';
 import { createProcessFleet } from '../../../node/cli/local-cluster/process-fleet.ts';
 import { lookAtProcess, type ProcessIdentity } from '../../../node/cli/local-cluster/process-identity.ts';
-import { ProcessRecords } from '../../../node/cli/local-cluster/process-record.ts';
+import { type ProcessRecord, ProcessRecords } from '../../../node/cli/local-cluster/process-record.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
 import { type Console } from '../../../node/cli/output/output.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
@@ -117,6 +118,17 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
       const log = () => openProcesses().logs(`node-${index + 1}`);
       await vi.waitFor(async () => expect(await log()).toContain(`"join":"${join}"`), waitedMs);
     }
+  });
+
+  it('up names the peer port of a dead node if another program has taken it', async () => {
+    await bringUp({ fleet: openProcesses(), home, count: 1 });
+    await openProcesses().kill('node-1');
+    const [{ peerPort }] = (await new ProcessRecords(home.directory).list()) as [ProcessRecord];
+    const other = createServer().listen(peerPort, '127.0.0.1');
+    onTestFinished(() => void other.close());
+    await once(other, 'listening');
+    expect(await up(1, options(), console())).toBe(1);
+    expect(printed.err).toContain(`Port ${peerPort}, the peer port of node-1, is taken by another program.`);
   });
 
   it('kill accepts the end of an id, and up restarts the dead node on its disk', async () => {
