@@ -13,6 +13,8 @@ export interface TallyTask {
   send?: { to: string; id: string; key?: string } | undefined;
   /** A task that the agent schedules for itself. */
   timer?: { afterMs: number; id: string } | undefined;
+  /** Size by which the result is enlarged. */
+  paddingBytes?: number;
 }
 
 const encoder = new TextEncoder();
@@ -55,13 +57,13 @@ class TallyInstance implements Running {
   }
 
   handle(payload: Uint8Array): Answer {
-    const { id, send, timer } = JSON.parse(decoder.decode(payload)) as TallyTask;
+    const { id, send, timer, paddingBytes = 0 } = JSON.parse(decoder.decode(payload)) as TallyTask;
     const count = (this.#counts[id] ?? 0) + 1;
     this.#counts[id] = count;
     this.state = this.#encode();
     return {
       ok: true,
-      value: encoder.encode(JSON.stringify({ count })),
+      value: encoder.encode(JSON.stringify({ count }) + ' '.repeat(paddingBytes)),
       state: this.state,
       outputs: outputsOf({ id, send, timer }),
     };

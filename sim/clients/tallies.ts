@@ -9,6 +9,7 @@ import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
+import { Flood, type FloodSettings, floodId } from './flood.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 import { TallyMessages } from './tally-messages.ts';
@@ -30,6 +31,8 @@ export interface TallySettings {
   thinkMsMax: number;
   /** Probability that a task makes its agent send a task to another agent; 0 when omitted. */
   sendChance?: number;
+  /** No agent is flooded when omitted. */
+  flood?: FloodSettings;
 }
 
 interface Task {
@@ -56,6 +59,7 @@ export class Tallies {
   readonly #client: PatientClient;
   readonly #tasks = new Map<string, Task>();
   readonly #messages: TallyMessages;
+  readonly #flood: Flood | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
   entryNodes: readonly NodeId[] | undefined;
@@ -73,6 +77,7 @@ export class Tallies {
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#branches = branches;
     this.#messages = new TallyMessages(world);
+    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client);
   }
 
   get agents(): string[] {
@@ -85,7 +90,7 @@ export class Tallies {
   }
 
   get isDrained(): boolean {
-    return this.#openCount === 0;
+    return this.#openCount === 0 && this.#flood?.isDrained !== false;
   }
 
   /** Number of acknowledged tasks, and how many of them a branch acknowledged. */
@@ -103,14 +108,16 @@ export class Tallies {
       this.#client.ask(operation, (outcome) => {
         if (!outcome.ok) throw new Violation('tallies', `deploy was refused: ${outcome.error.message}`);
         for (const agent of namesOf(type, count)) this.#deployedAgents.add(agent);
-        if (this.isDeployed)
-          for (let i = 1; i <= this.#settings.clients; i++) this.#next(this.#random.fork(`client ${i}`));
+        if (!this.isDeployed) return;
+        for (let i = 1; i <= this.#settings.clients; i++) this.#next(this.#random.fork(`client ${i}`));
+        this.#flood?.begin(this.agents);
       });
     }
   }
 
   stop(): void {
     this.#isStopping = true;
+    this.#flood?.stop();
   }
 
   #next(random: Random): void {
@@ -126,9 +133,11 @@ export class Tallies {
       const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
       const payload = encoder.encode(JSON.stringify({ id, send }));
       this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, (outcome) => {
-        if (!outcome.ok) throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
+        if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
+        // Such an answer does not say whether a branch gave it, so the task counts as unacknowledged.
+        else if (outcome.error.code !== 'resultDropped' || this.#flood?.agent !== agent)
+          throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
         this.#openCount -= 1;
-        task.answered = { branch: (outcome.result as Results['task']).branch };
         this.#next(random);
       });
     });
@@ -217,12 +226,13 @@ export class Tallies {
 
   #compare(agent: string, counts: Record<string, number>, forks: Record<string, number>[]): void {
     for (const [id, count] of Object.entries(counts)) {
-      if (this.#messages.has(id)) continue;
-      if (count !== 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
+      if (this.#messages.has(id) || id === floodId) continue;
+      if (count > (this.#flood?.effectsMax(agent, id) ?? 1))
+        throw new Violation(name, `${agent} counted ${id} ${count} times`);
       if (this.#tasks.get(id)?.agent !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     }
     for (const [id, { agent: owner, answered }] of this.#tasks) {
-      if (owner !== agent || answered === undefined || counts[id] === 1) continue;
+      if (owner !== agent || answered === undefined || id in counts) continue;
       const { branch } = answered;
       if (branch === undefined) throw new Violation(name, `${agent} lost ${id}, which a majority had acknowledged`);
       if (forks.some((fork) => fork[id] === 1) || this.#branches.mayBeLost(agent, branch)) continue;

@@ -59,15 +59,16 @@ export class TallyMessages {
   #compare(agent: string, id: string, count: number): void {
     const { by, from, to } = this.#sentMessages.get(id) ?? { by: '', from: '', to: '' };
     if (to !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
-    if (count > 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
-    if (this.#counts.get(from)?.[by] === undefined)
+    const sentCount = this.#counts.get(from)?.[by];
+    if (count > (sentCount ?? 1)) throw new Violation(name, `${agent} counted ${id} ${count} times`);
+    if (sentCount === undefined)
       throw new Violation(name, `${agent} counted ${id}, and ${from} never did ${by} that sends it`);
   }
 
   /** Describes a message that has not arrived yet; undefined when none is missing. */
   missing(): string | undefined {
     for (const [id, { by, from, to }] of this.#sentMessages) {
-      if (this.#counts.get(from)?.[by] !== 1 || this.#counts.get(to)?.[id] !== undefined) continue;
+      if (this.#counts.get(from)?.[by] === undefined || this.#counts.get(to)?.[id] !== undefined) continue;
       if (!this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
     }
     return undefined;

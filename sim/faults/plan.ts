@@ -5,6 +5,7 @@ import { type AdmissionSettings, drawAdmissions } from '../clients/access/admiss
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
+import { drawFlood } from '../clients/flood.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
@@ -280,7 +281,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     workload,
     ...(wishes.guests && { guests: wishes.guests }),
     ...(admissions && { admissions }),
-    tallies,
+    tallies: wishes.faults === undefined ? { ...tallies, flood: drawFlood(random.fork('flood'), faultsMs) } : tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...(keyChanges && { keyChanges }),

@@ -1,3 +1,4 @@
+import type { TallySettings } from '../clients/tallies.ts';
 import { drawConsensusPlan } from '../consensus/plan.ts';
 import { runConsensusPlan } from '../consensus/run.ts';
 import { Timeline } from '../engine/timeline.ts';
@@ -37,9 +38,11 @@ export function consensusSpeed(seed: string): Speed {
 export function clusterSpeed(seed: string): Speed {
   const workload = { agents: 20, clients: 20, thinkMsMin: 1_200, thinkMsMax: 2_800, holders: 3, ttlMs: 3_000 };
   const drawn = drawPlan(seed, { nodes: 5, minutes: 2, everything: true, workload });
-  // The default settings are used, since the size of the log would change the result.
+  // The default settings are used, since the size of the log would change the result, and so would a flood.
+  const { flood: _none, ...tallies } = drawn.tallies as TallySettings;
   const plan: Plan = {
     ...drawn,
+    tallies,
     settings: {},
     agentsMax: 100,
     strikes: drawn.strikes.filter(({ kind }) => faults[kind].group !== 'aimed').filter((_, i) => i % strikesKept === 0),
