@@ -1,4 +1,5 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { restoreLimits } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import {
   type BackupIndex,
@@ -81,7 +82,8 @@ export class Restorer {
 
   #upload(agent: string, id: string, checkpoint: Uint8Array, offset: number, ended: Ended): void {
     const total = checkpoint.byteLength;
-    const bytes = checkpoint.subarray(offset, offset + Math.ceil(total / (1 + this.#random.below(4))));
+    const partBytes = Math.min(restoreLimits.partBytesMax, Math.ceil(total / (1 + this.#random.below(4))));
+    const bytes = checkpoint.subarray(offset, offset + partBytes);
     this.#client.ask({ type: 'restoreState', agent, id, offset, total, bytes }, (outcome) => {
       if (!outcome.ok) return ended(outcome.error);
       const { next, isStored } = outcome.result as Results['restoreState'];
