@@ -22,7 +22,8 @@ export const unchanged: Mutant = {
   harmless: true,
 };
 
-const all: readonly Mutant[] = [
+/** Defects that must be found, by folder, then harmless changes, which must not be. */
+export const mutants: readonly Mutant[] = [
   ...consensus,
   ...membership,
   ...placement,
@@ -36,12 +37,3 @@ const all: readonly Mutant[] = [
   ...backup,
   ...harmless,
 ];
-
-/** Defects that must be found, by folder, then harmless changes, which must not be. */
-export const mutants: readonly Mutant[] = all.filter(({ test }) => test === undefined);
-
-/**
- * Defects that no swarm has found yet within a few hundred seeds. Each needs a fault, a workload or a checker that does
- * not exist yet, and runs only when it is named.
- */
-export const undetected: readonly Mutant[] = all.filter(({ test }) => test !== undefined);

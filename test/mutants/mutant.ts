@@ -37,8 +37,6 @@ export interface Mutant {
   alone?: true;
   /** Number of seeds after which an ordinary swarm found the defect, when the whole catalogue was run last. */
   foundAfter?: number;
-  /** The test that finds the defect, as long as no swarm has. */
-  test?: string;
 }
 
 const shownMax = 80;

@@ -2,7 +2,7 @@
 // simulator finds.
 import { fileURLToPath } from 'node:url';
 import { MutantBuilds } from './builds.ts';
-import { mutants, unchanged, undetected } from './catalog.ts';
+import { mutants, unchanged } from './catalog.ts';
 import type { Mutant } from './mutant.ts';
 import { type Order, readOrder, UsageError, usage } from './order.ts';
 import { isAsItShouldBe, jsonOf, type Result, tableOf } from './results.ts';
@@ -76,12 +76,11 @@ async function run(order: Order): Promise<number> {
 }
 
 function list(): string {
-  const lineOf = ({ name, area, what, harmless, foundAfter, test }: Mutant): string => {
+  const lineOf = ({ name, area, what, harmless, foundAfter }: Mutant): string => {
     const seeds = foundAfter === undefined ? '' : `, ${foundAfter} seeds`;
-    return `${name} (${harmless ? 'harmless' : area}${seeds}): ${what}${test === undefined ? '' : ` Found by ${test}.`}`;
+    return `${name} (${harmless ? 'harmless' : area}${seeds}): ${what}`;
   };
-  const unfound = ['', 'Not found by any swarm yet, run only when named:', ...undetected.map(lineOf)];
-  return [...[unchanged, ...mutants].map(lineOf), ...(undetected.length > 0 ? unfound : [])].join('\n');
+  return [unchanged, ...mutants].map(lineOf).join('\n');
 }
 
 try {

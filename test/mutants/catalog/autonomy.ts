@@ -40,6 +40,6 @@ export const autonomy: readonly Mutant[] = [
         to: 'if (entry.number < 0 && !known.every(',
       },
     ],
-    test: 'test/sim/scenarios/branches/branch-parts.test.ts',
+    foundAfter: 145,
   },
 ];
