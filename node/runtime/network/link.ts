@@ -20,7 +20,7 @@ export interface LinkEvents {
   /** The stream is open. */
   up(): void;
   /** The stream over this connection could not be opened, or it closed. Another connection to the peer may still work. */
-  failed(connection: Connection): void;
+  failed(connection: Connection, how: 'notOpened' | 'closed'): void;
 }
 
 /**
@@ -75,7 +75,7 @@ export class Link {
     } catch {
       if (this.#connection !== connection) return;
       this.#connection = undefined;
-      this.#events.failed(connection);
+      this.#events.failed(connection, 'notOpened');
       return;
     }
     if (this.#connection === connection) this.#use(stream, connection);
@@ -89,7 +89,7 @@ export class Link {
     stream.addEventListener('close', () => {
       if (this.#stream !== stream) return;
       this.close();
-      this.#events.failed(connection);
+      this.#events.failed(connection, 'closed');
     });
     stream.addEventListener('drain', () => {
       this.#isDraining = false;

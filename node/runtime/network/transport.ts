@@ -16,7 +16,7 @@ import type { DialResult, JoinAttempt } from './join-attempt.ts';
 import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { guardOf, type KeyGuard, type NetworkKey } from './key-guard.ts';
 import { knownProtocols } from './known-protocols.ts';
-import { directProtocol, Link } from './link.ts';
+import { directProtocol, Link, type LinkEvents } from './link.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
@@ -285,7 +285,10 @@ class Libp2pTransport implements Transport {
     if (this.#shutOut.has(node)) return void this.#shutOut.dismiss(connection);
     let link = this.#links.get(node);
     if (link === undefined) {
-      const events = { up: () => this.#onUp(node), failed: (over: Connection) => this.#onLinkFailed(node, over) };
+      const events: LinkEvents = {
+        up: () => this.#onUp(node),
+        failed: (over, how) => this.#onLinkFailed(node, over, how === 'notOpened'),
+      };
       link = new Link(events, this.#turns, this.#answerMsMax, () => this.#stretch);
       this.#links.set(node, link);
     }
@@ -316,10 +319,11 @@ class Libp2pTransport implements Transport {
   }
 
   /**
-   * Reopens a failed stream, with exponential backoff. The open connections take turns, since a dead one may still count as
-   * open. After too many failures the peer is disconnected.
+   * Reopens a failed stream, with exponential backoff. `triesNext`: over the next connection, since a dead one may still
+   * count as open. Otherwise the link keeps its connection, as another one may lead to a second process with the same
+   * identity. After too many failures the peer is disconnected.
    */
-  #onLinkFailed(node: NodeId, failed: Connection): void {
+  #onLinkFailed(node: NodeId, failed: Connection, triesNext: boolean): void {
     const failures = (this.#failures.get(node) ?? 0) + 1;
     this.#failures.set(node, failures);
     if (failures > linkFailuresMax) {
@@ -330,7 +334,7 @@ class Libp2pTransport implements Transport {
       const link = this.#links.get(node);
       if (link === undefined || this.#isStopped) return;
       const open = this.#libp2p.getConnections(failed.remotePeer).filter(({ status }) => status === 'open');
-      const next = open[open.findIndex(({ id }) => id === failed.id) + 1] ?? open[0];
+      const next = open[open.findIndex(({ id }) => id === failed.id) + (triesNext ? 1 : 0)] ?? open[0];
       if (next === undefined) this.#drop(node);
       else void link.open(next);
     };

@@ -9,7 +9,7 @@ import { generateKey } from '@libp2p/pnet';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Topic } from '../../../node/core/wire/message.ts';
 import { HostNames } from '../../../node/runtime/network/host-names.ts';
-import { Link } from '../../../node/runtime/network/link.ts';
+import { directProtocol, Link } from '../../../node/runtime/network/link.ts';
 import { createTransport, ListenFailed, type TransportInit } from '../../../node/runtime/network/transport.ts';
 import type { Transport } from '../../../node/runtime/runner/ports.ts';
 
@@ -352,6 +352,29 @@ describe('the transport', () => {
     first.transport.dial(node.transport.self, [between]);
     await vi.waitFor(() => expect(second.frames.length + node.disconnected.length).toBeGreaterThan(0), 60_000);
     expect([second.frames, node.disconnected]).toEqual([[bytes(1, 2)], []]);
+  });
+
+  test('a link whose stream is reset stays with its peer, beside a second process with the same identity', async () => {
+    const identity = await generateKeyPair('Ed25519');
+    const [node, peer, twin] = [
+      await start(),
+      await start(sharedKey, { identity }),
+      await start(sharedKey, { identity }),
+    ];
+    const opening = vi.spyOn(Link.prototype, 'open');
+    onTestFinished(() => opening.mockRestore());
+    const connections = () => opening.mock.calls.flat().filter(({ direction }) => direction === 'inbound');
+    peer.transport.dial(node.transport.self, node.transport.addresses());
+    await vi.waitFor(() => expect(node.connected).toHaveLength(1), 60_000);
+    twin.transport.dial(node.transport.self, node.transport.addresses());
+    await vi.waitFor(() => expect(connections()).toHaveLength(2), 60_000);
+    const [first] = connections();
+    const stream = first?.streams.find(
+      ({ direction, protocol }) => direction === 'outbound' && protocol === directProtocol,
+    );
+    stream?.abort(new Error('reset'));
+    await vi.waitFor(() => expect(connections()).toHaveLength(3), 60_000);
+    expect(connections()[2]).toBe(first);
   });
 
   test('a peer is reported as connected before its first frame, and the answer to that frame arrives', async () => {
