@@ -214,11 +214,14 @@ class ProcessFleet implements Fleet {
       // The existing nodes start first, because the new ones cannot join without them.
       const staying = (await this.list()).filter((node) => !isRemoved(node));
       const down = staying.filter((node) => known.has(node.number) && node.state !== 'running');
+      // A node that cannot start must not keep the others down.
+      const failures: unknown[] = [];
       await startInTurn(down, {
         ...turns,
-        start: (node) => this.#revive(node),
+        start: (node) => this.#revive(node).catch((error) => void failures.push(error)),
         look,
       });
+      if (failures.length > 0) throw failures[0];
       await startInTurn(made, {
         ...turns,
         start: (record) => this.#spawn(record, staying.length),

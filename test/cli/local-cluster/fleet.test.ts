@@ -120,15 +120,16 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     }
   });
 
-  it('up names the peer port of a dead node if another program has taken it', async () => {
-    await bringUp({ fleet: openProcesses(), home, count: 1 });
-    await openProcesses().kill('node-1');
+  it('up names the peer port of a dead node if another program has taken it, and starts the others', async () => {
+    for (const { name } of (await openProcesses().up(6)).nodes) await openProcesses().kill(name);
     const [{ peerPort }] = (await new ProcessRecords(home.directory).list()) as [ProcessRecord];
     const other = createServer().listen(peerPort, '127.0.0.1');
     onTestFinished(() => void other.close());
     await once(other, 'listening');
-    expect(await up(1, options(), console())).toBe(1);
+    expect(await up(6, options(), console())).toBe(1);
     expect(printed.err).toContain(`Port ${peerPort}, the peer port of node-1, is taken by another program.`);
+    const down = (await openProcesses().list()).filter(({ state }) => state !== 'running');
+    expect(down.map(({ name }) => name)).toEqual(['node-1']);
   });
 
   it('kill accepts the end of an id, and up restarts the dead node on its disk', async () => {
