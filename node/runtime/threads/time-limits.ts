@@ -4,7 +4,8 @@ import type { Work } from './thread-slot.ts';
 
 /**
  * Time until the next check of a task, ms. A task that has more time than the default is also checked in between, to
- * see whether its thread still responds. That interval counts from the last ping, since a timer may fire early.
+ * see whether its thread still responds. That interval counts from the last ping, since a timer may fire early. No
+ * ping is sent in the grace period.
  */
 export function nextLookMs(work: Work, leftMs: number, nowMs: number, { taskTimeoutMs }: TaskTimes): number {
   const { withinMs, probe, isLate } = work;
