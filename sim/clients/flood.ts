@@ -1,9 +1,11 @@
+import type { Outcome, Results } from '../../node/core/interface/operation.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { instanceName } from '../../node/core/model/branch.ts';
 import { limits } from '../../node/core/model/settings.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
+import type { ForgottenResults } from '../oracle/forgotten-results.ts';
 import { holderOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import { type PatientClient, ttlMs } from './patient-client.ts';
@@ -23,6 +25,13 @@ const timedChance = 0.005;
 /** A flood between two parts of a branch is quick, since the other part returns within seconds. */
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
+/** The last tasks of a flood meet a table of results that is full. */
+const tasksMax = limits.resultsMax + 256;
+/** Probability that the client repeats an answered task after an answer. */
+const repeatChance = 0.03;
+/** Time for which a flood may go on after the other clients have stopped, ms. */
+const overtimeMs = 20_000;
+
 /** The tally counts all tasks of a flood under this id, so that its state stays small. */
 export const floodId = 'flood';
 
@@ -39,29 +48,28 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
 /**
  * A client that sends one tally more tasks than an agent remembers results of. The host and the holders then forget
  * results, copies carry a full table of them, and a branch may be older than all that the agent remembers. Some floods
- * also fill the agent's queue, or exceed the size of the results that it keeps.
+ * also fill the agent's queue, or exceed the size of the results that it keeps. The client repeats some tasks, and must
+ * get the same answer while the agent has to remember it.
  */
 export class Flood {
   readonly #world: World;
   readonly #settings: FloodSettings;
   readonly #client: PatientClient;
-  /** How often the code of an agent or of a branch began each task. */
-  readonly #runs = new Map<string, number>();
+  readonly #forgotten: ForgottenResults;
+  readonly #random: Random;
+  /** The first answer to each task that was not provisional. */
+  readonly #answers = new Map<string, string>();
   #agent: string | undefined;
   #sent = 0;
   #underWay = 0;
-  #isStopping = false;
+  #stoppedMs: number | undefined;
 
-  constructor(world: World, settings: FloodSettings, client: PatientClient) {
+  constructor(world: World, settings: FloodSettings, client: PatientClient, forgotten: ForgottenResults) {
     this.#world = world;
     this.#settings = settings;
     this.#client = client;
-    world.watch({ began: (_node, _agent, task) => this.#runs.set(task, (this.#runs.get(task) ?? 0) + 1) });
-  }
-
-  /** The flooded agent; undefined before the flood. */
-  get agent(): string | undefined {
-    return this.#agent;
+    this.#forgotten = forgotten;
+    this.#random = world.random.fork('flood');
   }
 
   get isDrained(): boolean {
@@ -72,7 +80,7 @@ export class Flood {
   begin(agents: readonly string[]): void {
     const world = this.#world;
     const { atMs } = this.#settings;
-    if (atMs !== undefined) world.timeline.after(atMs, () => this.#flood(world.random.fork('flood').pick(agents)));
+    if (atMs !== undefined) world.timeline.after(atMs, () => this.#flood(this.#random.pick(agents)));
     world.watch({
       reported: (_node, { kind, details: { agent, branch, number, outcome } }) => {
         if (kind !== 'branchEnded' || outcome === 'forked' || this.#agent !== undefined) return;
@@ -82,16 +90,15 @@ export class Flood {
     });
   }
 
+  /** No flood begins from now on. */
   stop(): void {
-    this.#isStopping = true;
+    this.#stoppedMs = this.#world.nowMs;
   }
 
-  /**
-   * How often a task may have taken effect. A task that was sent again, or to both sides of a partition, runs again and
-   * counts again if the agent has forgotten its result.
-   */
-  effectsMax(agent: string, task: string): number {
-    return agent === this.#agent ? Math.max(1, this.#runs.get(task) ?? 0) : 1;
+  /** Whether a task of an agent was refused because large results of the flood have displaced its own. */
+  hasDisplaced(agent: string, outcome: Outcome): boolean {
+    const isLarge = agent === this.#agent && this.#settings.paddingBytes > 0;
+    return isLarge && !outcome.ok && outcome.error.code === 'resultDropped';
   }
 
   /** Whether a node that is off or cut off keeps the branch under another number. */
@@ -106,21 +113,33 @@ export class Flood {
   }
 
   #flood(agent: string): void {
-    if (this.#agent !== undefined || this.#isStopping) return;
+    if (this.#agent !== undefined || this.#stoppedMs !== undefined) return;
     this.#agent = agent;
-    this.#world.act('fault', 'world', `a client floods ${agent} with more tasks than it remembers`);
-    while (this.#underWay < this.#settings.underWayMax) this.#send(agent);
+    this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${tasksMax} tasks`);
+    while (this.#underWay < this.#settings.underWayMax) this.#send(agent, ++this.#sent);
   }
 
-  #send(agent: string): void {
-    const task = `${floodId}-${++this.#sent}`;
+  #send(agent: string, number: number): void {
+    const task = `${floodId}-${number}`;
     const payload = toBytes(JSON.stringify({ id: floodId, paddingBytes: this.#settings.paddingBytes }));
     this.#underWay += 1;
     this.#client.ask({ type: 'task', agent, task, payload, ttlMs }, (outcome) => {
-      if (!outcome.ok && outcome.error.code !== 'resultDropped')
-        throw new Violation('tallies', `${task} of ${agent} was refused: ${outcome.error.message}`);
       this.#underWay -= 1;
-      if (this.#sent <= limits.resultsMax && !this.#isStopping) this.#send(agent);
+      if (!this.hasDisplaced(agent, outcome)) this.#judge(agent, task, outcome);
+      if (this.#sent >= tasksMax || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
+      if (!this.#random.chance(repeatChance)) this.#send(agent, ++this.#sent);
+      else this.#send(agent, this.#random.pick([number, 1 + this.#random.below(number)]));
     });
+  }
+
+  #judge(agent: string, task: string, outcome: Outcome): void {
+    if (!outcome.ok) throw new Violation('tallies', `${task} of ${agent} was refused: ${outcome.error.message}`);
+    const { value, provisional } = outcome.result as Results['task'];
+    if (provisional) return;
+    const answer = fromBytes(value).trimEnd();
+    const first = this.#answers.get(task) ?? answer;
+    this.#answers.set(task, first);
+    if (answer === first || this.#forgotten.effectsMax(task) > 1) return;
+    throw new Violation('tallies', `${agent} answered ${task} with "${first}", and its repetition with "${answer}"`);
   }
 }

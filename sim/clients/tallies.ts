@@ -7,6 +7,7 @@ import { HolderRecord } from '../../node/core/wire/messages.ts';
 import { readTally } from '../agents/tally.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
+import { ForgottenResults } from '../oracle/forgotten-results.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
@@ -50,7 +51,7 @@ const encoder = new TextEncoder();
  * Agents with the autonomous partition policy, and their clients. Each client retries its task until it is
  * acknowledged, provisionally or not. At the end every acknowledged task must be in the agent's state exactly once or,
  * if a branch did it, in one of the forks. Messages between the agents must have arrived where they are part of the
- * history, and nowhere else.
+ * history, and nowhere else. A task may count more than once only after a flood (`ForgottenResults`).
  */
 export class Tallies {
   readonly #world: World;
@@ -59,6 +60,7 @@ export class Tallies {
   readonly #client: PatientClient;
   readonly #tasks = new Map<string, Task>();
   readonly #messages: TallyMessages;
+  readonly #forgotten: ForgottenResults;
   readonly #flood: Flood | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
@@ -77,7 +79,9 @@ export class Tallies {
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#branches = branches;
     this.#messages = new TallyMessages(world);
-    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client);
+    this.#forgotten = new ForgottenResults(this.agents);
+    world.watch(this.#forgotten);
+    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten);
   }
 
   get agents(): string[] {
@@ -135,7 +139,7 @@ export class Tallies {
       this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, (outcome) => {
         if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
         // Such an answer does not say whether a branch gave it, so the task counts as unacknowledged.
-        else if (outcome.error.code !== 'resultDropped' || this.#flood?.agent !== agent)
+        else if (!this.#flood?.hasDisplaced(agent, outcome))
           throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
         this.#openCount -= 1;
         this.#next(random);
@@ -191,7 +195,7 @@ export class Tallies {
     this.#world.runUntil(isOver, withinMs + 1_000, 'the arrival of what agents sent', name);
     const missing = this.#messages.missing();
     if (missing !== undefined) throw this.#world.failure(missing, new Violation(name, missing));
-    this.#messages.check();
+    this.#messages.check((task) => this.#forgotten.effectsMax(task));
   }
 
   /**
@@ -227,15 +231,18 @@ export class Tallies {
   #compare(agent: string, counts: Record<string, number>, forks: Record<string, number>[]): void {
     for (const [id, count] of Object.entries(counts)) {
       if (this.#messages.has(id) || id === floodId) continue;
-      if (count > (this.#flood?.effectsMax(agent, id) ?? 1))
-        throw new Violation(name, `${agent} counted ${id} ${count} times`);
+      if (count > this.#forgotten.effectsMax(id)) throw new Violation(name, `${agent} counted ${id} ${count} times`);
       if (this.#tasks.get(id)?.agent !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     }
     for (const [id, { agent: owner, answered }] of this.#tasks) {
       if (owner !== agent || answered === undefined || id in counts) continue;
       const { branch } = answered;
       if (branch === undefined) throw new Violation(name, `${agent} lost ${id}, which a majority had acknowledged`);
-      if (forks.some((fork) => fork[id] === 1) || this.#branches.mayBeLost(agent, branch)) continue;
+      if (
+        forks.some((fork) => id in fork && (fork[id] as number) <= this.#forgotten.effectsMax(id)) ||
+        this.#branches.mayBeLost(agent, branch)
+      )
+        continue;
       throw new Violation(name, `${agent} lost ${id}, which its branch ${branch} had acknowledged`);
     }
   }

@@ -17,7 +17,7 @@ const lanes = 3;
 /**
  * Messages between the autonomous agents of a run. A message arrives exactly once when the task that sends it is part
  * of the sender's history, whether one side did that task or both. It must not arrive when the task is only in a fork,
- * or nowhere.
+ * or nowhere. A task that took effect again after its result was forgotten may send its message again.
  */
 export class TallyMessages {
   readonly #sentMessages = new Map<string, Sent>();
@@ -49,18 +49,19 @@ export class TallyMessages {
     this.#counts.set(agent, counts);
   }
 
-  /** Throws a `Violation` for a message that should not have arrived. */
-  check(): void {
+  /** Throws a `Violation` for a message that should not have arrived. `effectsMax`: how often a task may have sent. */
+  check(effectsMax: (task: string) => number = () => 1): void {
     for (const [agent, counts] of this.#counts) {
-      for (const [id, count] of Object.entries(counts)) if (this.has(id)) this.#compare(agent, id, count);
+      for (const [id, count] of Object.entries(counts)) if (this.has(id)) this.#compare(agent, id, count, effectsMax);
     }
   }
 
-  #compare(agent: string, id: string, count: number): void {
+  #compare(agent: string, id: string, count: number, effectsMax: (task: string) => number): void {
     const { by, from, to } = this.#sentMessages.get(id) ?? { by: '', from: '', to: '' };
     if (to !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     const sentCount = this.#counts.get(from)?.[by];
-    if (count > (sentCount ?? 1)) throw new Violation(name, `${agent} counted ${id} ${count} times`);
+    if (count > Math.min(sentCount ?? 1, effectsMax(by)))
+      throw new Violation(name, `${agent} counted ${id} ${count} times`);
     if (sentCount === undefined)
       throw new Violation(name, `${agent} counted ${id}, and ${from} never did ${by} that sends it`);
   }

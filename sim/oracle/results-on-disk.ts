@@ -15,7 +15,7 @@ interface ResultWrite {
 }
 
 /** Decodes the writes of a batch that concern results: once for all observers. */
-const resultWritesIn = rememberingLast((writes: readonly Write[]): ResultWrite[] => {
+export const resultWritesIn = rememberingLast((writes: readonly Write[]): ResultWrite[] => {
   const found: ResultWrite[] = [];
   for (const { key, value } of writes) {
     if (key.startsWith(resultPrefix)) {

@@ -1,12 +1,9 @@
 import { expect, test } from 'vitest';
 import { keys } from '../../../node/core/log/records.ts';
 import { limits } from '../../../node/core/model/settings.ts';
-import { Flood } from '../../../sim/clients/flood.ts';
-import type { PatientClient } from '../../../sim/clients/patient-client.ts';
 import type { Observer } from '../../../sim/engine/checker.ts';
 import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
-import { World } from '../../../sim/world/world.ts';
 
 const flood = { atMs: 1_000, underWayMax: limits.agentQueueMax + 200, paddingBytes: 0 };
 
@@ -26,20 +23,6 @@ test('a flood fills the queue of its agent, and makes every holder forget the re
     expect(disk.keys('result/tally/')).toHaveLength(limits.resultsMax);
     expect(disk.read(keys.result('tally', 1))).toBeUndefined();
   }
-});
-
-test('a task may count twice only if it ran twice and its agent was flooded', () => {
-  const world = new World({ seed: 'flood', nodes: 0 });
-  const observers: Observer[] = [];
-  world.watch = (observer) => void observers.push(observer);
-  const client = new Flood(world, flood, { ask: () => {} } as unknown as PatientClient);
-  client.begin(['flooded']);
-  for (const task of ['once', 'twice', 'twice']) for (const each of observers) each.began?.('n1', 'flooded', task);
-  expect(client.effectsMax('flooded', 'twice')).toBe(1);
-  world.runFor(flood.atMs + 1);
-  expect(client.effectsMax('flooded', 'twice')).toBe(2);
-  expect(client.effectsMax('flooded', 'once')).toBe(1);
-  expect(client.effectsMax('other', 'twice')).toBe(1);
 });
 
 test('few runs have a time for a flood, and none has a flood if its faults are chosen', () => {

@@ -34,9 +34,10 @@ describe('messages between autonomous agents', () => {
     expect(() => messages({}, { 'letter-t': 1 }).all.check()).toThrow('tally-1 never did t');
   });
 
-  test('a message may arrive as often as the task that sends it took effect, and must arrive', () => {
-    messages({ t: 2 }, { 'letter-t': 2 }).all.check();
-    expect(() => messages({ t: 2 }, { 'letter-t': 3 }).all.check()).toThrow('3 times');
+  test('a task that was forgotten and done again may send its message again', () => {
+    messages({ t: 2 }, { 'letter-t': 2 }).all.check(() => 3);
+    expect(() => messages({ t: 2 }, { 'letter-t': 3 }).all.check(() => 3)).toThrow('3 times');
+    expect(() => messages({ t: 2 }, { 'letter-t': 2 }).all.check()).toThrow('2 times');
     expect(messages({ t: 2 }, {}).all.missing()).toBeDefined();
   });
 

@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { writeResult } from '../../../node/core/log/records.ts';
+import { limits } from '../../../node/core/model/settings.ts';
+import { noBytes } from '../../../node/core/primitives/bytes.ts';
+import { ForgottenResults } from '../../../sim/oracle/forgotten-results.ts';
+
+const { resultsMax } = limits;
+type Step = [instance: string, task: string, sequence: number];
+
+/** How often task t of agent a may count after these steps, if its code began it `runs` times. */
+function effectsMax(runs: number, ...steps: Step[]): number {
+  const forgotten = new ForgottenResults(['a']);
+  for (let run = 0; run < runs; run++) forgotten.began('n1', 'a', 't');
+  for (const [instance, task, sequence] of steps)
+    forgotten.durable('n1', [writeResult(instance, { task, sequence, ok: true, value: noBytes, valueDropped: false })]);
+  return forgotten.effectsMax('t');
+}
+
+test('a task may count twice only if it ran again after its result was forgotten', () => {
+  expect(effectsMax(2, ['a', 't', 1], ['a', 't', resultsMax + 1])).toBe(2);
+  expect(effectsMax(2, ['a', 't', 1], ['a', 't', resultsMax], ['a', 'other', 3 * resultsMax])).toBe(1);
+});
+
+test('a task that ran once may not count twice, even if two merges adopt its result', () => {
+  expect(effectsMax(1, ['a', 't', 1], ['a', 't', resultsMax + 1])).toBe(1);
+});
+
+test('a task of both sides may count twice only if the branch has forgotten it', () => {
+  const both: Step[] = [
+    ['a', 't', 5],
+    ['a~b', 't', 6],
+  ];
+  expect(effectsMax(2, ...both, ['a~b', 'other', resultsMax + 5])).toBe(1);
+  expect(effectsMax(2, ...both, ['a~b', 'other', resultsMax + 6])).toBe(2);
+});
