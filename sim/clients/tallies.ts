@@ -238,11 +238,8 @@ export class Tallies {
       if (owner !== agent || answered === undefined || id in counts) continue;
       const { branch } = answered;
       if (branch === undefined) throw new Violation(name, `${agent} lost ${id}, which a majority had acknowledged`);
-      if (
-        forks.some((fork) => id in fork && (fork[id] as number) <= this.#forgotten.effectsMax(id)) ||
-        this.#branches.mayBeLost(agent, branch)
-      )
-        continue;
+      const isInFork = forks.some(({ [id]: count = 0 }) => count > 0 && count <= this.#forgotten.effectsMax(id));
+      if (isInFork || this.#branches.mayBeLost(agent, branch)) continue;
       throw new Violation(name, `${agent} lost ${id}, which its branch ${branch} had acknowledged`);
     }
   }
