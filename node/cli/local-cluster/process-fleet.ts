@@ -49,7 +49,7 @@ import {
 } from '../../../docker/node-settings.ts';
 import { buildOf, readProgram } from '../../../docker/program.ts';
 import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
-import { startInTurn } from '../../../docker/start-in-turn.ts';
+import { type Starts, startInTurn } from '../../../docker/start-in-turn.ts';
 import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
@@ -214,14 +214,7 @@ class ProcessFleet implements Fleet {
       // The existing nodes start first, because the new ones cannot join without them.
       const staying = (await this.list()).filter((node) => !isRemoved(node));
       const down = staying.filter((node) => known.has(node.number) && node.state !== 'running');
-      // A node that cannot start must not keep the others down.
-      const failures: unknown[] = [];
-      await startInTurn(down, {
-        ...turns,
-        start: (node) => this.#revive(node).catch((error) => void failures.push(error)),
-        look,
-      });
-      if (failures.length > 0) throw failures[0];
+      await this.#reviveAll(down, { ...turns, look });
       await startInTurn(made, {
         ...turns,
         start: (record) => this.#spawn(record, staying.length),
@@ -446,6 +439,14 @@ class ProcessFleet implements Fleet {
       CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
       CONCLAVE_TYPES: join(this.#programOf(record), 'agents'),
     };
+  }
+
+  /** Throws the first failure only at the end, so that a node that cannot start does not keep the others down. */
+  async #reviveAll(nodes: readonly FleetNode[], turns: Omit<Starts<FleetNode>, 'start'>): Promise<void> {
+    const failures: unknown[] = [];
+    const start = (node: FleetNode) => this.#revive(node).catch((error) => void failures.push(error));
+    await startInTurn(nodes, { ...turns, start });
+    if (failures.length > 0) throw failures[0];
   }
 
   async #revive(node: FleetNode): Promise<void> {
