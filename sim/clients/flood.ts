@@ -20,14 +20,14 @@ export interface FloodSettings {
   paddingBytes: number;
 }
 
-/** A flood takes as long as several runs without one, so few runs have a time for it. */
+/** A flood takes as long as several runs without one, so few runs schedule one. */
 const timedChance = 0.005;
-/** A flood between two parts of a branch is quick, since the other part returns within seconds. */
+/** An unscheduled flood has to end before the unreachable part of the branch returns, so its load is light. */
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
-/** The last tasks of a flood meet a table of results that is full. */
+/** More than the deduplication window, so that the last tasks evict older results. */
 const tasksMax = limits.resultsMax + 256;
-/** Probability that the client repeats an answered task after an answer. */
+/** Probability that the next request repeats an earlier task. */
 const repeatChance = 0.03;
 /** Time for which a flood may go on after the other clients have stopped, ms. */
 const overtimeMs = 20_000;
@@ -90,7 +90,7 @@ export class Flood {
     });
   }
 
-  /** No flood begins from now on. */
+  /** Prevents a new flood. One that has begun may go on for `overtimeMs`. */
   stop(): void {
     this.#stoppedMs = this.#world.nowMs;
   }

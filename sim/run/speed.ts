@@ -38,7 +38,7 @@ export function consensusSpeed(seed: string): Speed {
 export function clusterSpeed(seed: string): Speed {
   const workload = { agents: 20, clients: 20, thinkMsMin: 1_200, thinkMsMax: 2_800, holders: 3, ttlMs: 3_000 };
   const drawn = drawPlan(seed, { nodes: 5, minutes: 2, everything: true, workload });
-  // The default settings are used, since the size of the log would change the result, and so would a flood.
+  // The plan has the default settings and no flood, since the size of the log and a flood would change the result.
   const { flood: _none, ...tallies } = drawn.tallies as TallySettings;
   const plan: Plan = {
     ...drawn,

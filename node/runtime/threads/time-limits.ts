@@ -4,8 +4,8 @@ import type { Work } from './thread-slot.ts';
 
 /**
  * Time until the next check of a task, ms. A task that has more time than the default is also checked in between, to
- * see whether its thread still responds. That interval counts from the last ping, since a timer may fire early. No
- * ping is sent in the grace period.
+ * see whether its thread still responds. That interval counts from the last ping, since a timer may fire early. A
+ * task in its grace period is checked only at the end of it.
  */
 export function nextLookMs(work: Work, leftMs: number, nowMs: number, { taskTimeoutMs }: TaskTimes): number {
   const { withinMs, probe, isLate } = work;
