@@ -22,6 +22,7 @@ import type { Share } from './engines/layout.ts';
 import {
   checkClusterName,
   checkCount,
+  type DownOptions,
   type EnginePlace,
   type FindLeader,
   type Fleet,
@@ -586,7 +587,7 @@ class ContainerFleet implements DockerFleet {
     return found.filter((one) => one.Labels[labels.owner]?.startsWith(`${this.name}/`)).map(({ Id }) => Id);
   }
 
-  async down({ images = false } = {}): Promise<string[]> {
+  async down({ images = false, onNotice }: DownOptions = {}): Promise<string[]> {
     const { engine } = this;
     const { infos, volumes, networks } = await this.#find();
     await inParallel(infos, inFlightMax, ({ Id }) =>
@@ -597,7 +598,11 @@ class ContainerFleet implements DockerFleet {
       unlessStatus(engine.getContainer(Id).remove({ force: true, v: true }), 404),
     );
     await inParallel(volumes, inFlightMax, ({ Name }) => unlessStatus(engine.getVolume(Name).remove(), 404));
-    await inParallel(networks, 1, (network) => removeNetwork(engine, network));
+    const removedNetworks: string[] = [];
+    for (const network of networks) {
+      if (await removeNetwork(engine, network)) removedNetworks.push(network.Name);
+      else onNotice?.(describeMiscounted(network.Name));
+    }
     const used = infos.map(({ Image }) => Image);
     const unused = images ? await removeImages(engine, this.name, used) : [];
     await this.#options.home.forget();
@@ -605,26 +610,37 @@ class ContainerFleet implements DockerFleet {
       ...infos.map((info) => `container ${info.Names[0]?.slice(1) ?? info.Id}`),
       ...agents.map((id) => `container of an agent ${id.slice(0, 12)}`),
       ...volumes.map((volume) => `volume ${volume.Name}`),
-      ...networks.map((network) => `network ${network.Name}`),
+      ...removedNetworks.map((name) => `network ${name}`),
       ...unused.map((image) => `image ${image}`),
     ];
   }
 }
 
-async function removeNetwork(engine: Engine, { Id, Name }: NetworkInspectInfo): Promise<void> {
+/**
+ * Removes a network. Returns false if the engine refuses although no container is connected: Docker can miscount the
+ * endpoints of containers that start or end at the same time (moby/moby#42119), and counts again only when it restarts.
+ */
+async function removeNetwork(engine: Engine, { Id, Name }: NetworkInspectInfo): Promise<boolean> {
+  const network = engine.getNetwork(Id);
   try {
-    await unlessStatus(engine.getNetwork(Id).remove(), 404);
+    await unlessStatus(network.remove(), 404);
+    return true;
   } catch (error) {
     if (!/active endpoints/.test(engineMessage(error))) throw error;
+    const connected = Object.values((await network.inspect()).Containers ?? {}).map((container) => container.Name);
+    if (connected.length === 0) return false;
     throw new FleetError(
-      `Docker does not remove the network ${Name}, since a container is connected to it. The nodes and their data are ` +
-        `removed. "docker network inspect ${Name}" names the container: disconnect it, and run "conclave down" again. If ` +
-        'it names none, the engine has miscounted, and has to be restarted first.',
+      `Docker does not remove the network ${Name}, since it is in use by ${connected.join(', ')}. The nodes and their ` +
+        `data are removed. Run "docker network disconnect --force ${Name} ${connected[0]}", and then "conclave down" again.`,
       1,
       { cause: error },
     );
   }
 }
+
+const describeMiscounted = (network: string): string =>
+  `Docker does not remove the empty network ${network}, since it has miscounted its containers. The next "conclave up" ` +
+  `uses it again. After a restart of Docker, "docker network rm ${network}" removes it.`;
 
 const isDown = ({ state }: FleetNode): boolean => state === 'exited' || state === 'created';
 

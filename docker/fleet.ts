@@ -127,11 +127,15 @@ export interface Fleet {
   unpause(node: string): Promise<void>;
   /** Returns the last lines of the node's log. */
   logs(node: string, linesMax?: number): Promise<string>;
-  /**
-   * Removes everything that `up` created for this cluster, secrets included; returns one line for each removed item.
-   * With `images`, it also removes the images built for the cluster, unless another container needs them.
-   */
-  down(what?: { images?: boolean }): Promise<string[]>;
+  /** Removes everything that `up` created for this cluster, secrets included; returns one line for each removed item. */
+  down(options?: DownOptions): Promise<string[]>;
+}
+
+export interface DownOptions {
+  /** Also removes the images built for the cluster, unless another container needs them. */
+  images?: boolean;
+  /** Gets a sentence about each empty network that the engine does not remove. */
+  onNotice?: (text: string) => void;
 }
 
 /** Key material for the nodes. The private key that signs tokens is not included: it never leaves the host. */

@@ -4,6 +4,7 @@ import { createDockerFleet, type DockerFleet, type DockerFleetOptions, portFirst
 import { engineMessage } from '../engine.ts';
 import {
   checkCount,
+  type DownOptions,
   type Fleet,
   FleetError,
   type FleetHome,
@@ -255,11 +256,12 @@ export class SpreadFleet implements Fleet {
     return this.#parts();
   }
 
-  async down(what?: { images?: boolean }): Promise<string[]> {
+  async down({ images = false, onNotice }: DownOptions = {}): Promise<string[]> {
     const { home } = this.#options;
-    const removed = await onEach(await this.#parts(), async ({ fleet, record }) =>
-      (await fleet.down(what)).map((line) => `${line} on ${record.host}`),
-    );
+    const removed = await onEach(await this.#parts(), async ({ fleet, record: { host } }) => {
+      const lines = await fleet.down({ images, onNotice: (text) => onNotice?.(`${host}: ${text}`) });
+      return lines.map((line) => `${line} on ${host}`);
+    });
     await this.#allParts(
       'What was on the other engines is removed, and the state directory is kept. Run this again when the engine is back, or ' +
         'with "--forget-host" and its address if it is gone for good.',

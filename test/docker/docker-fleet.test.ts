@@ -328,7 +328,9 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     await network.connect({ Container });
     await expect(short.fleet.down()).rejects.toMatchObject({
       name: 'FleetError',
-      message: expect.stringContaining(`"docker network inspect ${networkOf(name)}" names the container`),
+      message: expect.stringContaining(
+        `"docker network disconnect --force ${networkOf(name)} conclave-${unique}-node-`,
+      ),
     });
     await network.disconnect({ Container });
     await short.fleet.down();

@@ -227,6 +227,7 @@ export class EngineImitation {
     ['GET /networks', (asked) => ({ status: 200, body: listed(this.networks, filtersOf(asked)) })],
     ['POST /networks/create', (asked) => this.#createNetwork(asked)],
     ['POST /networks/([^/]+)/connect', (asked, name = '') => this.#connect(name, jsonOf(asked)['Container'] as string)],
+    ['GET /networks/([^/]+)', (_, name = '') => this.#inspectNetwork(name)],
     ['DELETE /networks/([^/]+)', (_, name = '') => this.#remove(this.networks, name)],
     ['GET /volumes', (asked) => ({ status: 200, body: { Volumes: listed(this.volumes, filtersOf(asked)) } })],
     ['DELETE /volumes/([^/]+)', (_, name = '') => this.#remove(this.volumes, name)],
@@ -301,6 +302,13 @@ export class EngineImitation {
     } = jsonOf(asked) as { Name: string; Labels?: Record<string, string> };
     this.networks.set(name, { id: name, name, labels: labels ?? {}, options });
     return { status: 201, body: { Id: name, Warning: '' } };
+  }
+
+  #inspectNetwork(name: string): Answer {
+    if (!this.networks.has(name)) return noSuch('network', name);
+    const connected = [...this.containers.values()].filter(({ networks }) => networks.has(name));
+    const Containers = Object.fromEntries(connected.map((one) => [one.id, { Name: one.name }]));
+    return { status: 200, body: { Id: name, Name: name, Containers } };
   }
 
   #connect(name: string, container: string): Answer {

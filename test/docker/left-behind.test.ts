@@ -87,6 +87,22 @@ describe('leftovers of a fleet of containers', () => {
     expect((await (await from('a')).up(3)).created).toEqual(['node-3']);
   });
 
+  it('down succeeds if the engine has miscounted the containers of a network, and up uses that network again', async () => {
+    const network = 'conclave-shared.admin';
+    await (await from('a')).up(2);
+    imitation.settings.refuse = ({ method, path }) =>
+      `${method} ${path}` === `DELETE /networks/${network}`
+        ? { status: 403, message: `error while removing network: network ${network} id 1 has active endpoints` }
+        : undefined;
+    const notices: string[] = [];
+    const removed = await (await from('a')).down({ onNotice: (text) => notices.push(text) });
+    expect(removed.filter((line) => line.startsWith('network'))).toEqual(['network conclave-shared']);
+    expect(notices).toEqual([expect.stringContaining(`"docker network rm ${network}"`)]);
+    expect(imitation.names).toEqual([network]);
+    await expect(stat(homeIn('a'))).rejects.toThrow('ENOENT');
+    expect((await (await from('a')).up(2)).created).toEqual(['node-1', 'node-2']);
+  });
+
   it('leftovers belong to the directory that created them, even if only networks are left', async () => {
     await (await from('a')).up(2);
     imitation.containers.clear();

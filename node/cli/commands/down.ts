@@ -12,15 +12,18 @@ export async function down(options: ClusterOptions = {}, console = standardConso
   return guarded(console, options.json, async () => {
     const { fleet, home } = await openFleet(fleetOptions(options));
     const release = await claimHome(home);
+    const notices: string[] = [];
     let removed: string[];
     try {
-      removed = await fleet.down({ images: true });
+      removed = await fleet.down({ images: true, onNotice: (text) => notices.push(text) });
     } finally {
       await release();
     }
-    if (options.json) console.out.write(`${JSON.stringify({ ok: true, name: fleet.name, removed })}\n`);
-    else if (removed.length === 0)
+    if (options.json) console.out.write(`${JSON.stringify({ ok: true, name: fleet.name, removed, notices })}\n`);
+    else if (removed.length > 0)
+      console.out.write(`Removed, with all data:\n${removed.map((line) => `  ${line}\n`).join('')}`);
+    else if (notices.length === 0)
       console.out.write(`There is nothing of cluster "${fleet.name}" to remove.${await othersText(home)}\n`);
-    else console.out.write(`Removed, with all data:\n${removed.map((line) => `  ${line}\n`).join('')}`);
+    for (const notice of notices) console.err.write(`${notice}\n`);
   });
 }
