@@ -1,7 +1,8 @@
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/fault.ts';
-import { drawPlan, leaseDriftMax, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
+import { drawPlan, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
+import { leaseDriftMax } from '../faults/settings.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'wipe', 'aimed'];
 

@@ -17,6 +17,7 @@ import type { NetworkSettings } from '../engine/network.ts';
 import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
+import { drawSettings } from './settings.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
 export interface Strike {
@@ -201,12 +202,6 @@ const plotChance = 0.35;
 /** Probability of each other kind in a run that focuses on one. */
 const besidePlot = 0.1;
 
-/**
- * Largest drift of a clock in runs with lease reads. Two clocks then differ by less than the leases allow; see
- * `clockDriftMax` of the consensus options.
- */
-export const leaseDriftMax = 0.02;
-
 /** Kinds that cannot do lasting harm to a cluster that is not founded yet. */
 const foundingKinds: ReadonlySet<FaultKind> = new Set([
   'crash',
@@ -316,88 +311,12 @@ function drawPlot(random: Random): FaultKind | undefined {
   return random.chance(plotChance) ? random.pick(plots) : undefined;
 }
 
-function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
-  return {
-    votersMax: random.fork('voters').pick([3, 5, 5, 7]),
-    leaseReads: clockDriftMax <= leaseDriftMax && random.fork('leases').chance(0.4),
-    compactEntries: random.pick([10, 50, 250, 8_192]),
-    keptEntries: random.pick([0, 5, 50]),
-    // A snapshot then takes some dozen steps, between which the node may crash or install another one.
-    snapshotStepAgents: random.fork('snapshots').pick([2, 1_000]),
-    snapshotPartBytes: 4_096,
-    // States of some hundred bytes then have many parts, and parts and changes alternate every few tasks.
-    statePartBytes: random.pick([16, 100, 16_384]),
-    stateInlineBytes: random.pick([0, 64, 300, 4_096]),
-    stateChangesMax: random.pick([2, 8, 256]),
-    stateChangesBytesMax: random.pick([64, 1_000, 500_000]),
-    // Most states are then fetched in many messages, of which only a few are in flight at the same time.
-    stateChunkBytes: random.pick([40, 200, 262_144]),
-    stateFetchBytesMax: random.pick([64, 500, 1_048_576]),
-    resultsChunk: random.fork('results').pick([16, 256]),
-    copyIdleMs: random.pick([1_500, 10_000]),
-    // Messages to an agent that is away for a moment are then sent again, with others behind them.
-    messageTryMs: random.fork('messages').pick([300, 1_500, 30_000]),
-    // A host without an answer from a leader soon resumes its tasks, though the agent may be placed elsewhere by then.
-    handoverHoldMs: random.pick([50, 1_000]),
-    // Preparations sometimes take some seconds.
-    migrationTimeoutMs: random.fork('moves').pick([3_000, 60_000]),
-    // Few agents are unavailable for half a minute.
-    rolloutPatienceMs: random.pick([2_000, 8_000, 30_000]),
-    // A node that is away for some seconds may be forgotten before it returns.
-    memberForgetMs: random.fork('forget').pick([1_000, 86_400_000]),
-    // Some nodes give up before they reach a leader again, and have to say what became of the command.
-    operationTimeoutMs: random.fork('operations').pick([2_000, 15_000]),
-    ...drawRebalancing(random.fork('rebalance')),
-    ...drawOverlay(random.fork('overlay')),
-    ...(random.fork('health').chance(0.5) && hasty),
-  };
-}
-
 /** In some runs a part of the nodes founds the cluster. In half of these the others ask to be admitted together. */
 function drawFounding(random: Random, nodes: number): Pick<Plan, 'expect' | 'growsTo'> {
   if (!random.chance(0.3)) return {};
   const expect = Math.floor(nodes / 2) + 1;
   return random.chance(0.5) ? { expect } : { expect, growsTo: nodes + random.pick([0, 0, 5]) };
 }
-
-/**
- * Draws settings for connections. In some runs a few nodes behave as those of a large cluster: each keeps connections to
- * some of the others only. Fewer of them vote, as voters are always connected to each other.
- */
-function drawOverlay(random: Random): Partial<Settings> {
-  if (!random.chance(0.35)) return {};
-  return {
-    fullMeshMax: random.pick([2, 3, 4]),
-    watchersMax: random.pick([1, 2]),
-    votersMax: random.pick([3, 3, 5]),
-    connectionIdleMs: random.pick([500, 2_000, 10_000]),
-  };
-}
-
-/** Draws settings for rebalancing. In half of the runs agents are rebalanced between two faults, or during them. */
-function drawRebalancing(random: Random): Partial<Settings> {
-  if (random.chance(0.5)) return {};
-  return {
-    rebalanceEveryMs: random.pick([500, 2_000, 10_000]),
-    rebalanceCalmMs: random.pick([100, 500, 2_000]),
-    rebalanceCoolDownMs: random.pick([3_000, 8_000, 20_000]),
-  };
-}
-
-/**
- * Settings with which nodes become unhealthy and healthy again within a run, and start their agents one after the
- * other.
- */
-const hasty: Partial<Settings> = {
-  healthEveryMs: 100,
-  degradedAfterMs: 200,
-  wellAfterMs: 1_000,
-  emptyPauseMs: 200,
-  startsPerNodeMax: 1,
-  startFailuresMax: 1,
-  startPauseMsMin: 500,
-  startPauseMsMax: 4_000,
-};
 
 /** Limit of agents per node: enough room on the smallest majority, and little more. */
 const tightFor = (agents: number): number => Math.ceil((agents + extraAgentsMax) / 2) + 1;
