@@ -203,7 +203,7 @@ export class Manager {
     // Where agents can start.
     const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
     const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
-    const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard));
+    const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard), context.settings.ratedMax);
     this.#placer = placer;
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);

@@ -103,7 +103,7 @@ export class Decisions {
 
   #createRaft({ hardState, entries, base, snapshot, committed }: Omit<StoredLog, 'snapshotKeys'>): Raft {
     const { self, random, nowMs, settings } = this.#context;
-    const options = { leaseReads: settings.leaseReads, holdSnapshots: true };
+    const options = { ...settings.consensusLimits, leaseReads: settings.leaseReads, holdSnapshots: true };
     const wallMs = (): number => this.#wallMs;
     const raft = new Raft({ id: self, hardState, entries, base, snapshot, committed, options, random, wallMs, nowMs });
     this.timeouts.adopt(this.state.timeouts, raft);

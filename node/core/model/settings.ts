@@ -1,3 +1,4 @@
+import type { RaftOptions } from '../../../consensus/options.ts';
 import { auditLimits } from './access/audit.ts';
 import type { EventLevel } from './event-codes.ts';
 
@@ -96,6 +97,8 @@ export interface Settings {
   rolloutPatienceMs: number;
   /** Maximum number of placements in progress at the same time; more in a cluster of many hundred members. */
   placementsInFlightMax: number;
+  /** Number of nodes up to which the leader rates each of them for a placement; beyond it, an index finds the best. */
+  ratedMax: number;
   /**
    * A placement that is not active after this time is decided again; each late placement doubles the time for the next
    * one.
@@ -112,6 +115,8 @@ export interface Settings {
    * recently; see `leaseReads` of the consensus options.
    */
   leaseReads: boolean;
+  /** Limits of consensus that differ from its defaults. For the simulator, whose logs and snapshots are small. */
+  consensusLimits?: ConsensusLimits | undefined;
   /** The timeout profile of this node until the log has one. The other settings are those of `lan`. */
   timeoutProfile: TimeoutProfile;
   /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
@@ -155,6 +160,8 @@ export interface Settings {
    * nodes.
    */
   stateFetchBytesMax: number;
+  /** Size of all states together that a node is receiving; at least one copy always continues. */
+  copyingBytesMax: number;
   /** A copy without progress for this long is abandoned. */
   copyIdleMs: number;
   /** A planned move whose target is not prepared after this time has failed. Waiting for a task does not count. */
@@ -228,6 +235,20 @@ export interface Settings {
   startPauseMsMax: number;
 }
 
+export type ConsensusLimits = Partial<
+  Pick<
+    RaftOptions,
+    | 'entriesPerMessageMax'
+    | 'messagesInFlightMax'
+    | 'backlogEntriesMax'
+    | 'committedPerOutputMax'
+    | 'snapshotChunkBytes'
+    | 'snapshotChunksInFlightMax'
+    | 'directLearnersMin'
+    | 'largeClusterAbove'
+  >
+>;
+
 export const defaultSettings: Settings = {
   tickMs: 100,
   probeIntervalMs: 400,
@@ -261,6 +282,7 @@ export const defaultSettings: Settings = {
   fenceMs: 8_000,
   rolloutPatienceMs: 30_000,
   placementsInFlightMax: 64,
+  ratedMax: 64,
   recoveryTimeoutMs: 15_000,
   holderRetryMs: 500,
   taskRetryMs: 1_500,
@@ -280,6 +302,7 @@ export const defaultSettings: Settings = {
   stateChunkBytes: 128 * 1024,
   resultsChunk: 256,
   stateFetchBytesMax: 128 * 1024,
+  copyingBytesMax: 128 * 1024 * 1024,
   copyIdleMs: 10_000,
   migrationTimeoutMs: 60_000,
   handoverHoldMs: 1_000,
@@ -370,8 +393,6 @@ export const limits = {
   membersMax: 5_000,
   /** Number of places kept free while there are members to forget, and maximum number of members forgotten at once. */
   membersSpare: 32,
-  /** Number of nodes up to which the leader rates each of them for a placement; beyond it, an index finds the best. */
-  ratedMax: 64,
   /** Number of nodes that the decision in an agent's record lists, for suitable and for rejected ones each. */
   explainedMax: 16,
   /** Number of nodes that a text lists with their reasons for rejecting an agent. */
@@ -425,8 +446,6 @@ export const limits = {
   statePartBytesMax: 1024 * 1024,
   /** Size of all states that a node stores; beyond it, the node starts no copy of a large state. */
   heldBytesMax: 2 * 1024 * 1024 * 1024,
-  /** Size of all states together that a node is receiving; at least one copy always continues. */
-  copyingBytesMax: 128 * 1024 * 1024,
   /**
    * Number of an agent's finished tasks that are remembered: a task that is sent again after this many others may take
    * effect twice.

@@ -5,7 +5,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { needOf } from '../model/constraints.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
-import { limits } from '../model/settings.ts';
+import { defaultSettings } from '../model/settings.ts';
 import type { Changes } from '../primitives/change-feed.ts';
 import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
@@ -63,6 +63,7 @@ export class Placer {
   readonly #state: ClusterState;
   readonly #loads: LoadBoard;
   readonly #doubts: NodeDoubts;
+  readonly #ratedMax: number;
   readonly #changes: AgentChanges;
   readonly #memberChanges: Changes;
   readonly #loadChanges: Changes;
@@ -83,11 +84,13 @@ export class Placer {
     loads: LoadBoard,
     doubts = noDoubts,
     registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
+    ratedMax = defaultSettings.ratedMax,
   ) {
     this.registrants = registrants;
     this.#state = state;
     this.#loads = loads;
     this.#doubts = doubts;
+    this.#ratedMax = ratedMax;
     this.#memberChanges = state.members.watch();
     this.#loadChanges = loads.watch();
     this.#changes = state.agents.watch();
@@ -167,7 +170,7 @@ export class Placer {
     agent: AgentRecord,
     {
       turn = this.#state.placementCount,
-      isWhole = this.#planner.nodes <= limits.ratedMax,
+      isWhole = this.#planner.nodes <= this.#ratedMax,
       wanted = agent,
       wish,
     }: Asked = {},

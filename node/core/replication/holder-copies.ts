@@ -121,7 +121,7 @@ export class HolderCopies {
     const held = this.#heldBytes() + copying + bytes - instead;
     if (held <= limits.heldBytesMax) {
       this.#turnedAway.delete(agent);
-      return copying > 0 && copying + bytes > limits.copyingBytesMax;
+      return copying > 0 && copying + bytes > this.#context.settings.copyingBytesMax;
     }
     if (!this.#turnedAway.has(agent)) {
       this.#turnedAway.add(agent);
