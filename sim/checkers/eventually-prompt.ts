@@ -43,7 +43,8 @@ export class Prompt implements Checker {
   asked(_node: NodeId, request: string, operation: Operation): void {
     // Some clients have no patience, and a move may take longer.
     const isPatient = !('ttlMs' in operation) || operation.ttlMs >= promptMs;
-    if (this.#isHealthy && isPatient) this.#askedMs.set(request, this.#nowMs());
+    // No client waits for the webhook's sender, whose request runs into its deadline if the node no longer leads.
+    if (this.#isHealthy && isPatient && operation.type !== 'webhookNext') this.#askedMs.set(request, this.#nowMs());
   }
 
   answered(node: NodeId, request: string, { type }: Operation, outcome: Outcome): void {

@@ -14,6 +14,7 @@ import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
+import { Notified } from '../checkers/eventually-notified.ts';
 import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
@@ -31,6 +32,7 @@ import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
 import { Tallies } from '../clients/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
+import { WebhookSenders } from '../clients/webhook-senders.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';
 import type { Checker, Observer } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
@@ -105,6 +107,8 @@ export class Simulation {
   foreignAgents: () => readonly string[] = () => [];
   readonly #checkers: readonly Checker[];
   readonly #prompt: Prompt;
+  /** Undefined unless the nodes have a webhook. */
+  readonly #notified: Notified | undefined;
   /** Whether the broken versions of the counter agent work again. */
   #isMended = false;
   readonly #healing: Healing;
@@ -167,6 +171,17 @@ export class Simulation {
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
     for (const observer of watching) world.watch(observer);
     world.watch(new SecondLoss(world, this.losses));
+    this.#notified = this.#watchWebhook();
+  }
+
+  #watchWebhook(): Notified | undefined {
+    const { world, plan, leaders } = this;
+    if (plan.settings?.webhookLevel === undefined) return undefined;
+    const notified = new Notified(plan.settings.webhookLevel, plan.upgrades !== undefined);
+    world.watch(notified);
+    const deliver = notified.received.bind(notified);
+    world.watch(new WebhookSenders(world, () => leaders.leader?.node, deliver));
+    return notified;
   }
 
   #createNode(given: NodeInit): SimNode {
@@ -554,9 +569,12 @@ export class Simulation {
   }
 
   #finishCheckers(): void {
-    for (const checker of this.#checkers) {
+    const notified = this.#notified;
+    if (notified !== undefined)
+      this.world.runUntil(() => notified.isUpToDate, settleWithinMs, 'that the webhook has all events', notified.name);
+    for (const checker of [...this.#checkers, notified]) {
       try {
-        checker.finish?.();
+        checker?.finish?.();
       } catch (error) {
         throw this.world.failure(String(error), error);
       }
