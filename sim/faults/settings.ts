@@ -1,4 +1,5 @@
-import type { Settings } from '../../node/core/model/settings.ts';
+import { eventLevels } from '../../node/core/model/event-codes.ts';
+import { defaultSettings, type Settings } from '../../node/core/model/settings.ts';
 import type { Random } from '../engine/random.ts';
 
 /**
@@ -42,8 +43,52 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     ...drawRebalancing(random.fork('rebalance')),
     ...drawOverlay(random.fork('overlay')),
     ...(random.fork('health').chance(0.5) && hasty),
+    ...drawSmallLimits(random.fork('small limits')),
+    ...drawEnvironment(random.fork('environment')),
   };
 }
+
+/** Draws limits whose defaults only large clusters, large states, long faults or bursts of commands reach. */
+function drawSmallLimits(random: Random): Partial<Settings> {
+  if (!random.chance(0.25)) return {};
+  return {
+    placementsInFlightMax: random.pick([1, 2, 64]),
+    ratedMax: random.pick([1, 1, 64]),
+    recoveryTimeoutMs: random.pick([1_500, 4_000, 15_000]),
+    copyingBytesMax: random.pick([100, 128 * 1024 * 1024]),
+    drainMovesMax: random.pick([1, 16]),
+    compactBytes: random.pick([4_000, 32 * 1024 * 1024]),
+    auditEntriesMax: random.pick([2, 100]),
+    consensusLimits: {
+      entriesPerMessageMax: random.pick([1, 4, 256]),
+      messagesInFlightMax: random.pick([2, 16]),
+      backlogEntriesMax: random.pick([4, 16, 4_096]),
+      committedPerOutputMax: random.pick([1, 1_024]),
+      snapshotChunkBytes: random.pick([1_000, 5_000]),
+      snapshotChunksInFlightMax: random.pick([1, 4]),
+      directLearnersMin: random.pick([1, 8]),
+      largeClusterAbove: random.pick([2, 8, 8]),
+    },
+  };
+}
+
+/** Draws the rarer settings of a node's environment, each in a tenth of the runs. */
+function drawEnvironment(random: Random): Partial<Settings> {
+  const isSet = (): boolean => random.chance(0.1);
+  return {
+    ...(isSet() && { votersMax: random.pick([4, 6]) }),
+    ...(isSet() && { timeoutProfile: random.pick(['wan', 'busy'] as const) }),
+    ...(isSet() && longStop),
+    ...(isSet() && { machineCores: 1 }),
+    ...(isSet() && { webhookLevel: random.pick(eventLevels) }),
+  };
+}
+
+/** The settings under a `CONCLAVE_STOP_TIMEOUT` that is 20 s above its default. */
+const longStop: Partial<Settings> = {
+  stopDrainMs: defaultSettings.stopDrainMs + 20_000,
+  leaveTimeoutMs: defaultSettings.leaveTimeoutMs + 20_000,
+};
 
 /**
  * Draws settings for connections. In some runs a few nodes behave as those of a large cluster: each keeps connections to

@@ -1,7 +1,7 @@
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
-import { described } from './observations.ts';
+import { described, refused } from './observations.ts';
 import { MarkTable } from './table.ts';
 
 const isConfiguration = ({ kind }: Entry): boolean => kind === entryKinds.configuration;
@@ -65,6 +65,16 @@ export const clusterMarks = new MarkTable()
     const chunk = last('received snapshotChunk', node, 'sent snapshotReply', 'ended')?.it;
     return chunk && chunk.offset + chunk.data.byteLength === chunk.length;
   })
+  .mark('leader-died-while-it-sent-a-snapshot', 'A leader died between two chunks of a snapshot.')
+  .remember('sent snapshotChunk', (_, { node }) => node)
+  .on('leader ended', (node, { last }) => {
+    const chunk = last('sent snapshotChunk', node)?.it;
+    return chunk && chunk.offset + chunk.data.byteLength < chunk.length;
+  })
+  .mark('backlog-of-the-log-full', 'A leader refused a command because too many entries were not committed.')
+  .on('answered', refused('kvPut', 'backlogFull'))
+  .mark('webhook-progress-lost', 'A node lost its leadership between a delivery to the webhook and its record.')
+  .on('answered', ({ operation, outcome }) => operation.type === 'webhookNext' && operation.through > 0 && !outcome.ok)
 
   .mark('drain-undone-on-the-way', 'An operator undid a drain that was not done.')
   .on('drainUndone', ({ node }, { last }) => last('drainBegun', node, 'drainDone'))

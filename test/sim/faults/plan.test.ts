@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { eventLevels } from '../../../node/core/model/event-codes.ts';
+import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/core/model/settings.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
 import {
   type AmbientKind,
@@ -42,6 +44,15 @@ describe('the plan of a run', () => {
     expect(values(({ workload }) => workload.agents)).toBeGreaterThan(3);
     expect(values(({ startSpreadMs }) => startSpreadMs)).toBe(3);
     expect(values(({ faultsFromStart }) => faultsFromStart)).toBe(2);
+  });
+
+  test("plans have every value of the settings in a node's environment", () => {
+    const drawn = plans(300).map(({ settings }) => ({ ...defaultSettings, ...settings }));
+    const values = (name: keyof Settings) => new Set(drawn.map((settings) => settings[name]));
+    expect(values('votersMax')).toEqual(new Set([3, 4, 5, 6, 7]));
+    expect(values('timeoutProfile')).toEqual(new Set(timeoutProfileNames));
+    expect(values('webhookLevel')).toEqual(new Set([undefined, ...eventLevels]));
+    for (const name of ['leaseReads', 'leaveTimeoutMs', 'machineCores'] as const) expect(values(name).size).toBe(2);
   });
 
   test('faults strike in the order of time, each for as long as its kind may', () => {
