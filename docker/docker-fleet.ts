@@ -622,25 +622,23 @@ class ContainerFleet implements DockerFleet {
  */
 async function removeNetwork(engine: Engine, { Id, Name }: NetworkInspectInfo): Promise<boolean> {
   const network = engine.getNetwork(Id);
-  try {
-    await unlessStatus(network.remove(), 404);
-    return true;
-  } catch (error) {
+  let connected: string[] | undefined;
+  const remove = network.remove().catch(async (error: unknown) => {
     if (!/active endpoints/.test(engineMessage(error))) throw error;
-    const connected = Object.values((await network.inspect()).Containers ?? {}).map((container) => container.Name);
-    if (connected.length === 0) return false;
-    throw new FleetError(
-      `Docker does not remove the network ${Name}, since it is in use by ${connected.join(', ')}. The nodes and their ` +
-        `data are removed. Run "docker network disconnect --force ${Name} ${connected[0]}", and then "conclave down" again.`,
-      1,
-      { cause: error },
-    );
-  }
+    connected = Object.values((await network.inspect()).Containers ?? {}).map((container) => container.Name);
+  });
+  await unlessStatus(remove, 404);
+  if (connected === undefined) return true;
+  if (connected.length === 0) return false;
+  throw new FleetError(
+    `Docker does not remove the network ${Name}, since it is in use by ${connected.join(', ')}. The nodes and their ` +
+      `data are removed. Run "docker network disconnect --force ${Name} ${connected[0]}", and then "conclave down" again.`,
+  );
 }
 
 const describeMiscounted = (network: string): string =>
-  `Docker does not remove the empty network ${network}, since it has miscounted its containers. The next "conclave up" ` +
-  `uses it again. After a restart of Docker, "docker network rm ${network}" removes it.`;
+  `Docker has miscounted the containers of the empty network ${network}, and does not remove it. The next "conclave up" ` +
+  `with this state directory uses it again. After a restart of Docker, "docker network rm ${network}" removes it.`;
 
 const isDown = ({ state }: FleetNode): boolean => state === 'exited' || state === 'created';
 
