@@ -5,34 +5,42 @@ import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
 
-/** Pause of a sender after a refusal, ms, as in production. */
+/** Pause of a sender after a refusal or a failed delivery, ms. */
 const pauseMs = 1_000;
 /** Longest time that the receiver takes for a batch, ms. */
 const deliveryMsMax = 300;
 /** Probability that the receiver accepts only a part of a batch. */
 const partChance = 0.3;
+/** Time for which the receiver is up between two outages, ms. */
+const upMs = 5_000;
+
+interface Sender {
+  /** Whether the backlog may have grown since it was last read. */
+  hasNews: boolean;
+}
 
 /**
- * The senders of the webhook, one in each process. A sender reads the backlog while its node leads, delivers the events
- * and reports its progress. It may end between the two, or learn late that its node no longer leads.
+ * The senders of the webhook, one in each process. A sender reads the backlog while its node believes that it leads,
+ * delivers the events and reports its progress. Its process may end between the two.
  */
 export class WebhookSenders implements Observer {
   readonly #world: World;
   readonly #random: Random;
-  readonly #leader: () => NodeId | undefined;
   readonly #deliver: (event: Report) => void;
-  /** The senders that are at work. `hasNews`: the backlog may have grown since it was last read. */
-  readonly #senders = new Map<NodeId, { hasNews: boolean }>();
+  /** Length of the receiver's outages, ms. Only then does the backlog get into snapshots. */
+  readonly #outageMs: number;
+  /** The senders that are at work. */
+  readonly #senders = new Map<NodeId, Sender>();
 
-  constructor(world: World, leader: () => NodeId | undefined, deliver: (event: Report) => void) {
+  constructor(world: World, deliver: (event: Report) => void) {
     this.#world = world;
     this.#random = world.random.fork('webhook');
-    this.#leader = leader;
     this.#deliver = deliver;
+    this.#outageMs = this.#random.pick([0, 3_000, 15_000, 15_000]);
   }
 
   reported(node: NodeId, { index, kind }: Report): void {
-    if (index === 0 || kind === 'kvChanged' || node !== this.#leader()) return;
+    if (index === 0 || kind === 'kvChanged' || !this.#leads(node)) return;
     const isIdle = !this.#senders.has(node);
     const sender = this.#senders.get(node) ?? { hasNews: true };
     sender.hasNews = true;
@@ -44,23 +52,35 @@ export class WebhookSenders implements Observer {
     this.#senders.delete(node);
   }
 
+  #leads(node: NodeId): boolean {
+    return this.#world.host(node).node?.leader?.()?.id === node;
+  }
+
   /** `through`: index of the last event that was delivered and is not recorded yet; 0: none. */
-  #next(node: NodeId, sender: { hasNews: boolean }, through: number): void {
+  #next(node: NodeId, sender: Sender, through: number): void {
     const world = this.#world;
     if (this.#senders.get(node) !== sender) return;
-    if (through === 0 && (!sender.hasNews || node !== this.#leader())) return void this.#senders.delete(node);
+    if (!this.#leads(node) || (through === 0 && !sender.hasNews)) return void this.#senders.delete(node);
     sender.hasNews = false;
+    const tryAgain = (unrecorded: number): void => {
+      sender.hasNews = true;
+      world.timeline.after(pauseMs, () => this.#next(node, sender, unrecorded));
+    };
     world.request(node, { type: 'webhookNext', through, isGivenUp: false }, ({ outcome }) => {
-      if (outcome?.ok !== true) {
-        sender.hasNews = true;
-        return world.timeline.after(pauseMs, () => this.#next(node, sender, node === this.#leader() ? through : 0));
-      }
+      if (outcome?.ok !== true) return tryAgain(through);
       const { events } = outcome.result as Results['webhookNext'];
-      const isPart = events.length > 0 && this.#random.chance(partChance);
-      const accepted = isPart ? events.slice(0, 1 + this.#random.below(events.length)) : events;
-      for (const event of accepted) this.#deliver(event);
-      const tookMs = accepted.length === 0 ? 0 : this.#random.between(0, deliveryMsMax);
-      world.timeline.after(tookMs, () => this.#next(node, sender, accepted.at(-1)?.index ?? 0));
+      if (events.length === 0) return this.#next(node, sender, 0);
+      const last = this.#post(events);
+      if (last === undefined) return tryAgain(0);
+      world.timeline.after(this.#random.between(0, deliveryMsMax), () => this.#next(node, sender, last.index));
     });
+  }
+
+  /** Returns the last event that the receiver accepted. */
+  #post(events: readonly Report[]): Report | undefined {
+    if (this.#world.nowMs % (upMs + this.#outageMs) >= upMs) return undefined;
+    const accepted = this.#random.chance(partChance) ? events.slice(0, 1 + this.#random.below(events.length)) : events;
+    for (const event of accepted) this.#deliver(event);
+    return accepted.at(-1);
   }
 }

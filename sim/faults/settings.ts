@@ -55,9 +55,9 @@ function drawSmallLimits(random: Random): Partial<Settings> {
     placementsInFlightMax: random.pick([1, 2, 64]),
     ratedMax: random.pick([1, 1, 64]),
     recoveryTimeoutMs: random.pick([1_500, 4_000, 15_000]),
-    copyingBytesMax: random.pick([100, 128 * 1024 * 1024]),
+    copyingBytesMax: random.pick([100, defaultSettings.copyingBytesMax]),
     drainMovesMax: random.pick([1, 16]),
-    compactBytes: random.pick([4_000, 32 * 1024 * 1024]),
+    compactBytes: random.pick([4_000, defaultSettings.compactBytes]),
     auditEntriesMax: random.pick([2, 100]),
     consensusLimits: {
       entriesPerMessageMax: random.pick([1, 4, 256]),

@@ -73,7 +73,7 @@ export const clusterMarks = new MarkTable()
   })
   .mark('backlog-of-the-log-full', 'A leader refused a command because too many entries were not committed.')
   .on('answered', refused('kvPut', 'backlogFull'))
-  .mark('webhook-progress-lost', 'A node lost its leadership between a delivery to the webhook and its record.')
+  .mark('webhook-progress-lost', 'A delivery to the webhook could not be recorded in the log.')
   .on('answered', ({ operation, outcome }) => operation.type === 'webhookNext' && operation.through > 0 && !outcome.ok)
 
   .mark('drain-undone-on-the-way', 'An operator undid a drain that was not done.')

@@ -41,7 +41,12 @@ export class NodeInputs {
       this.effects += effects.length;
       return effects;
     };
-    return { handleAll, handle: (event, at) => handleAll([event], at), lastMessages: node.lastMessages.bind(node) };
+    return {
+      handleAll,
+      handle: (event, at) => handleAll([event], at),
+      lastMessages: node.lastMessages.bind(node),
+      leader: node.leader.bind(node),
+    };
   }
 
   /** Gives the same inputs to new nodes, one process after the other. Returns the number of their effects. */

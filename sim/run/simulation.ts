@@ -175,12 +175,11 @@ export class Simulation {
   }
 
   #watchWebhook(): Notified | undefined {
-    const { world, plan, leaders } = this;
+    const { world, plan } = this;
     if (plan.settings?.webhookLevel === undefined) return undefined;
     const notified = new Notified(plan.settings.webhookLevel, plan.upgrades !== undefined);
     world.watch(notified);
-    const deliver = notified.received.bind(notified);
-    world.watch(new WebhookSenders(world, () => leaders.leader?.node, deliver));
+    world.watch(new WebhookSenders(world, (event) => notified.received(event)));
     return notified;
   }
 

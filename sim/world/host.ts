@@ -27,6 +27,8 @@ export interface SimNode {
   handleAll?(events: readonly Event[], at: Instant): Effect[];
   /** Returns the last messages to other nodes when the process has to end. */
   lastMessages?(code: number, reason: string, at: Instant): Effect[];
+  /** The leader that the node knows of. For the parts of its process, never for a checker. */
+  leader?(): { id: NodeId } | undefined;
 }
 
 export type NodeFactory = (init: NodeInit) => SimNode;
