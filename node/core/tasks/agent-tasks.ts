@@ -126,7 +126,7 @@ export class AgentTasks {
     }
     const queued = { ...task, payload: payload ?? noBytes };
     this.#answers.ask(queued);
-    if (isDone) this.#answers.await(queued, known);
+    if (isDone) this.#answers.await(queued, known, this.#results.stepToAwait(known));
     else this.#queue.push(queued);
     this.#recall(false);
     this.pump();
@@ -185,7 +185,7 @@ export class AgentTasks {
   #begin(task: QueuedTask): 'over' | 'begun' | 'held' | 'waits' {
     const known = this.#results.known(task);
     if (known !== undefined && isAnswered(task, known)) {
-      this.#answers.await(task, known);
+      this.#answers.await(task, known, this.#results.stepToAwait(known));
       return 'over';
     }
     if (task.deadlineMs <= this.#context.nowMs || (task.retry === '' && !this.#instance.isWanted(task))) {
@@ -500,9 +500,9 @@ export class AgentTasks {
   }
 
   /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again. */
-  #answerCancel({ sequence }: TaskResult, done: CancelDone, answer: Cancelled): void {
+  #answerCancel(result: TaskResult, done: CancelDone, answer: Cancelled): void {
     const refuse = (): void => this.#refuseCancels([done]);
-    this.#answers.afterStep(sequence, () => done(answer), refuse);
+    this.#answers.afterStep(this.#results.stepToAwait(result), () => done(answer), refuse);
   }
 
   #refuseCancels(wishes: readonly CancelDone[]): void {

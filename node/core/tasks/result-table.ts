@@ -69,6 +69,14 @@ export class ResultTable {
     return { task: ask.task, sequence: this.#newest?.sequence ?? 0, ok: true, value: noBytes, valueDropped: true };
   }
 
+  /**
+   * The step that has to be durable before a known result is told. A dead-lettered task that was displaced keeps its own
+   * sequence, though a later step cancelled it.
+   */
+  stepToAwait({ sequence, cancelled }: TaskResult): number {
+    return cancelled === true ? (this.#newest?.sequence ?? sequence) : sequence;
+  }
+
   /** Whether the task has to wait, because its sender has too many unsettled results here. */
   isFullFor(task: string): boolean {
     return this.#messages.isFullFor(task);

@@ -112,8 +112,8 @@ export class TaskAnswers {
     this.await(task, result);
   }
 
-  await(task: QueuedTask, result: TaskResult): void {
-    this.#waitingAnswers.push({ sequence: result.sequence, done: () => this.#answer(task, result), task });
+  await(task: QueuedTask, result: TaskResult, sequence = result.sequence): void {
+    this.#waitingAnswers.push({ sequence, done: () => this.#answer(task, result), task });
   }
 
   /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */

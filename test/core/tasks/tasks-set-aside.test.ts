@@ -223,6 +223,25 @@ describe('a dead-lettered task', () => {
     expect(stage.told).toEqual(['p0 taskCancelled']);
   });
 
+  test('a dropped task is called cancelled only when a majority has the step that dropped it', () => {
+    const stage = new Stage();
+    for (let i = 0; i <= limits.asideMax; i++) {
+      stage.submit(`p${i}`);
+      for (let tries = 1; tries < limits.taskFailuresMax; tries++) stage.fail();
+      if (i < limits.asideMax) stage.fail();
+    }
+    stage.answers.length = 0;
+    stage.tasks.onFailed('it crashed');
+    const cancels: unknown[] = [];
+    stage.submit('p0');
+    stage.tasks.cancel('p0', (outcome) => cancels.push(outcome));
+    stage.tasks.acknowledge(stage.tasks.results.span.newest - 1);
+    expect([stage.told, cancels]).toEqual([[], []]);
+    stage.settle();
+    expect(stage.told).toContain('p0 taskCancelled');
+    expect(cancels).toEqual([{ ok: true, was: 'cancelled' }]);
+  });
+
   test('an unknown task cannot be retried', () => {
     const stage = new Stage();
     stage.submit('what', { retry: 'wish' });
