@@ -20,7 +20,7 @@ export class Notified implements Checker {
   #turnedOnIndex = Number.POSITIVE_INFINITY;
   #receivedIndex = 0;
 
-  /** `mayStayOff`: a member may be lost with a program that is too old for the webhook. */
+  /** `mayStayOff`: a dead member with an older program may keep the webhook from being turned on. */
   constructor(level: EventLevel, mayStayOff = false) {
     this.#level = level;
     this.#mayStayOff = mayStayOff;

@@ -27,7 +27,7 @@ export class WebhookSenders implements Observer {
   readonly #world: World;
   readonly #random: Random;
   readonly #deliver: (event: Report) => void;
-  /** Length of the receiver's outages, ms. Only then does the backlog get into snapshots. */
+  /** Length of the receiver's outages, ms. Without them the backlog is nearly always empty when a snapshot is taken. */
   readonly #outageMs: number;
   /** The senders that are at work. */
   readonly #senders = new Map<NodeId, Sender>();

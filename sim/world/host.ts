@@ -27,7 +27,7 @@ export interface SimNode {
   handleAll?(events: readonly Event[], at: Instant): Effect[];
   /** Returns the last messages to other nodes when the process has to end. */
   lastMessages?(code: number, reason: string, at: Instant): Effect[];
-  /** The leader that the node knows of. For the parts of its process, never for a checker. */
+  /** The leader that the node knows of. Only simulated runtime code may ask: checkers do not trust a node's view. */
   leader?(): { id: NodeId } | undefined;
 }
 

@@ -70,8 +70,8 @@ export class ResultTable {
   }
 
   /**
-   * The step that has to be durable before a known result is told. A dead-lettered task that was displaced keeps its own
-   * sequence, though a later step cancelled it.
+   * The step that must be durable before a client gets this result. An evicted dead letter keeps its sequence, though a
+   * later step cancelled it, so a cancelled result waits for the newest step.
    */
   stepToAwait({ sequence, cancelled }: TaskResult): number {
     return cancelled === true ? (this.#newest?.sequence ?? sequence) : sequence;
