@@ -2,6 +2,7 @@ import { entryKinds } from '../../consensus/entry.ts';
 import type { BackupRecord } from '../backup/records.ts';
 import { contentsOf } from '../core/backup/chosen-steps.ts';
 import { defaultSettings } from '../core/model/settings.ts';
+import { taskLimits } from '../core/model/task-limits.ts';
 import { noBytes } from '../core/primitives/bytes.ts';
 import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../core/replication/restored.ts';
 import { StoredResults } from '../core/replication/stored-results.ts';
@@ -119,7 +120,7 @@ function isNewer({ record }: RestoredHolder, than: RestoredHolder | undefined): 
 }
 
 const resultsOf = (agent: string, { record, results }: Replica) =>
-  new StoredResults(agent, record.table, results).all();
+  new StoredResults(agent, taskLimits, record.table, results).all();
 
 function stepOf(agent: AgentRecord, replica: Replica): SalvagedAgent['step'] {
   const { epoch, sequence } = replica.record;

@@ -2,6 +2,7 @@ import type { Outcome, Results } from '../../node/core/interface/operation.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { instanceName } from '../../node/core/model/branch.ts';
 import { limits } from '../../node/core/model/settings.ts';
+import { taskLimits } from '../../node/core/model/task-limits.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
@@ -26,7 +27,7 @@ const timedChance = 0.005;
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
 /** More than the deduplication window, so that the last tasks evict older results. */
-const tasksMax = limits.resultsMax + 256;
+const tasksMax = taskLimits.resultsMax + 256;
 /** Probability that the next request repeats an earlier task. */
 const repeatChance = 0.03;
 /** Time for which a flood may go on after the other clients have stopped, ms. */
@@ -40,8 +41,8 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
   if (!random.chance(timedChance)) return quick;
   return {
     atMs: Math.round(random.between(0, faultsMs)),
-    underWayMax: random.pick([quick.underWayMax, limits.agentQueueMax + 200]),
-    paddingBytes: random.pick([0, (2 * limits.resultsBytesMax) / limits.resultsMax]),
+    underWayMax: random.pick([quick.underWayMax, taskLimits.agentQueueMax + 200]),
+    paddingBytes: random.pick([0, (2 * limits.resultsBytesMax) / taskLimits.resultsMax]),
   };
 }
 

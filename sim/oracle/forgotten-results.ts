@@ -1,6 +1,6 @@
 import type { Write } from '../../node/core/interface/effect.ts';
 import { isBranch, readInstanceName } from '../../node/core/model/branch.ts';
-import { limits } from '../../node/core/model/settings.ts';
+import { taskLimits } from '../../node/core/model/task-limits.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { resultWritesIn } from './results-on-disk.ts';
@@ -52,7 +52,7 @@ export class ForgottenResults implements Observer {
     const steps = this.#steps.get(task) ?? [];
     const isForgotten = ({ instance, sequence }: Step): boolean => {
       const newest = isBranch(instance) ? (this.#newest.get(instance) ?? 0) : 0;
-      return Math.max(newest, ...steps.map((other) => other.sequence)) - sequence >= limits.resultsMax;
+      return Math.max(newest, ...steps.map((other) => other.sequence)) - sequence >= taskLimits.resultsMax;
     };
     return steps.some(isForgotten) ? Math.max(1, this.#runs.get(task) ?? 0) : 1;
   }

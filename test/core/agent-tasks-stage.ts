@@ -1,6 +1,6 @@
 import { type Context, queuedBytes } from '../../node/core/interface/context.ts';
 import { Outbox } from '../../node/core/interface/outbox.ts';
-import { limits } from '../../node/core/model/settings.ts';
+import { defaultSettings, limits } from '../../node/core/model/settings.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { AgentTasks } from '../../node/core/tasks/agent-tasks.ts';
 import { ResultAges } from '../../node/core/tasks/result-ages.ts';
@@ -17,6 +17,7 @@ export class Stage {
     self: 'n1',
     nowMs: 0,
     wallMs: 0,
+    settings: defaultSettings,
     queuedBytes: queuedBytes(),
     out: new Outbox(),
   } as unknown as Context;

@@ -2,7 +2,6 @@ import type { Context } from '../interface/context.ts';
 import type { EventOf } from '../interface/event.ts';
 import { isOvertaken, restoredAtIndexOf } from '../model/agent-loss.ts';
 import { printedLines } from '../model/inspection.ts';
-import { limits } from '../model/settings.ts';
 import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -207,7 +206,7 @@ export class Hosting {
     const { nowMs, settings, queuedBytes } = this.#context;
     const instance = this.#instances.get(agent);
     if (instance !== undefined) instance.submit(task);
-    else if (this.#early.length >= limits.agentQueueMax || !queuedBytes.hasRoom(agent, task.payload.byteLength)) {
+    else if (this.#early.length >= settings.agentQueueMax || !queuedBytes.hasRoom(agent, task.payload.byteLength)) {
       this.#events.answer(task, refusalOf(task, agent));
     } else {
       queuedBytes.add(agent, task.payload.byteLength);

@@ -1,12 +1,13 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
 import { auditLimits } from './access/audit.ts';
 import type { EventLevel } from './event-codes.ts';
+import { type TaskLimits, taskLimits } from './task-limits.ts';
 
 /**
  * Settings that determine a node's behaviour. Times are in ms, sizes in bytes. All nodes of a cluster must have the
  * same values, except the first two.
  */
-export interface Settings {
+export interface Settings extends TaskLimits {
   /** Makes the node act as an earlier program, which knows the log only up to this version. For the simulator. */
   logVersionMax?: number | undefined;
   /** Number of processors of the whole machine, whatever this node may use of them; omitted when it is unknown. */
@@ -250,6 +251,7 @@ export type ConsensusLimits = Partial<
 >;
 
 export const defaultSettings: Settings = {
+  ...taskLimits,
   tickMs: 100,
   probeIntervalMs: 400,
   probeTimeoutMs: 400,
@@ -446,11 +448,6 @@ export const limits = {
   statePartBytesMax: 1024 * 1024,
   /** Size of all states that a node stores; beyond it, the node starts no copy of a large state. */
   heldBytesMax: 2 * 1024 * 1024 * 1024,
-  /**
-   * Number of an agent's finished tasks that are remembered: a task that is sent again after this many others may take
-   * effect twice.
-   */
-  resultsMax: 4_096,
   /** Total size of the task results that are kept; the latest ones stay. */
   resultsBytesMax: 1024 * 1024,
   resultBytesMax: 64 * 1024,
@@ -460,24 +457,17 @@ export const limits = {
   resultsAgeMsMax: 3_600_000,
   /** Time that a container has to start its agent. */
   containerStartMsMax: 60_000,
-  /** Number and total size of an agent's dead-lettered tasks; beyond them, the oldest is dropped. */
-  asideMax: 64,
+  /** Total size of an agent's dead-lettered tasks; beyond it, the oldest is cancelled. */
   asideBytesMax: 1024 * 1024,
   reasonLengthMax: 1_000,
   /**
    * Number of finished tasks from other agents that an agent remembers until their senders have settled them; beyond
-   * it, the oldest is treated like any other task. The second limit is for one sender, which has to settle some tasks
-   * before it may send more. Together with all other results, they have to fit into a frame.
+   * it, the oldest is treated like any other task. Together with all other results, they have to fit into a frame.
    */
   messageResultsMax: 1_024,
-  messageResultsOfSenderMax: 64,
   /** Total size of the results of these tasks that are kept whole; the latest ones stay. */
   messageResultsBytesMax: 256 * 1024,
-  /**
-   * Number of messages that one task may send, and of pending messages beyond which a client's task may not send more;
-   * number of timers; total size of messages and timers.
-   */
-  messagesMax: 256,
+  /** Number of an agent's timers, and total size of its messages and timers. */
   timersMax: 64,
   mailboxBytesMax: 512 * 1024,
   /** Number of dead-lettered messages whose answer an agent still accepts, and total size of the data kept for them. */
@@ -488,11 +478,7 @@ export const limits = {
   timerEveryMsMin: 100,
   topicsOfAgentMax: 16,
   payloadBytesMax: 256 * 1024,
-  /**
-   * Number and size of an agent's tasks at its host, both waiting and running; and size of the tasks of all agents
-   * there.
-   */
-  agentQueueMax: 1_000,
+  /** Size of an agent's tasks at its host, both waiting and running; and of the tasks of all agents there. */
   agentQueueBytesMax: 16 * 1024 * 1024,
   hostQueueBytesMax: 128 * 1024 * 1024,
   /** Number of an agent's waiting tasks that are listed one by one. */
@@ -500,8 +486,7 @@ export const limits = {
   /** Number and size of the tasks that are pending at an entry node. */
   tasksPendingMax: 10_000,
   tasksPendingBytesMax: 128 * 1024 * 1024,
-  /** The same for one agent: more than its host accepts, since the host can estimate the waiting time. */
-  agentEntryMax: 1_500,
+  /** Size of these tasks for one agent. */
   agentEntryBytesMax: 24 * 1024 * 1024,
   taskTtlMsMax: 600_000,
   /** A task is dead-lettered after its runner ended this often on one host. */

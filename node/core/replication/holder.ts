@@ -64,7 +64,7 @@ export class Holder {
     for (const [agent, found] of restored.holders) {
       const { sealedEpoch, epoch, sequence } = found.record;
       const stored = this.#restored(agent, found);
-      const results = new StoredResults(agent, found.record.table, found.results);
+      const results = new StoredResults(agent, context.settings, found.record.table, found.results);
       this.#replicas.set(agent, { sealedEpoch, epoch, sequence, stored, results });
     }
   }
@@ -344,7 +344,7 @@ export class Holder {
     const swept = this.#sweep.finish(agent);
     if (swept.length > 0) this.#context.out.persist(swept);
     const stored = new StoredState(agent, this.#context.settings);
-    const results = new StoredResults(agent);
+    const results = new StoredResults(agent, this.#context.settings);
     const held: StoredReplica = { sealedEpoch: 0, epoch: 0, sequence: 0, stored, results };
     this.#replicas.set(agent, held);
     return held;

@@ -1,17 +1,19 @@
 import type { Write } from '../interface/effect.ts';
 import { keys, writeResult } from '../log/records.ts';
+import type { TaskLimits } from '../model/task-limits.ts';
 import { ResultTable } from '../tasks/result-table.ts';
 import type { MessageOf, TaskResult } from '../wire/message.ts';
 
 /** Results that are written to disk before the step that they belong to, in a table of their own. */
 export class ResultsAhead {
   readonly number: number;
-  readonly table = new ResultTable();
+  readonly table: ResultTable;
   readonly #agent: string;
   readonly #all: readonly TaskResult[];
   #writtenCount = 0;
 
-  constructor(agent: string, number: number, all: readonly TaskResult[]) {
+  constructor(agent: string, number: number, all: readonly TaskResult[], limits: TaskLimits) {
+    this.table = new ResultTable([], limits);
     this.#agent = agent;
     this.number = number;
     this.#all = all;
@@ -37,15 +39,17 @@ export class ResultsAhead {
  */
 export class StoredResults {
   readonly #agent: string;
+  readonly #limits: TaskLimits;
   #number: number;
   #next: number;
   #table: ResultTable;
 
-  constructor(agent: string, number = 0, results: Iterable<TaskResult> = []) {
+  constructor(agent: string, limits: TaskLimits, number = 0, results: Iterable<TaskResult> = []) {
     this.#agent = agent;
+    this.#limits = limits;
     this.#number = number;
     this.#next = number + 1;
-    this.#table = new ResultTable(results);
+    this.#table = new ResultTable(results, this.#limits);
   }
 
   /** Number of the table on disk. */
@@ -60,7 +64,7 @@ export class StoredResults {
   /** Replaces all results at once. Results that are on disk already are not written again. */
   replace(results: readonly TaskResult[]): Write[] {
     const { changed, gone } = this.#changesTo(results);
-    this.#table = new ResultTable(results);
+    this.#table = new ResultTable(results, this.#limits);
     const writes = changed.map((result) => writeResult(this.#agent, result, this.#number));
     return [...writes, ...gone.map((sequence) => this.#delete(sequence))];
   }
@@ -99,7 +103,7 @@ export class StoredResults {
     const { changed, gone } = this.#changesTo(results);
     if (changed.length + gone.length <= most) return undefined;
     this.#next += 1;
-    return new ResultsAhead(this.#agent, this.#next - 1, results);
+    return new ResultsAhead(this.#agent, this.#next - 1, results, this.#limits);
   }
 
   /**
@@ -118,7 +122,7 @@ export class StoredResults {
    * names the new one.
    */
   clear(): Iterable<string> {
-    return this.take(new ResultsAhead(this.#agent, this.#next++, []));
+    return this.take(new ResultsAhead(this.#agent, this.#next++, [], this.#limits));
   }
 
   /** Keys of the results on disk, as of this call. */

@@ -8,8 +8,12 @@ import { FairQuota } from '../primitives/fair-quota.ts';
  */
 export class RequestRoom {
   #others = 0;
-  readonly #tasks = new FairQuota(limits.agentEntryMax, limits.tasksPendingMax);
+  readonly #tasks: FairQuota;
   readonly #taskBytes = new FairQuota(limits.agentEntryBytesMax, limits.tasksPendingBytesMax);
+
+  constructor(agentEntryMax: number) {
+    this.#tasks = new FairQuota(agentEntryMax, limits.tasksPendingMax);
+  }
 
   /** The limit that is reached; undefined when there is room. */
   whatIsFull(operation: Operation): { what: string; max: number } | undefined {

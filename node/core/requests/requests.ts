@@ -138,7 +138,7 @@ export class Requests {
   readonly #pendingOperations = new Map<string, PendingOperation>();
   /** The pending tasks, by agent and task id. */
   readonly #tasks = new Map<string, PendingOperation>();
-  readonly #room = new RequestRoom();
+  readonly #room: RequestRoom;
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
   #heldOperations: { operation: Operation; info: RequestInfo; done: Done }[] = [];
   /** Commands that have a serial number and no answer, by that number. Limited as all pending requests are. */
@@ -158,6 +158,7 @@ export class Requests {
     this.#decisions = init.decisions;
     this.#peers = init.peers;
     this.#events = init.events;
+    this.#room = new RequestRoom(init.context.settings.agentEntryMax);
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
     this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, alive, here: tasksHere });
@@ -605,7 +606,8 @@ export class Requests {
     if (code === 'backlogFull') {
       // A host that has no room now says nothing about the earlier attempt. The task is sent again later.
       if (mayBeDone) return;
-      const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = limits.agentQueueMax } = answer;
+      const { agentQueueMax } = this.#context.settings;
+      const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = agentQueueMax } = answer;
       const full = { what, max, ...(retryAfterMs !== undefined && { retryAfterMs }) };
       this.#end(pending, refusal(errors.backlogFull(full)));
     } else if (code === 'agentUnknown') {

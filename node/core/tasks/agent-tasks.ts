@@ -49,7 +49,7 @@ export class AgentTasks {
   readonly #answers: TaskAnswers;
   /** Requests to cancel tasks that were behind another one and have come back without having started. */
   #returnedCancels: { task: string; done: CancelDone }[] = [];
-  #results = new ResultTable();
+  #results: ResultTable;
   readonly #ages: ResultAges;
   #recent: RecentSteps;
   readonly #runningTasks = new RunningTasks();
@@ -66,7 +66,8 @@ export class AgentTasks {
     this.#runner = runner;
     this.#answers = new TaskAnswers(context, agent, clients);
     this.#ages = ages;
-    this.#recent = new RecentSteps(context.nowMs);
+    this.#results = new ResultTable([], context.settings);
+    this.#recent = new RecentSteps(context);
   }
 
   get results(): ResultTable {
@@ -93,9 +94,9 @@ export class AgentTasks {
    * nobody knows how it ended.
    */
   restore(results: readonly TaskResult[], rested: boolean): void {
-    this.#results = new ResultTable(results);
+    this.#results = new ResultTable(results, this.#context.settings);
     this.#ages.restart();
-    this.#recent = new RecentSteps(this.#context.nowMs, this.#results.span.newest);
+    this.#recent = new RecentSteps(this.#context, this.#results.span.newest);
     this.#carefulCount = rested ? 0 : carefulTasks;
   }
 

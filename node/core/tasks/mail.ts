@@ -192,7 +192,8 @@ export class Mail {
         letters: after.letters.slice(left.letters.length),
         timers: after.timers.filter((_, at) => isOwn[at]),
       };
-      return whyNoRoom({ left: before, own, after, isClients: !over.startsWith('~') || isCommandTask(over) });
+      const isClients = !over.startsWith('~') || isCommandTask(over);
+      return whyNoRoom({ left: before, own, after, isClients }, this.#context.settings.messagesMax);
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
     const whyTraced = judge(left, traced);

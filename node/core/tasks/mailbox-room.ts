@@ -35,8 +35,8 @@ interface Outgoing {
  * tasks get half of the room. The rest is for messages between agents: an agent whose tasks wait for room at another
  * agent would hold up both.
  */
-export function whyNoRoom({ left, own, after, isClients }: Outgoing): string | NoRoom | undefined {
-  const { messagesMax, payloadBytesMax, mailboxBytesMax, clientsMailboxBytesMax } = limits;
+export function whyNoRoom({ left, own, after, isClients }: Outgoing, messagesMax: number): string | NoRoom | undefined {
+  const { payloadBytesMax, mailboxBytesMax, clientsMailboxBytesMax } = limits;
   const count = own.letters.length;
   if (count > messagesMax) return `it would have ${count} messages to other agents, at most ${messagesMax} at once`;
   const bytes = bytesOf(after);

@@ -32,11 +32,16 @@ export interface LetGo {
  * from disk comes to the same table.
  */
 export class MessageResults {
+  readonly #ofSenderMax: number;
   readonly #senders = new Map<string, SenderResults>();
   /** Results of all senders, oldest first. */
   readonly #all = new Map<string, TaskResult>();
   /** The latest `settledBelow` of messages that have no result yet, by sender. */
   readonly #settledBelow = new Map<string, number>();
+
+  constructor(ofSenderMax: number) {
+    this.#ofSenderMax = ofSenderMax;
+  }
 
   /** Notes the `settledBelow` of a message, for the step that the message leads to. */
   hear({ task, settledBelow }: MessageAsk): void {
@@ -72,7 +77,7 @@ export class MessageResults {
     if (step <= from) return false;
     let kept = 0;
     for (const other of results.values()) if (other.step >= from) kept += 1;
-    return kept >= limits.messageResultsOfSenderMax;
+    return kept >= this.#ofSenderMax;
   }
 
   /** The step's result with the `settledBelow` of its sender. Results of other tasks stay as they are. */

@@ -1,5 +1,7 @@
-/** Number of steps between two time marks, so that all known steps need about 64 marks. */
-const stepsBetweenMarks = 64;
+import type { Context } from '../interface/context.ts';
+
+/** Approximate number of time marks for all known steps. */
+const marksMax = 64;
 /** Allowance for network delay, ms: a repeated request may have travelled that much longer than the first one. */
 const slackMs = 1_000;
 
@@ -11,17 +13,19 @@ const slackMs = 1_000;
 export class RecentSteps {
   /** `sequence` was the newest step at the time `atMs`. */
   readonly #marks: { sequence: number; atMs: number }[];
+  readonly #stepsBetweenMarks: number;
   #isCut = false;
 
   /** Begins now. `newest`: the last step of the previous host. */
-  constructor(nowMs: number, newest = 0) {
+  constructor({ nowMs, settings }: Context, newest = 0) {
+    this.#stepsBetweenMarks = Math.ceil(settings.resultsMax / marksMax);
     this.#marks = [{ sequence: newest, atMs: nowMs }];
   }
 
   /** Notes that all steps from `oldest` to `newest` are known now. To be called often. */
   note(nowMs: number, { oldest, newest }: { oldest: number; newest: number }): void {
     const last = this.#marks.at(-1);
-    if (last === undefined || newest - last.sequence >= stepsBetweenMarks) {
+    if (last === undefined || newest - last.sequence >= this.#stepsBetweenMarks) {
       this.#marks.push({ sequence: newest, atMs: nowMs });
     }
     while ((this.#marks[0]?.sequence ?? oldest) + 1 < oldest) {

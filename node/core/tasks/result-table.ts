@@ -1,4 +1,5 @@
 import { limits } from '../model/settings.ts';
+import { type TaskLimits, taskLimits } from '../model/task-limits.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import type { TaskResult } from '../wire/message.ts';
 import { type LetGo, type MessageAsk, MessageResults } from './message-results.ts';
@@ -32,6 +33,7 @@ export function isAnswered({ retry, wasCutShort }: QueuedTask, known: TaskResult
  * Every holder drops the same results.
  */
 export class ResultTable {
+  readonly #limits: TaskLimits;
   readonly #byTask = new Map<string, TaskResult>();
   /**
    * Every step, oldest first, starting at `#head`, so that reading the newest costs the same however many are known.
@@ -45,12 +47,14 @@ export class ResultTable {
    */
   readonly #messageValues = new ResultValues(limits.messageResultsBytesMax);
   /** Results of messages from other agents that have not settled. */
-  readonly #messages = new MessageResults();
+  readonly #messages: MessageResults;
   /** Dead-lettered tasks, oldest first. */
   readonly #aside = new Map<string, TaskResult>();
   #asideBytes = 0;
 
-  constructor(results: Iterable<TaskResult> = []) {
+  constructor(results: Iterable<TaskResult> = [], counts = taskLimits) {
+    this.#limits = counts;
+    this.#messages = new MessageResults(counts.messageResultsOfSenderMax);
     for (const result of results) this.add(result);
   }
 
@@ -108,7 +112,7 @@ export class ResultTable {
     this.#valuesFor(result).add(result);
     for (const gone of this.#messages.add(result)) this.#letGoMessage(gone, displaced);
     if (result.aside !== undefined) this.#setAside(result, displaced);
-    while (this.#resultsInOrder.length - this.#head > limits.resultsMax) this.#removeOldest(displaced);
+    while (this.#resultsInOrder.length - this.#head > this.#limits.resultsMax) this.#removeOldest(displaced);
     for (const oldest of this.#valuesFor(result).dropOldest()) {
       this.#replace(oldest, { ...oldest, value: noBytes, valueDropped: true }, displaced);
     }
@@ -147,7 +151,7 @@ export class ResultTable {
   #removeOldest(displaced: Displaced): void {
     const oldest = this.#oldest as TaskResult;
     this.#head += 1;
-    if (this.#head > limits.resultsMax) {
+    if (this.#head > this.#limits.resultsMax) {
       this.#resultsInOrder = this.#resultsInOrder.slice(this.#head);
       this.#head = 0;
     }
@@ -203,7 +207,7 @@ export class ResultTable {
     this.#aside.set(result.task, result);
     this.#asideBytes += result.aside?.payload.byteLength ?? 0;
     for (const oldest of this.#aside.values()) {
-      if (this.#aside.size <= limits.asideMax && this.#asideBytes <= limits.asideBytesMax) break;
+      if (this.#aside.size <= this.#limits.asideMax && this.#asideBytes <= limits.asideBytesMax) break;
       if (oldest === result) break;
       this.#letGo(oldest);
       // A dead-lettered task that is displaced is over: it counts as cancelled and never takes effect.

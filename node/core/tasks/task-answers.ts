@@ -30,6 +30,7 @@ export class TaskAnswers {
   readonly #queuedBytes: Context['queuedBytes'];
   readonly #out: Context['out'];
   readonly #agent: string;
+  readonly #queueMax: number;
   readonly #clients: TaskClients;
   /**
    * Unanswered tasks, by the node that asked and the task id: a task that the same node asks for again is answered
@@ -38,11 +39,12 @@ export class TaskAnswers {
   readonly #unansweredTasks = new Map<string, QueuedTask>();
   #waitingAnswers: Waiting[] = [];
 
-  constructor({ queuedBytes, out }: Pick<Context, 'queuedBytes' | 'out'>, agent: string, clients: TaskClients) {
+  constructor({ queuedBytes, out, settings }: Context, agent: string, clients: TaskClients) {
     this.#queuedBytes = queuedBytes;
     this.#out = out;
     this.#agent = agent;
     this.#clients = clients;
+    this.#queueMax = settings.agentQueueMax;
   }
 
   /**
@@ -53,12 +55,11 @@ export class TaskAnswers {
   whatIsFull({ task, payload, wasTaken }: QueuedTask, isDone: boolean): Full | undefined {
     if (wasTaken || isOwnTask(task)) return undefined;
     const share = isDone ? 2 : 1;
-    const { agentQueueMax, agentQueueBytesMax } = limits;
     const what = `tasks of agent ${this.#agent}`;
-    if (this.#unansweredTasks.size >= agentQueueMax * share) return { full: what, fullMax: agentQueueMax };
+    if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };
     const bytes = this.#queuedBytes;
     const hasRoom = isDone
-      ? bytes.of(this.#agent) + payload.byteLength <= agentQueueBytesMax * share
+      ? bytes.of(this.#agent) + payload.byteLength <= limits.agentQueueBytesMax * share
       : bytes.hasRoom(this.#agent, payload.byteLength);
     return hasRoom ? undefined : { full: `bytes of ${what}`, fullMax: bytes.max };
   }

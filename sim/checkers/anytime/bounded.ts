@@ -1,5 +1,6 @@
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import { defaultSettings, limits, type Settings } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { World } from '../../world/world.ts';
@@ -64,7 +65,7 @@ export class Bounded implements Checker {
   #measure(node: NodeId): void {
     const { size } = this.#world.host(node).disk;
     const agents = new Set(this.#world.instances().map(({ agent }) => agent)).size + 8;
-    const max = entriesMax + agents * (limits.resultsMax + limits.messageResultsMax + 1);
+    const max = entriesMax + agents * (taskLimits.resultsMax + limits.messageResultsMax + 1);
     if (size > max) throw new Violation(this.name, `the disk of ${node} has ${size} records, at most ${max}`);
   }
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { RequestRoom } from '../../../node/core/requests/request-room.ts';
 
 const task = (agent: string, payload = new Uint8Array()): Operation => ({
@@ -21,9 +22,9 @@ function fill(room: RequestRoom, operation: Operation): number {
 }
 
 test('slow agents get a fair share of the room each, and leave some for other requests', () => {
-  const room = new RequestRoom();
+  const room = new RequestRoom(taskLimits.agentEntryMax);
   const counts = Array.from({ length: 12 }, (_, i) => fill(room, task(`slow-${i}`)));
-  expect(counts[0]).toBe(limits.agentEntryMax);
+  expect(counts[0]).toBe(taskLimits.agentEntryMax);
   expect(counts.every((count) => count >= 1)).toBe(true);
   expect(counts.reduce((sum, count) => sum + count, 0)).toBeLessThan(limits.tasksPendingMax);
   expect(room.whatIsFull(task('idle'))).toBeUndefined();
@@ -33,7 +34,7 @@ test('slow agents get a fair share of the room each, and leave some for other re
 });
 
 test('large tasks are limited by their bytes, and leave room for small ones', () => {
-  const room = new RequestRoom();
+  const room = new RequestRoom(taskLimits.agentEntryMax);
   const payload = new Uint8Array(limits.payloadBytesMax);
   const counts = Array.from({ length: 50 }, (_, i) => fill(room, task(`slow-${i}`, payload)));
   expect(counts[0]).toBe(limits.agentEntryBytesMax / payload.byteLength);
@@ -44,7 +45,7 @@ test('large tasks are limited by their bytes, and leave room for small ones', ()
 });
 
 test.each([0, limits.payloadBytesMax])('completed requests release their room: %d bytes', (bytes) => {
-  const room = new RequestRoom();
+  const room = new RequestRoom(taskLimits.agentEntryMax);
   const one = task('a', new Uint8Array(bytes));
   const count = fill(room, one);
   for (let i = 0; i < count; i++) room.leave(one);

@@ -3,7 +3,8 @@ import type { Operation, Outcome } from '../../../node/core/interface/operation.
 import { encodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import type { ConclaveError } from '../../../node/core/model/errors.ts';
 import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
-import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
@@ -90,12 +91,12 @@ test('thousands of tasks with one key behind a slow one do not block other reque
   for (let i = 0; i < 5_000; i++) ask('slow', `t${i}`);
   ask('idle', 't');
   expect([...codes]).toEqual([
-    ['slow backlogFull', 5_000 - limits.agentEntryMax],
+    ['slow backlogFull', 5_000 - taskLimits.agentEntryMax],
     ['idle ok', 1],
   ]);
   // The tasks behind it are already done, and are answered one after the other, not recursively.
   answer('slow', 't0');
-  expect(codes.get('slow ok')).toBe(limits.agentEntryMax);
+  expect(codes.get('slow ok')).toBe(taskLimits.agentEntryMax);
   expect(depth.most).toBe(1);
 });
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
 import { Stage } from '../agent-tasks-stage.ts';
@@ -124,10 +125,12 @@ describe('a full queue', () => {
     stage.submit('first');
     stage.context.nowMs = 40;
     stage.done();
-    for (let i = 0; i < limits.agentQueueMax; i++) stage.submit(`t${i}`);
+    for (let i = 0; i < taskLimits.agentQueueMax; i++) stage.submit(`t${i}`);
     stage.answers.length = 0;
     stage.submit('one too many');
-    expect(stage.answers).toMatchObject([{ refusal: 'backlogFull', retryAfterMs: (limits.agentQueueMax / 2) * 40 }]);
+    expect(stage.answers).toMatchObject([
+      { refusal: 'backlogFull', retryAfterMs: (taskLimits.agentQueueMax / 2) * 40 },
+    ]);
     // A message of the agent to itself may be what makes room.
     stage.submit('~t:a:7-1-0');
     stage.submit('~m:a:7-1-0-0-r');
@@ -168,7 +171,7 @@ describe('a full queue', () => {
 });
 
 describe('a task without room for its messages', () => {
-  const noRoom = new NoRoom('messages to other agents', limits.messagesMax);
+  const noRoom = new NoRoom('messages to other agents', taskLimits.messagesMax);
 
   /** The runner starts again. */
   function unkept(stage: Stage, task: string): void {
@@ -261,7 +264,7 @@ describe('a message of another agent', () => {
 
   test('a message waits while too many of its sender are not settled', () => {
     const stage = new Stage();
-    for (let step = 2; step < limits.messageResultsOfSenderMax + 2; step++) {
+    for (let step = 2; step < taskLimits.messageResultsOfSenderMax + 2; step++) {
       stage.submit(`~m:b:7-${step}-0-0`, { settledBelow: 1 });
       stage.done();
     }
@@ -277,7 +280,7 @@ describe('a message of another agent', () => {
     // The sender first has a version that does not settle messages, and later another one.
     stage.submit('~m:b:7-900-0-0');
     stage.done();
-    for (let step = 2; step < limits.messageResultsOfSenderMax + 2; step++) {
+    for (let step = 2; step < taskLimits.messageResultsOfSenderMax + 2; step++) {
       stage.submit(`~m:b:7-${step}-0-0`, { settledBelow: 1 });
       stage.done();
     }

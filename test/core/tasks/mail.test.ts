@@ -3,6 +3,7 @@ import { errors } from '../../../node/core/model/errors.ts';
 import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
 import { taskTimeMs } from '../../../node/core/tasks/task-time.ts';
 import { done, failed, Host, text } from '../mail-host.ts';
@@ -153,7 +154,7 @@ describe('a message to another agent', () => {
 
   test('the number and size of messages are limited', () => {
     const host = new Host();
-    const send = Array.from({ length: limits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
+    const send = Array.from({ length: taskLimits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
     expect(host.step('t1', { send })).toMatch(/257 messages to other agents, at most 256/);
     expect(host.step('t1', { send: [{ to: 'b', task: 'x'.repeat(limits.mailboxBytesMax) }] })).toMatch(/larger than/);
     expect(host.mailbox).toBe(emptyMailbox);
@@ -381,7 +382,7 @@ describe('an undelivered message', () => {
     host.answer(0, refused);
     host.answer(1, done(1));
     host.answer(2, failed(errors.resultDropped({ agent: 'd', task: 't' })));
-    const tooMany = Array.from({ length: limits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
+    const tooMany = Array.from({ length: taskLimits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
     expect(host.step('t5', { send: [{ to: { topic: 'nothing' }, task: 1 }, ...tooMany] })).toBeTypeOf('string');
     expect(host.told).toEqual([]);
   });

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Host } from '../mail-host.ts';
 
 const messages = (count: number) => Array.from({ length: count }, () => ({ to: 'b', task: 1 }));
@@ -11,12 +12,12 @@ const given = ['~m:c:7-1-0-0', '~t:a:7-1-0', '~m:a:7-1-0-0-r'];
 describe('room for the messages of a task', () => {
   test("a client's task waits outside while too much is pending; tasks of agents and timers never do", () => {
     const host = new Host();
-    expect(host.step('t1', { send: messages(limits.messagesMax) })).toBeUndefined();
+    expect(host.step('t1', { send: messages(taskLimits.messagesMax) })).toBeUndefined();
     expect(host.step('t2', { send: messages(1) })).toMatch(/^later: messages to other agents/);
     // Tasks that send nothing continue.
     expect(host.step('t3')).toBeUndefined();
     for (const task of given) expect(host.step(task, { send: messages(2) })).toBeUndefined();
-    expect(host.step('t4', { send: messages(limits.messagesMax + 1) })).toMatch(
+    expect(host.step('t4', { send: messages(taskLimits.messagesMax + 1) })).toMatch(
       /257 messages to other agents, at most 256/,
     );
   });

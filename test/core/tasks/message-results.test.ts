@@ -4,6 +4,7 @@ import { encode, frameBytesMax } from '../../../node/core/interface/codec.ts';
 import type { AgentMessage } from '../../../node/core/model/mailbox.ts';
 import { agentsIn, messageId, readMessageId } from '../../../node/core/model/message-id.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { MessageMarks } from '../../../node/core/tasks/message-marks.ts';
 import { isOver, ResultTable } from '../../../node/core/tasks/result-table.ts';
 import type { TaskResult } from '../../../node/core/wire/message.ts';
@@ -71,23 +72,23 @@ describe('what a receiver remembers of messages', () => {
     const receiver = new Receiver();
     const value = Uint8Array.of(1, 2, 3);
     expect(receiver.do(id(1), 0, { value })).toBe('done');
-    receiver.others(2 * limits.resultsMax);
+    receiver.others(2 * taskLimits.resultsMax);
     expect(receiver.do(id(1), 0)).toBe('known');
     expect(receiver.table.get(id(1))?.value).toEqual(value);
     receiver.recover();
     expect(receiver.do(id(1), 0)).toBe('known');
     expect(receiver.table.get(id(1))?.value).toEqual(value);
-    expect(receiver.disk.size).toBe(limits.resultsMax + 1);
+    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 1);
   });
 
   test('a settled message is forgotten, and a late copy of it still counts as done', () => {
     const receiver = new Receiver();
     receiver.do(id(1), 0);
     receiver.do(id(2), 1);
-    receiver.others(limits.resultsMax);
-    expect(receiver.disk.size).toBe(limits.resultsMax + 2);
+    receiver.others(taskLimits.resultsMax);
+    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 2);
     expect(receiver.do(id(5), 3)).toBe('done');
-    expect(receiver.disk.size).toBe(limits.resultsMax);
+    expect(receiver.disk.size).toBe(taskLimits.resultsMax);
     for (const recovered of [false, true]) {
       if (recovered) receiver.recover();
       for (const step of [1, 2]) expect(receiver.do(id(step), 0)).toBe('known');
@@ -113,7 +114,7 @@ describe('what a receiver remembers of messages', () => {
     receiver.do(id(9, 'b:8'), 9);
     expect(receiver.do(id(1), 0)).toBe('known');
     expect(receiver.do(id(1, 'c:9'))).toBe('done');
-    receiver.others(limits.resultsMax);
+    receiver.others(taskLimits.resultsMax);
     expect(receiver.do(id(1, 'c:9'))).toBe('done');
     expect(receiver.do(id(1), 0)).toBe('known');
   });
@@ -125,8 +126,8 @@ describe('what a receiver remembers of messages', () => {
     receiver.do(id(2), 2);
     expect(receiver.table.get(id(1))?.aside).toEqual(aside);
     receiver.do(id(3), 2, { ok: false, aside });
-    receiver.others(limits.resultsMax);
-    for (let i = 0; i < limits.asideMax; i++) receiver.do(`t${i}`, undefined, { ok: false, aside });
+    receiver.others(taskLimits.resultsMax);
+    for (let i = 0; i < taskLimits.asideMax; i++) receiver.do(`t${i}`, undefined, { ok: false, aside });
     expect(receiver.table.get(id(3))).toMatchObject({ cancelled: true });
     receiver.recover();
     expect(receiver.table.get(id(3))).toMatchObject({ cancelled: true });
@@ -135,7 +136,7 @@ describe('what a receiver remembers of messages', () => {
 
   test('a message waits while many of its sender are not settled, but never the one that these wait for', () => {
     const receiver = new Receiver();
-    const max = limits.messageResultsOfSenderMax;
+    const max = taskLimits.messageResultsOfSenderMax;
     for (let step = 2; step < max + 2; step++) expect(receiver.do(id(step), 1)).toBe('done');
     expect(receiver.do(id(max + 2), 1)).toBe('full');
     expect(receiver.do(id(3), 1)).toBe('known');
@@ -147,8 +148,8 @@ describe('what a receiver remembers of messages', () => {
   test('messages beyond the limit are remembered like other tasks, the oldest first', () => {
     const receiver = new Receiver();
     for (let i = 0; i <= limits.messageResultsMax; i++) receiver.do(id(1, `s${i}:7`), 0);
-    receiver.others(limits.resultsMax);
-    expect(receiver.disk.size).toBe(limits.resultsMax + limits.messageResultsMax);
+    receiver.others(taskLimits.resultsMax);
+    expect(receiver.disk.size).toBe(taskLimits.resultsMax + limits.messageResultsMax);
     expect(receiver.table.known({ task: id(1, 's0:7') })).toBeUndefined();
     expect(receiver.do(id(1, 's1:7'), 0)).toBe('known');
   });
@@ -157,12 +158,12 @@ describe('what a receiver remembers of messages', () => {
     const receiver = new Receiver();
     receiver.do(id(1), 0);
     receiver.do(id(1, 'b:8'), 0);
-    receiver.others(limits.resultsMax);
+    receiver.others(taskLimits.resultsMax);
     receiver.end('a:7');
     expect(receiver.table.senders()).toEqual(['b:8']);
     receiver.recover();
     expect(receiver.table.senders()).toEqual(['b:8']);
-    expect(receiver.disk.size).toBe(limits.resultsMax + 1);
+    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 1);
   });
 
   test('results are kept for the latest messages, within a limit', () => {
@@ -170,7 +171,7 @@ describe('what a receiver remembers of messages', () => {
     const value = new Uint8Array(limits.resultBytesMax);
     const many = limits.messageResultsBytesMax / limits.resultBytesMax;
     for (let i = 0; i <= many; i++) receiver.do(id(1, `s${i}:7`), 0, { value });
-    receiver.others(limits.resultsMax);
+    receiver.others(taskLimits.resultsMax);
     expect(receiver.table.get(id(1, 's0:7'))).toMatchObject({ valueDropped: true });
     expect(receiver.table.get(id(1, 's1:7'))?.value).toEqual(value);
     receiver.recover();
@@ -183,12 +184,14 @@ test('the largest set of remembered tasks and messages fits into one message bet
   const long = (i: number): string => `${'s'.repeat(200)}${i}`;
   const value = new Uint8Array(limits.resultBytesMax);
   for (let i = 0; i < limits.messageResultsMax; i++) receiver.do(id(1, `${long(i)}:1000000`), 0, { value });
-  const payload = new Uint8Array(limits.asideBytesMax / limits.asideMax);
+  const payload = new Uint8Array(limits.asideBytesMax / taskLimits.asideMax);
   const aside = { payload, key: 'k'.repeat(128), priority: 5, tries: 3, reason: 'r'.repeat(limits.reasonLengthMax) };
-  for (let i = 0; i < limits.asideMax; i++) receiver.do(`t${i}`, undefined, { aside: { ...aside, retriedBy: 'w' } });
-  for (let i = 0; i < limits.resultsMax; i++) receiver.do(id(1, `${long(i + 10_000)}:1000000`), undefined, { value });
+  for (let i = 0; i < taskLimits.asideMax; i++)
+    receiver.do(`t${i}`, undefined, { aside: { ...aside, retriedBy: 'w' } });
+  for (let i = 0; i < taskLimits.resultsMax; i++)
+    receiver.do(id(1, `${long(i + 10_000)}:1000000`), undefined, { value });
   const results = receiver.table.all();
-  expect(results).toHaveLength(limits.resultsMax + limits.asideMax + limits.messageResultsMax);
+  expect(results).toHaveLength(taskLimits.resultsMax + taskLimits.asideMax + limits.messageResultsMax);
   const state = new Uint8Array(defaultSettings.stateChunkBytes);
   const step = { agent: 'a', epoch: 1, sequence: receiver.sequence, previousSequence: 0, previousEpoch: 0, full: true };
   const body = { ...step, state, results, changes: [], checksum: 1, resultsFrom: 0 };

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { ResultTable } from '../../../node/core/tasks/result-table.ts';
 
 const result = (sequence: number, valueBytes = 0) => ({
@@ -29,13 +30,13 @@ describe('the table of results', () => {
   });
 
   test('the table returns the newest results long after it began to forget older ones', () => {
-    const last = 3 * limits.resultsMax;
+    const last = 3 * taskLimits.resultsMax;
     const table = tableOf(1, last);
-    expect(table.all()).toHaveLength(limits.resultsMax);
+    expect(table.all()).toHaveLength(taskLimits.resultsMax);
     expect(sequences(table.after(last - 2))).toEqual([last - 1, last]);
-    expect(sequences(table.add(result(last + 1)).removed)).toEqual([last + 1 - limits.resultsMax]);
-    expect(table.get(`t${last + 1 - limits.resultsMax}`)).toBeUndefined();
-    expect(table.after(last - limits.resultsMax)).toBeUndefined();
+    expect(sequences(table.add(result(last + 1)).removed)).toEqual([last + 1 - taskLimits.resultsMax]);
+    expect(table.get(`t${last + 1 - taskLimits.resultsMax}`)).toBeUndefined();
+    expect(table.after(last - taskLimits.resultsMax)).toBeUndefined();
   });
 
   test('the table forgets results that are too old, but never the newest', () => {

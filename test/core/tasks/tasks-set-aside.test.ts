@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes, whyIn } from '../../../node/core/primitives/text.ts';
 import { Stage, text } from '../agent-tasks-stage.ts';
 
@@ -84,12 +85,12 @@ describe('a task that crashes its instance', () => {
     const stage = new Stage();
     stage.submit('poison');
     for (let i = 0; i < limits.taskFailuresMax; i++) stage.fail();
-    for (let i = 0; i < limits.resultsMax + 10; i++) {
+    for (let i = 0; i < taskLimits.resultsMax + 10; i++) {
       stage.submit(`t${i}`);
       stage.done();
     }
     expect(new Stage(stage.kept).tasks.view().setAside).toHaveLength(1);
-    expect(stage.kept).toHaveLength(limits.resultsMax + 1);
+    expect(stage.kept).toHaveLength(taskLimits.resultsMax + 1);
   });
 });
 
@@ -206,16 +207,16 @@ describe('a dead-lettered task', () => {
 
   test('the oldest dead-lettered task is dropped when there are too many, and is over then', () => {
     const stage = new Stage();
-    for (let i = 0; i <= limits.asideMax; i++) {
+    for (let i = 0; i <= taskLimits.asideMax; i++) {
       stage.submit(`p${i}`);
       for (let tries = 0; tries < limits.taskFailuresMax; tries++) stage.fail();
     }
-    expect(stage.tasks.view().setAside).toHaveLength(limits.asideMax);
+    expect(stage.tasks.view().setAside).toHaveLength(taskLimits.asideMax);
     const told = stage.context.out.take().flatMap((effect) => (effect.type === 'report' ? [effect.report] : []));
-    expect(told.filter(({ kind }) => kind === 'taskSetAside')).toHaveLength(limits.asideMax + 1);
+    expect(told.filter(({ kind }) => kind === 'taskSetAside')).toHaveLength(taskLimits.asideMax + 1);
     const displaced = told.filter(({ kind }) => kind === 'setAsideDisplaced');
     expect(displaced.map(({ details }) => details)).toEqual([
-      { agent: 'a', task: 'p0', by: `p${limits.asideMax}`, reason: 'it crashed' },
+      { agent: 'a', task: 'p0', by: `p${taskLimits.asideMax}`, reason: 'it crashed' },
     ]);
     stage.answers.length = 0;
     stage.submit('p0');
@@ -225,10 +226,10 @@ describe('a dead-lettered task', () => {
 
   test('a dropped task is called cancelled only when a majority has the step that dropped it', () => {
     const stage = new Stage();
-    for (let i = 0; i <= limits.asideMax; i++) {
+    for (let i = 0; i <= taskLimits.asideMax; i++) {
       stage.submit(`p${i}`);
       for (let tries = 1; tries < limits.taskFailuresMax; tries++) stage.fail();
-      if (i < limits.asideMax) stage.fail();
+      if (i < taskLimits.asideMax) stage.fail();
     }
     stage.answers.length = 0;
     stage.tasks.onFailed('it crashed');
@@ -337,7 +338,7 @@ describe('retries and recalled tasks', () => {
     const stage = new Stage();
     stage.submit('first');
     stage.done();
-    for (let i = 0; i < limits.agentQueueMax; i++) stage.submit(`t${i}`);
+    for (let i = 0; i < taskLimits.agentQueueMax; i++) stage.submit(`t${i}`);
     stage.answers.length = 0;
     stage.submit('first', { origin: 'n2' });
     stage.settle();

@@ -4,6 +4,7 @@ import { countsOf, type InboxCommand, type InboxState } from '../../../node/core
 import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { changeBetween } from '../../../node/core/model/state-change.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
 import inbox from '../../../node/runtime/hub/inbox-agent.ts';
 
@@ -88,7 +89,7 @@ describe('limits of an inbox', () => {
     for (let at = 0; at < 300; at++) await post(at, { reply: at });
     vi.setSystemTime(startMs + 1_000);
     expect((await obey({ kind: 'answer', receipt: 1, content: { payload: 1 } })).result).toBe('unknown');
-    while (state.waiting.length > 0) expect((await sweep()).send?.length).toBeLessThanOrEqual(limits.messagesMax);
+    while (state.waiting.length > 0) expect((await sweep()).send?.length).toBeLessThanOrEqual(taskLimits.messagesMax);
     expect(countsOf(state)).toEqual({ sent: 300, routed: 300, received: 0, failed: 0, expired: 300 });
   });
 });

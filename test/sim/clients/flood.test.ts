@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { keys } from '../../../node/core/log/records.ts';
-import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { Observer } from '../../../sim/engine/checker.ts';
 import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 
-const flood = { atMs: 1_000, underWayMax: limits.agentQueueMax + 200, paddingBytes: 0 };
+const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
 
 test('a flood fills the queue of its agent, and makes every holder forget the results from before it', () => {
   const tallies = { merging: 1, plain: 0, clients: 1, holders: 3, thinkMsMax: 200, flood };
@@ -20,7 +20,7 @@ test('a flood fills the queue of its agent, and makes every holder forget the re
   const { world } = simulation;
   for (const node of world.nodes) {
     const { disk } = world.host(node);
-    expect(disk.keys('result/tally/')).toHaveLength(limits.resultsMax);
+    expect(disk.keys('result/tally/')).toHaveLength(taskLimits.resultsMax);
     expect(disk.read(keys.result('tally', 1))).toBeUndefined();
   }
 });

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { writeResult } from '../../../node/core/log/records.ts';
-import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import { ForgottenResults } from '../../../sim/oracle/forgotten-results.ts';
 
-const { resultsMax } = limits;
+const { resultsMax } = taskLimits;
 type Step = [instance: string, task: string, sequence: number];
 
 /** How often task t of agent a may count after these steps, if its code began it `runs` times. */

@@ -4,7 +4,7 @@ import type { InboxStatus } from '../../../core/hub/inbox-state.ts';
 import { hubLimits, type Party, type Priority } from '../../../core/hub/message.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
-import { limits } from '../../../core/model/settings.ts';
+import { taskLimits } from '../../../core/model/task-limits.ts';
 import { type Caller, checkRole } from '../access.ts';
 import { type Api, perform, refuseAbove } from '../route.ts';
 import { checkContent, contentFor, type GivenContent } from './encryption.ts';
@@ -81,9 +81,9 @@ async function receiversOf(api: Api, to: Address, { inbox }: Sender): Promise<st
           .filter(({ state }) => state === 'active')
           .map(({ id }) => inboxOf(id));
   const others = all.filter((agent) => agent !== inbox);
-  if (others.length <= limits.messagesMax) return others;
+  if (others.length <= taskLimits.messagesMax) return others;
   throw errors.bodyMalformed({
-    reason: `"to" means ${others.length} receivers, at most ${limits.messagesMax} are possible`,
+    reason: `"to" means ${others.length} receivers, at most ${taskLimits.messagesMax} are possible`,
   });
 }
 

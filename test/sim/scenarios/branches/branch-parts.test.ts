@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentView, Outcome, Results, StatusView } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../../node/core/model/task-limits.ts';
 import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
 import { Cluster } from '../../cluster.ts';
 
@@ -104,7 +104,7 @@ class Parts {
     const [node = ''] = this.majority;
     // One entry of the state counts them all, so that the state stays small.
     const payload = bytes({ id: 'since' });
-    for (let done = 0; done <= limits.resultsMax; done += 64) {
+    for (let done = 0; done <= taskLimits.resultsMax; done += 64) {
       const asked = Array.from({ length: 64 }, (_, i) =>
         world.request(node, { type: 'task', agent: this.agent, task: `since-${done + i}`, payload, ttlMs: 9_000 }),
       );
@@ -165,7 +165,7 @@ test('a branch whose keepers have died is merged as soon as one of them returns'
 describe('a part of a branch that is found after another one was merged and forgotten', () => {
   const counted = (parts: Parts): Record<string, number> => {
     const { since, ...counts } = parts.counts(parts.majority[0] ?? '', parts.agent);
-    expect(since).toBeGreaterThan(limits.resultsMax);
+    expect(since).toBeGreaterThan(taskLimits.resultsMax);
     return counts;
   };
 

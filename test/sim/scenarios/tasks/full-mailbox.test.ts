@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Operation, Results } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../../node/core/model/task-limits.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { AgentOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
@@ -54,11 +54,11 @@ test('an agent with a full mailbox refuses clients for now, and its timers conti
     return outcome.ok ? JSON.parse(fromBytes((outcome.result as Results['task']).value)) : outcome.error;
   };
   const timers = [{ name: 'later', afterMs: 1_000, task: { name: 'later', messages: 1 } }];
-  expect(give('too-many', { messages: limits.messagesMax + 1 })).toMatchObject({ code: 'taskFailed' });
-  expect(give('fills', { messages: limits.messagesMax, timers })).toEqual({ fills: 1 });
+  expect(give('too-many', { messages: taskLimits.messagesMax + 1 })).toMatchObject({ code: 'taskFailed' });
+  expect(give('fills', { messages: taskLimits.messagesMax, timers })).toEqual({ fills: 1 });
   const refused = {
     code: 'backlogFull',
-    details: { what: 'messages to other agents', max: limits.messagesMax },
+    details: { what: 'messages to other agents', max: taskLimits.messagesMax },
   };
   expect(give('order', { messages: 1 })).toMatchObject(refused);
   world.runFor(3_000);
