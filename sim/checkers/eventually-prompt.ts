@@ -4,6 +4,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
+import { LoweredLimits } from '../oracle/lowered-limits.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
@@ -25,14 +26,16 @@ export class Prompt implements Checker {
   readonly name = 'eventually-prompt';
   readonly #nowMs: () => number;
   readonly #slowness: number;
+  readonly #limits: LoweredLimits;
   /** By request, when it was sent, ms. */
   readonly #askedMs = new Map<string, number>();
   #isHealthy = false;
 
   /** `slowness`: factor by which all work takes longer. */
-  constructor(nowMs: () => number, slowness = 1) {
+  constructor(nowMs: () => number, slowness = 1, limits = new LoweredLimits()) {
     this.#nowMs = nowMs;
     this.#slowness = slowness;
+    this.#limits = limits;
   }
 
   /** The cluster is healthy from now on. */
@@ -53,7 +56,7 @@ export class Prompt implements Checker {
     this.#askedMs.delete(request);
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
-    if (!outcome.ok && retried.has(outcome.error.code))
+    if (!outcome.ok && retried.has(outcome.error.code) && !(type === 'task' && this.#limits.explains(outcome.error)))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > promptMs * this.#slowness) throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }

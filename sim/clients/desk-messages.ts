@@ -30,6 +30,8 @@ export interface Desks {
   topics: ReadonlyMap<string, readonly string[]>;
   hostOf(agent: string): NodeId | undefined;
   wasLost(agent: string): boolean;
+  /** Whether a client's task ran again after its result was forgotten. */
+  mayRepeat(task: string): boolean;
   /**
    * Agents with the topic `extra` when the last message is published to it. Who has the topic before cannot be known
    * from outside.
@@ -145,20 +147,27 @@ export class DeskMessages {
     for (const [agent, { counts, occasions, heard }] of this.#states) {
       if (this.#isExcused(agent)) continue;
       for (const [id, { deadLettered, outcomes, isReversed }] of Object.entries(heard)) {
-        if (outcomes <= 1 && deadLettered <= 1 && !isReversed) continue;
+        if ((outcomes <= 1 && deadLettered <= 1 && !isReversed) || this.#mayRepeat(id)) continue;
         const what = `${outcomes} outcomes of ${id} and ${deadLettered} reports that it was dead-lettered`;
         throw new Violation(name, `${agent} got ${what}${isReversed ? ', the last one after an outcome' : ''}`);
       }
       for (const [id, count] of Object.entries(counts)) {
+        if (this.#mayRepeat(id)) continue;
         if (count !== 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
         const sent = this.#sentMessages.get(id);
         if (sent !== undefined && !this.#desks.wasLost(sent.from)) this.#checkOwner(agent, id, sent, keys);
       }
       for (const [id, { count, doubled }] of Object.entries(occasions)) {
+        if (this.#mayRepeat(id)) continue;
         if (doubled) throw new Violation(name, `${id} of ${agent} fired twice for one occasion`);
         this.#checkOften(id, count);
       }
     }
+  }
+
+  /** Whether the client's task that has this id, or that causes this message or timer, may have taken effect again. */
+  #mayRepeat(id: string): boolean {
+    return this.#desks.mayRepeat((this.#sentMessages.get(id) ?? this.#timers.get(id))?.by ?? id);
   }
 
   #checkOwner(agent: string, id: string, { by, from, to }: Sent, keys: Map<string, string>): void {

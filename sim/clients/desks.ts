@@ -6,7 +6,9 @@ import { type DeskTask, type DeskTimer, readDesk } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
+import { ForgottenResults } from '../oracle/forgotten-results.ts';
 import type { Ledger } from '../oracle/ledger.ts';
+import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { DeskMessages, lastId } from './desk-messages.ts';
@@ -29,6 +31,7 @@ interface Knowledge {
   ledger: Ledger;
   /** Losses that operators accepted. */
   acceptedLosses: AcceptedLosses;
+  limits: LoweredLimits;
 }
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
@@ -50,6 +53,7 @@ export class Desks {
   readonly #desks: string[];
   readonly #booths: string[];
   readonly #messages: DeskMessages;
+  readonly #limits: LoweredLimits;
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. Above 1 they change no topics any more. */
   thinkFactor = 1;
@@ -64,14 +68,18 @@ export class Desks {
   #openCount = 0;
   #count = 0;
 
-  constructor(world: World, settings: DeskSettings, { ledger, acceptedLosses }: Knowledge) {
+  constructor(world: World, settings: DeskSettings, { ledger, acceptedLosses, limits }: Knowledge) {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('desks');
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#desks = namesOf('desk', settings.desks);
     this.#booths = namesOf('booth', settings.booths);
+    this.#limits = limits;
+    const forgotten = new ForgottenResults(this.#desks, limits.values.resultsMax);
+    if (limits.isLowered('resultsMax')) world.watch(forgotten);
     this.#messages = new DeskMessages(world, {
+      mayRepeat: (task) => forgotten.effectsMax(task) > 1,
       hostOf: (agent) => ledger.agents.get(agent)?.active?.host,
       wasLost: (agent) => acceptedLosses.indexOf(agent) !== undefined,
       types: new Map([
@@ -101,10 +109,11 @@ export class Desks {
     this.#openCount += 1;
     const operation: Operation = { type: 'task', agent, task, payload: new Uint8Array(0), ttlMs, retry: 'wish-0' };
     this.#world.timeline.after(this.#random.fork(retried).between(200, 3_000), () =>
-      this.#client.ask(operation, () => {
+      this.#client.ask(operation, (outcome) => {
         this.#openCount -= 1;
         this.#retriedTasks.delete(retried);
-        this.#messages.retried(agent, task);
+        // An evicted dead letter never takes effect.
+        if (outcome.ok || !this.#limits.explains(outcome.error)) this.#messages.retried(agent, task);
       }),
     );
   }
@@ -166,7 +175,7 @@ export class Desks {
         { type: 'task', agent, task: id, payload: encoder.encode(JSON.stringify(task)), ttlMs },
         (outcome) => {
           // A task fails when its agent already has too many messages under way.
-          if (!outcome.ok && outcome.error.code !== 'taskFailed') {
+          if (!outcome.ok && outcome.error.code !== 'taskFailed' && !this.#limits.explains(outcome.error)) {
             throw new Violation('desks', `${id} of ${agent} was refused: ${outcome.error.message}`);
           }
           this.#openCount -= 1;

@@ -7,6 +7,7 @@ import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { ForgottenResults } from '../oracle/forgotten-results.ts';
+import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { holderOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import { type PatientClient, ttlMs } from './patient-client.ts';
@@ -26,8 +27,8 @@ const timedChance = 0.005;
 /** An unscheduled flood has to end before the unreachable part of the branch returns, so its load is light. */
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
-/** More than the deduplication window, so that the last tasks evict older results. */
-const tasksMax = taskLimits.resultsMax + 256;
+/** Number of tasks beyond the deduplication window, which evict older results. */
+const evictingTasks = 256;
 /** Probability that the next request repeats an earlier task. */
 const repeatChance = 0.03;
 /** Time for which a flood may go on after the other clients have stopped, ms. */
@@ -57,6 +58,8 @@ export class Flood {
   readonly #settings: FloodSettings;
   readonly #client: PatientClient;
   readonly #forgotten: ForgottenResults;
+  readonly #limits: LoweredLimits;
+  readonly #tasksMax: number;
   readonly #random: Random;
   /** The first answer to each task that was not provisional. */
   readonly #answers = new Map<string, string>();
@@ -65,11 +68,19 @@ export class Flood {
   #underWay = 0;
   #stoppedMs: number | undefined;
 
-  constructor(world: World, settings: FloodSettings, client: PatientClient, forgotten: ForgottenResults) {
+  constructor(
+    world: World,
+    settings: FloodSettings,
+    client: PatientClient,
+    forgotten: ForgottenResults,
+    limits: LoweredLimits,
+  ) {
     this.#world = world;
     this.#settings = settings;
     this.#client = client;
     this.#forgotten = forgotten;
+    this.#limits = limits;
+    this.#tasksMax = limits.values.resultsMax + evictingTasks;
     this.#random = world.random.fork('flood');
   }
 
@@ -116,7 +127,7 @@ export class Flood {
   #flood(agent: string): void {
     if (this.#agent !== undefined || this.#stoppedMs !== undefined) return;
     this.#agent = agent;
-    this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${tasksMax} tasks`);
+    this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${this.#tasksMax} tasks`);
     while (this.#underWay < this.#settings.underWayMax) this.#send(agent, ++this.#sent);
   }
 
@@ -127,13 +138,14 @@ export class Flood {
     this.#client.ask({ type: 'task', agent, task, payload, ttlMs }, (outcome) => {
       this.#underWay -= 1;
       if (!this.hasDisplaced(agent, outcome)) this.#judge(agent, task, outcome);
-      if (this.#sent >= tasksMax || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
+      if (this.#sent >= this.#tasksMax || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
       if (!this.#random.chance(repeatChance)) this.#send(agent, ++this.#sent);
       else this.#send(agent, this.#random.pick([number, 1 + this.#random.below(number)]));
     });
   }
 
   #judge(agent: string, task: string, outcome: Outcome): void {
+    if (!outcome.ok && this.#limits.explains(outcome.error)) return;
     if (!outcome.ok) throw new Violation('tallies', `${task} of ${agent} was refused: ${outcome.error.message}`);
     const { value, provisional } = outcome.result as Results['task'];
     if (provisional) return;

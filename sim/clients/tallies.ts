@@ -8,6 +8,7 @@ import { readTally } from '../agents/tally.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { ForgottenResults } from '../oracle/forgotten-results.ts';
+import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
@@ -51,7 +52,7 @@ const encoder = new TextEncoder();
  * Agents with the autonomous partition policy, and their clients. Each client retries its task until it is
  * acknowledged, provisionally or not. At the end every acknowledged task must be in the agent's state exactly once or,
  * if a branch did it, in one of the forks. Messages between the agents must have arrived where they are part of the
- * history, and nowhere else. A task may count more than once only after a flood (`ForgottenResults`).
+ * history, and nowhere else. A task may count more than once only if its result was forgotten (`ForgottenResults`).
  */
 export class Tallies {
   readonly #world: World;
@@ -61,6 +62,7 @@ export class Tallies {
   readonly #tasks = new Map<string, Task>();
   readonly #messages: TallyMessages;
   readonly #forgotten: ForgottenResults;
+  readonly #limits: LoweredLimits;
   readonly #flood: Flood | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
@@ -72,16 +74,17 @@ export class Tallies {
   #openCount = 0;
   #count = 0;
 
-  constructor(world: World, settings: TallySettings, branches: KeptBranches) {
+  constructor(world: World, settings: TallySettings, branches: KeptBranches, limits: LoweredLimits) {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('tallies');
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#branches = branches;
+    this.#limits = limits;
     this.#messages = new TallyMessages(world);
-    this.#forgotten = new ForgottenResults(this.agents);
+    this.#forgotten = new ForgottenResults(this.agents, limits.values.resultsMax);
     world.watch(this.#forgotten);
-    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten);
+    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten, limits);
   }
 
   get agents(): string[] {
@@ -139,7 +142,7 @@ export class Tallies {
       this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, (outcome) => {
         if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
         // Such an answer does not say whether a branch gave it, so the task counts as unacknowledged.
-        else if (!this.#flood?.hasDisplaced(agent, outcome))
+        else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
           throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
         this.#openCount -= 1;
         this.#next(random);

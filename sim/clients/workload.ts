@@ -6,6 +6,8 @@ import { type Client, type Derived, operationOf, type SentTask } from '../agents
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
+import { ForgottenResults } from '../oracle/forgotten-results.ts';
+import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { Asked, World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { retried } from './retried.ts';
@@ -88,6 +90,7 @@ export class Workload {
   readonly #settings: WorkloadSettings;
   readonly #random: Random;
   readonly #log: ClientLog | undefined;
+  readonly #limits: LoweredLimits;
   readonly #sharing: Random;
   readonly #type: string;
   #serial = 0;
@@ -103,14 +106,33 @@ export class Workload {
   /** Longest time that a task waited for its acknowledgement, over all tries, ms. */
   slowestMs = 0;
 
-  constructor(world: World, oracle: AcknowledgedTasks, settings: Partial<WorkloadSettings> = {}, log?: ClientLog) {
+  constructor(
+    world: World,
+    oracle: AcknowledgedTasks,
+    settings: Partial<WorkloadSettings> = {},
+    log?: ClientLog,
+    limits = new LoweredLimits(),
+  ) {
     this.#world = world;
     this.#oracle = oracle;
     this.#settings = { ...defaultWorkload, ...settings };
     this.#random = world.random.fork(settings.remote ? 'remote workload' : 'workload');
     this.#type = settings.remote ? remoteCounter : 'counter';
     this.#log = log;
+    this.#limits = limits;
     this.#sharing = this.#random.fork('shared ids');
+    if (limits.isLowered('resultsMax')) this.#watchRepeats();
+  }
+
+  /** Only the tasks of clients may take effect again: messages and timers do not depend on `resultsMax`. */
+  #watchRepeats(): void {
+    const forgotten = new ForgottenResults(this.agents, this.#limits.values.resultsMax);
+    forgotten.onRepeated = (agent, task) => {
+      const [, serial] = /^task-(\d+)$/.exec(task) ?? [];
+      if (serial === undefined) return;
+      for (const owner of this.#oracle.repeated(agent, Number(serial))) this.#log?.leaveOut(owner);
+    };
+    this.#world.watch(forgotten);
   }
 
   get agents(): string[] {
@@ -341,8 +363,11 @@ export class Workload {
         if (total !== undefined && task.tries === 1) totals[place] = total;
         left -= 1;
         if (left > 0) return;
-        // Tasks that an operator gave up are counted again and are left out.
-        const inOrder = totals.filter((each, at) => !this.#oracle.isGivenUp(agent, sent[at]?.serial ?? 0, each));
+        // Tasks that an operator gave up, or whose results were forgotten, are counted again and are left out.
+        const inOrder = totals.filter((each, at) => {
+          const { serial = 0 } = sent[at] ?? {};
+          return !this.#oracle.isGivenUp(agent, serial, each) && !this.#oracle.mayRepeat(agent, serial);
+        });
         if (inOrder.some((each, i) => i > 0 && each < (inOrder[i - 1] as number))) {
           throw new Violation(
             'anytime-key-in-order',
@@ -438,12 +463,17 @@ export class Workload {
         return;
       }
       const code = outcome?.error.code;
-      const isGone = code === 'taskUnknown' && sent.isAside && this.#oracle.wentBack(agent);
-      // The dead-lettering was lost together with the steps that an operator gave up.
+      const isAtLimit = outcome !== undefined && this.#limits.explains(outcome.error);
+      const isGone = code === 'taskUnknown' && sent.isAside && (isAtLimit || this.#oracle.wentBack(agent));
+      // The dead letter was forgotten, or was lost together with the steps that an operator gave up.
       if (isGone) sent.isAside = false;
       if (isGone || code === undefined || retried.has(code)) return again();
       if (code === 'idReused' && sent.sharedId !== undefined) sent.isOther = true;
-      if (sent.isOther || code === 'taskFailed' || (code === 'taskCancelled' && (isCancelled || poison > 0)))
+      if (
+        sent.isOther ||
+        code === 'taskFailed' ||
+        (code === 'taskCancelled' && (isCancelled || poison > 0 || isAtLimit))
+      )
         return ended(undefined);
       if (code !== 'taskSetAside') {
         throw new Violation('workload', `task-${serial} of ${agent} at ${node}: ${outcome?.error.message}`);

@@ -16,8 +16,9 @@ import type { DiskSettings } from '../engine/disk.ts';
 import type { NetworkSettings } from '../engine/network.ts';
 import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
+import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
-import { drawSettings } from './settings.ts';
+import { drawSettings, drawTaskLimits } from './settings.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
 export interface Strike {
@@ -231,12 +232,12 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     isOn(kind) ? random.fork(kind).pick(values) : 0;
   const faultsMs = Math.round((wishes.minutes ?? faultsMinutesDefault) * 60_000);
   const nodes = wishes.nodes ?? random.fork('nodes').pick(sizesFor(plot));
-  // With two holders an agent waits for an operator only when its host is missing as well.
-  const fewest = plot === 'holdersLost' || plot === 'outrun' ? [3] : [2, 3];
-  const few = plot !== undefined && { holders: random.fork('few').pick(fewest) };
-  // After an accepted loss the checkers identify tasks by their ids, so no two tasks may share one.
-  const sharedIdChance = isOn('holdersLost') ? 0 : random.fork('shared ids').pick([0, 0, 0.1]);
-  const workload = { ...drawWorkload(random.fork('workload')), sharedIdChance, ...few, ...wishes.workload };
+  // A user's own agents are simulated with the limits that they have on real nodes.
+  const limits =
+    wishes.faults === undefined && wishes.guests === undefined ? drawTaskLimits(random.fork('task limits')) : {};
+  // After an accepted loss or a forgotten result the checkers identify tasks by their ids.
+  const needsUniqueIds = isOn('holdersLost') || new LoweredLimits(limits).isLowered('resultsMax');
+  const workload = { ...drawWorkloadFor(random, plot, needsUniqueIds), ...wishes.workload };
   const admissions = wishes.faults === undefined && drawAdmissions(random.fork('admissions'));
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
@@ -257,7 +258,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
-    settings: nodes <= smallMax ? drawSettings(random.fork('settings'), clockDriftMax) : {},
+    settings: nodes <= smallMax ? { ...drawSettings(random.fork('settings'), clockDriftMax), ...limits } : {},
     gatherMsMax: random.fork('gather').pick([0, 0.3, 2]),
     // With the shorter limit many tasks have a later deadline. The reaction of a user's own code to a cancellation
     // could not be replayed.
@@ -329,6 +330,20 @@ function drawDisk(random: Random, slow: boolean): Partial<DiskSettings> {
 function drawProcessor(random: Random, nodes: number): ProcessorSettings | undefined {
   if (nodes > smallMax || !random.chance(sharedChance)) return undefined;
   return { cores: random.pick([1, 2]), slowness: random.pick([1, 2, 4]), nodes };
+}
+
+function drawWorkloadFor(
+  random: Random,
+  plot: FaultKind | undefined,
+  needsUniqueIds: boolean,
+): Partial<WorkloadSettings> {
+  // With two holders an agent waits for an operator only when its host is missing as well.
+  const fewest = plot === 'holdersLost' || plot === 'outrun' ? [3] : [2, 3];
+  return {
+    ...drawWorkload(random.fork('workload')),
+    sharedIdChance: needsUniqueIds ? 0 : random.fork('shared ids').pick([0, 0, 0.1]),
+    ...(plot !== undefined && { holders: random.fork('few').pick(fewest) }),
+  };
 }
 
 function drawWorkload(random: Random): Partial<WorkloadSettings> {

@@ -1,5 +1,6 @@
 import { eventLevels } from '../../node/core/model/event-codes.ts';
 import { defaultSettings, type Settings } from '../../node/core/model/settings.ts';
+import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
 import type { Random } from '../engine/random.ts';
 
 /**
@@ -69,6 +70,21 @@ function drawSmallLimits(random: Random): Partial<Settings> {
       directLearnersMin: random.pick([1, 8]),
       largeClusterAbove: random.pick([2, 8, 8]),
     },
+  };
+}
+
+/** Draws limits on tasks that the ordinary load reaches; none in most runs. */
+export function drawTaskLimits(random: Random): Partial<TaskLimits> {
+  if (!random.chance(0.2)) return {};
+  const agentQueueMax = random.pick([2, 4, 8]);
+  return {
+    agentQueueMax,
+    agentEntryMax: random.pick([1.5 * agentQueueMax, taskLimits.agentEntryMax]),
+    // The ratio is that of the defaults: a result outlives the tasks that are queued with its own.
+    resultsMax: random.pick([4 * agentQueueMax, 4 * agentQueueMax, taskLimits.resultsMax]),
+    asideMax: random.pick([1, 2, taskLimits.asideMax]),
+    messageResultsOfSenderMax: random.pick([1, 2, taskLimits.messageResultsOfSenderMax]),
+    messagesMax: random.pick([8, taskLimits.messagesMax]),
   };
 }
 

@@ -1,3 +1,4 @@
+import { taskLimits } from '../../node/core/model/task-limits.ts';
 import { Random } from '../engine/random.ts';
 import { drawPlan, type FlowSettings, type Plan, type Wishes } from '../faults/plan.ts';
 
@@ -20,6 +21,8 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
       stateFetchBytesMax: random.pick([8_000, 1_048_576]),
       stateChangesMax: random.pick([8, 256]),
       stateChangesBytesMax: random.pick([4_000, 500_000]),
+      // Small journals forget a run within seconds. Then only the result of its start keeps it from beginning again.
+      resultsMax: taskLimits.resultsMax,
     },
     flows: drawFlows(random.fork('flows'), wishes),
   };

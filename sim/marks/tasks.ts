@@ -76,6 +76,12 @@ export const taskMarks = new MarkTable()
     const passedOn = decodeOperation(operation);
     return passedOn.type === 'doorTasks' && passedOn.cancelled;
   })
+  .mark('dead-letter-evicted', 'A dead-lettered task was cancelled to make room for a newer one.')
+  .on('setAsideDisplaced', () => true)
+  .mark('message-met-a-full-queue', 'A message from another agent was turned away because its receiver had no room.')
+  .on('sent taskAnswer', ({ task, refusal }) => refusal === 'backlogFull' && readMessageId(task))
+  .mark('task-ended-unknown', 'A host could not tell any more whether a task was done.')
+  .on('sent taskAnswer', ({ refusal }) => refusal === 'outcomeUnknown')
   .mark('done-after-its-deadline', 'A task that ran was done after its deadline, and its answer counts.')
   .on('event taskRan', (it, { node, world, here }) => {
     const deadlineMs = here('effect runTask', taskOf(it))?.it.deadlineMs ?? Infinity;

@@ -10,10 +10,10 @@ interface Asked {
   /** The task that caused this one, if an agent sent it. */
   by?: Sender | undefined;
   /**
-   * How often the causing task may have been lost with an accepted loss. A message that was sent before may still
-   * arrive, beside the message that the repeated task sends under another id.
+   * How often the task may take effect again: it ran again after its result was forgotten, or the causing task did, or
+   * that task was lost with an accepted loss. Each run of the causing task sends its message under another id.
    */
-  givenUp: number;
+  repeats: number;
   /** The task may have run in steps of its agent that were given up before its sender was acknowledged. */
   mayBeGone?: boolean;
 }
@@ -51,9 +51,9 @@ export class AcknowledgedTasks {
   asked(agent: string, serial: number, by?: Sender): boolean {
     const book = this.#book(agent);
     // Until the agent continues elsewhere, its previous host may send the task as well.
-    const givenUp = by !== undefined && this.losses?.mayBeLost(by.agent) ? 1 : 0;
-    if (!book.asked.has(serial)) book.asked.set(serial, { above: book.highest, fate: 'unknown', by, givenUp });
-    return givenUp > 0;
+    const repeats = by !== undefined && this.losses?.mayBeLost(by.agent) ? 1 : 0;
+    if (!book.asked.has(serial)) book.asked.set(serial, { above: book.highest, fate: 'unknown', by, repeats });
+    return repeats > 0;
   }
 
   /** Returns whether this answer belongs to a history that an operator gave up. */
@@ -124,11 +124,30 @@ export class AcknowledgedTasks {
       for (const each of asked.values()) {
         if (each.by?.agent !== agent || isIn(each.by.serial)) continue;
         if (each.fate === 'promised') each.fate = 'forfeited';
-        each.givenUp += 1;
+        each.repeats += 1;
         again.add(owner);
       }
     }
     return again;
+  }
+
+  /** Records that a task ran again after its result was forgotten. Returns the agents that may count a task twice. */
+  repeated(agent: string, serial: number): Set<string> {
+    const again = new Set<string>();
+    for (const [owner, { asked }] of this.#agents) {
+      for (const [own, each] of asked) {
+        const cause = each.by ?? { agent: owner, serial: own };
+        if (cause.agent !== agent || cause.serial !== serial) continue;
+        each.repeats += 1;
+        again.add(owner);
+      }
+    }
+    return again;
+  }
+
+  /** Returns whether a task may have taken effect more than once without a bug. */
+  mayRepeat(agent: string, serial: number): boolean {
+    return (this.#book(agent).asked.get(serial)?.repeats ?? 0) > 0;
   }
 
   /** Returns whether a task that must take effect is missing in a state. */
@@ -153,10 +172,10 @@ export class AcknowledgedTasks {
     }
     if (total !== state.total)
       throw new Violation(name, `${agent} has total ${state.total}, its serials add up to ${total}`);
-    for (const [serial, { fate, givenUp }] of asked) {
+    for (const [serial, { fate, repeats }] of asked) {
       const count = state.counts[serial] ?? 0;
       const lost = (fate === 'acknowledged' || fate === 'promised') && count === 0;
-      if (lost || count > 1 + givenUp || (fate === 'refused' && count > givenUp)) {
+      if (lost || count > 1 + repeats || (fate === 'refused' && count > repeats)) {
         throw new Violation(name, `${agent} counted serial ${serial}, which was ${fate}, ${count} times`);
       }
     }

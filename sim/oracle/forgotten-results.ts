@@ -1,6 +1,5 @@
 import type { Write } from '../../node/core/interface/effect.ts';
 import { isBranch, readInstanceName } from '../../node/core/model/branch.ts';
-import { taskLimits } from '../../node/core/model/task-limits.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { resultWritesIn } from './results-on-disk.ts';
@@ -13,7 +12,10 @@ interface Step {
 
 /** Finds the tasks of some agents that may take effect more than once, because their results were forgotten. */
 export class ForgottenResults implements Observer {
+  /** Is told when a task gets a step after an earlier one was forgotten. */
+  onRepeated: ((agent: string, task: string) => void) | undefined;
   readonly #agents: readonly string[];
+  readonly #resultsMax: number;
   /** How often the code of an agent or of a branch began each task. */
   readonly #runs = new Map<string, number>();
   readonly #steps = new Map<string, Step[]>();
@@ -21,8 +23,9 @@ export class ForgottenResults implements Observer {
   readonly #newest = new Map<string, number>();
 
   /** No two tasks of these agents may have the same id. */
-  constructor(agents: readonly string[]) {
+  constructor(agents: readonly string[], resultsMax: number) {
     this.#agents = agents;
+    this.#resultsMax = resultsMax;
   }
 
   #isWatched(instance: string): boolean {
@@ -41,6 +44,7 @@ export class ForgottenResults implements Observer {
       const steps = this.#steps.get(task) ?? [];
       if (steps.some((step) => step.sequence === sequence && step.instance === instance)) continue;
       this.#steps.set(task, [...steps, { instance, sequence }]);
+      if (steps.some((step) => sequence - step.sequence >= this.#resultsMax)) this.onRepeated?.(instance, task);
     }
   }
 
@@ -52,7 +56,7 @@ export class ForgottenResults implements Observer {
     const steps = this.#steps.get(task) ?? [];
     const isForgotten = ({ instance, sequence }: Step): boolean => {
       const newest = isBranch(instance) ? (this.#newest.get(instance) ?? 0) : 0;
-      return Math.max(newest, ...steps.map((other) => other.sequence)) - sequence >= taskLimits.resultsMax;
+      return Math.max(newest, ...steps.map((other) => other.sequence)) - sequence >= this.#resultsMax;
     };
     return steps.some(isForgotten) ? Math.max(1, this.#runs.get(task) ?? 0) : 1;
   }

@@ -45,6 +45,7 @@ import { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
+import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { chooseMajority } from '../oracle/majority.ts';
 import type { SimNode } from '../world/host.ts';
 import { StolenNode } from '../world/stolen-node.ts';
@@ -71,8 +72,9 @@ export class Simulation {
   readonly world: World;
   readonly ledger = new Ledger();
   readonly losses: Losses;
+  readonly limits: LoweredLimits;
   readonly leaders = new OneLeaderPerTerm();
-  readonly acknowledgements = new AcknowledgedByMajority(this.ledger);
+  readonly acknowledgements: AcknowledgedByMajority;
   readonly oracle = new AcknowledgedTasks();
   readonly linearizable: Linearizable;
   /** Losses that operators accepted. */
@@ -136,7 +138,9 @@ export class Simulation {
       },
       createNode: (init) => this.#createNode({ ...init, ...(plan.settings && { settings: plan.settings }) }),
     });
-    const { world, ledger } = this;
+    this.limits = new LoweredLimits(plan.settings);
+    const { world, ledger, limits } = this;
+    this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
     this.linearizable = new Linearizable(() => world.nowMs);
     this.losses = new Losses(world, ledger);
     this.acceptedLosses = new AcceptedLosses(world, {
@@ -148,7 +152,7 @@ export class Simulation {
     });
     this.oracle.losses = this.acceptedLosses;
     this.linearizable.losses = this.acceptedLosses;
-    this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients);
+    this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
     this.notes = new Notes(world);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) =>
@@ -158,14 +162,14 @@ export class Simulation {
     this.admissions = plan.admissions && new Admissions(world, this.losses, plan.admissions);
     this.upgrades = plan.upgrades && new RollingUpgrades(world, plan.upgrades);
     const branches = new BranchAcknowledged((node) => world.clockMs(node), this.losses);
-    this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches);
+    this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches, limits);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
     this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
     this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan));
+    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), limits);
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
@@ -234,7 +238,7 @@ export class Simulation {
     if (plan.backups) this.#beginBackups(plan.backups);
     if (plan.registrants?.remoteAgents) {
       const settings = { ...plan.workload, agents: plan.registrants.remoteAgents };
-      this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients);
+      this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients, this.limits);
       this.remoteCounters.begin();
       this.remoteCounters.moveUntil(world.nowMs + plan.faultsMs);
     }

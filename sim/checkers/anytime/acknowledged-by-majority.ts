@@ -1,5 +1,6 @@
 import type { Effect, Write } from '../../../node/core/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import type { TaskResult } from '../../../node/core/wire/messages.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
@@ -18,7 +19,19 @@ function fateOf({ tries, aside, cancelled }: TaskResult): Fate {
   return cancelled === true ? 'cancelled' : 'over';
 }
 
-const fateIn = (result: TaskResult): string => `${result.task} ${fateOf(result)}`;
+const stepOf = (result: TaskResult) => ({ task: `${result.task} ${fateOf(result)}`, sequence: result.sequence });
+
+/** The sequence of a result, by the node that has it on disk and by epoch. */
+type Copies = Map<NodeId, Map<number, number>>;
+
+/** The map under a key; it is created when missing. */
+function within<A, B, C>(maps: Map<A, Map<B, C>>, key: A): Map<B, C> {
+  let map = maps.get(key);
+  if (map === undefined) maps.set(key, (map = new Map()));
+  return map;
+}
+
+const stepsIn = (copies: Copies): Map<number, number> => new Map([...copies.values()].flatMap((each) => [...each]));
 
 /**
  * An answer to a task leaves only from the host that the log named, and only when the result is on the disks of a
@@ -31,12 +44,16 @@ export class AcknowledgedByMajority implements Checker {
   others: readonly AcknowledgedByMajority[] = [];
   readonly #ledger: Ledger;
   readonly #hostedEpochs = new HostedEpochs();
-  /** For each agent, and each of its tasks with its fate, the epochs in which each node has the result on disk. */
-  readonly #resultEpochs = new Map<string, Map<string, Map<NodeId, Set<number>>>>();
-  readonly #disks = new ResultsOnDisk(fateIn);
+  readonly #resultsMax: number;
+  /** By agent, and by task with its fate. */
+  readonly #copies = new Map<string, Map<string, Copies>>();
+  /** The newest result on each disk, by agent. */
+  readonly #newest = new Map<string, Copies>();
+  readonly #disks = new ResultsOnDisk(stepOf);
 
-  constructor(ledger: Ledger) {
+  constructor(ledger: Ledger, resultsMax = taskLimits.resultsMax) {
     this.#ledger = ledger;
+    this.#resultsMax = resultsMax;
   }
 
   started(node: NodeId): void {
@@ -48,16 +65,14 @@ export class AcknowledgedByMajority implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    this.#disks.durable(node, writes, (agent, epoch, tasks) => {
-      let kept = this.#resultEpochs.get(agent);
-      if (kept === undefined) this.#resultEpochs.set(agent, (kept = new Map()));
-      for (const task of tasks) {
-        let nodes = kept.get(task);
-        if (nodes === undefined) kept.set(task, (nodes = new Map()));
-        const epochs = nodes.get(node);
-        if (epochs === undefined) nodes.set(node, new Set([epoch]));
-        else epochs.add(epoch);
+    this.#disks.durable(node, writes, (agent, epoch, steps) => {
+      const kept = within(this.#copies, agent);
+      let newest = 0;
+      for (const { task, sequence } of steps) {
+        within(within(kept, task), node).set(epoch, sequence);
+        newest = Math.max(newest, sequence);
       }
+      if (newest > 0) within(within(this.#newest, agent), node).set(epoch, newest);
     });
   }
 
@@ -82,7 +97,7 @@ export class AcknowledgedByMajority implements Checker {
     if (operation.type === 'taskCancel' && outcome.ok)
       this.#judge(node, operation.agent, operation.task, 'cancelled', this.others);
     if (operation.type !== 'task') return;
-    if (outcome.ok && (outcome.result as Results['task']).provisional) return;
+    if (outcome.ok ? (outcome.result as Results['task']).provisional : outcome.error.details['provisional']) return;
     const fate = outcome.ok || outcome.error.code === 'taskFailed' ? 'over' : fates[outcome.error.code];
     if (fate !== undefined) this.#judge(node, operation.agent, operation.task, fate, this.others);
   }
@@ -91,11 +106,11 @@ export class AcknowledgedByMajority implements Checker {
    * Nodes that have the outcome on disk, and in which epochs. A dead-lettered task may still be cancelled or done
    * later; a node that gets the whole state only after that has the step in the history that comes with it.
    */
-  #keptOf(agent: string, task: string, fate: Fate): Map<NodeId, Set<number>> {
-    const kept = new Map<NodeId, Set<number>>();
+  #keptOf(agent: string, task: string, fate: Fate): Copies {
+    const kept: Copies = new Map();
     for (const each of fate === 'aside' ? (['aside', 'cancelled', 'over'] as const) : [fate]) {
-      for (const [node, epochs] of this.#resultEpochs.get(agent)?.get(`${task} ${each}`) ?? []) {
-        kept.set(node, new Set([...(kept.get(node) ?? []), ...epochs]));
+      for (const [node, epochs] of this.#copies.get(agent)?.get(`${task} ${each}`) ?? []) {
+        kept.set(node, new Map([...epochs, ...(kept.get(node) ?? [])]));
       }
     }
     return kept;
@@ -118,13 +133,28 @@ export class AcknowledgedByMajority implements Checker {
   /** Where a result is; undefined if a majority of the holders of an epoch has it. */
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);
-    const epochs = new Set([...kept.values()].flatMap((each) => [...each]));
     const found: string[] = [];
-    for (const epoch of epochs) {
+    const count = (epoch: number, has: (holder: NodeId) => boolean | undefined) => {
       const holders = this.#ledger.placement(agent, epoch)?.holders ?? [];
-      const having = holders.filter((holder) => kept.get(holder)?.has(epoch));
-      if (having.length > holders.length / 2) return undefined;
-      found.push(`in epoch ${epoch} on ${having.length} of ${holders.length} holders`);
+      const having = holders.filter(has).length;
+      return {
+        isMajority: having > holders.length / 2,
+        text: `in epoch ${epoch} on ${having} of ${holders.length} holders`,
+      };
+    };
+    for (const epoch of stepsIn(kept).keys()) {
+      const { isMajority, text } = count(epoch, (holder) => kept.get(holder)?.has(epoch));
+      if (isMajority) return undefined;
+      found.push(text);
+    }
+    // A holder that catches up by `resultsMax` steps or more gets the effect of the task without its result.
+    const newest = within(this.#newest, agent);
+    for (const [since, sequence] of stepsIn(kept)) {
+      for (const epoch of stepsIn(newest).keys()) {
+        const has = (holder: NodeId) =>
+          kept.get(holder)?.has(epoch) || (newest.get(holder)?.get(epoch) ?? 0) - sequence >= this.#resultsMax;
+        if (epoch >= since && count(epoch, has).isMajority) return undefined;
+      }
     }
     return found.join(', ') || 'on no disk';
   }

@@ -1,4 +1,5 @@
 import type { AcknowledgedTasks } from '../../oracle/acknowledged-tasks.ts';
+import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { type ClientLog, Workload, type WorkloadSettings } from '../workload.ts';
 
@@ -6,9 +7,15 @@ import { type ClientLog, Workload, type WorkloadSettings } from '../workload.ts'
 export class RemoteCounters extends Workload {
   readonly #world: World;
 
-  constructor(world: World, oracle: AcknowledgedTasks, settings: Partial<WorkloadSettings>, log: ClientLog) {
+  constructor(
+    world: World,
+    oracle: AcknowledgedTasks,
+    settings: Partial<WorkloadSettings>,
+    log: ClientLog,
+    limits: LoweredLimits,
+  ) {
     const { isolation: _, ...common } = settings;
-    super(world, oracle, { ...common, clients: 2, remote: true }, log);
+    super(world, oracle, { ...common, clients: 2, remote: true }, log, limits);
     this.#world = world;
   }
 

@@ -13,6 +13,7 @@ const stateOf = (more: Partial<DeskState> = {}): DeskState => ({ ...nothing, ...
 class Told {
   readonly watching: Observer[] = [];
   readonly lost = new Set<string>();
+  readonly repeated = new Set<string>();
   readonly messages: DeskMessages;
   nowMs = 0;
 
@@ -33,6 +34,7 @@ class Told {
       topics: new Map(['notes', 'extra'].map((topic) => [topic, agents.slice(2)] as const)),
       lastOwners: () => ['booth-2'],
       hostOf: () => 'n1',
+      mayRepeat: (task) => this.repeated.has(task),
       wasLost: (agent) => this.lost.has(agent),
     });
   }
@@ -79,6 +81,14 @@ describe('messages to one agent of a type', () => {
         .learn({ 'booth-1': { a: 2 } })
         .messages.check(),
     ).toThrow('2 times');
+  });
+
+  test('a message may arrive twice only if the task that sends it ran again after its result was forgotten', () => {
+    const told = sent().learn({ 'booth-1': { a: 2 } });
+    told.repeated.add('a');
+    expect(() => told.messages.check()).toThrow('2 times');
+    told.repeated.add('by-a');
+    told.messages.check();
   });
 
   test('a message that no step of its sender sent is a violation', () => {

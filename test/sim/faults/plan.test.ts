@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { eventLevels } from '../../../node/core/model/event-codes.ts';
 import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/core/model/settings.ts';
+import { type TaskLimits, taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
 import {
   type AmbientKind,
@@ -11,6 +12,7 @@ import {
   faults,
 } from '../../../sim/faults/catalog.ts';
 import { calmPlan, drawPlan, kindsOf, type Plan, type Strike } from '../../../sim/faults/plan.ts';
+import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 
 const allKinds = [...faultKinds, ...(Object.keys(ambientKinds) as AmbientKind[])];
@@ -53,6 +55,15 @@ describe('the plan of a run', () => {
     expect(values('timeoutProfile')).toEqual(new Set(timeoutProfileNames));
     expect(values('webhookLevel')).toEqual(new Set([undefined, ...eventLevels]));
     for (const name of ['leaseReads', 'leaveTimeoutMs', 'machineCores'] as const) expect(values(name).size).toBe(2);
+  });
+
+  test("plans lower each limit on tasks, but not for a user's own agents", () => {
+    const lowered = (drawn: Plan[]) =>
+      (Object.keys(taskLimits) as (keyof TaskLimits)[]).filter((limit) =>
+        drawn.some(({ settings }) => new LoweredLimits(settings).isLowered(limit)),
+      );
+    expect(lowered(plans(100))).toEqual(Object.keys(taskLimits));
+    expect(lowered(plans(100, { guests: { count: 1 } }))).toEqual([]);
   });
 
   test('faults strike in the order of time, each for as long as its kind may', () => {

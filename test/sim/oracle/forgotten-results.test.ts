@@ -9,7 +9,7 @@ type Step = [instance: string, task: string, sequence: number];
 
 /** How often task t of agent a may count after these steps, if its code began it `runs` times. */
 function effectsMax(runs: number, ...steps: Step[]): number {
-  const forgotten = new ForgottenResults(['a']);
+  const forgotten = new ForgottenResults(['a'], resultsMax);
   for (let run = 0; run < runs; run++) forgotten.began('n1', 'a', 't');
   for (const [instance, task, sequence] of steps)
     forgotten.durable('n1', [writeResult(instance, { task, sequence, ok: true, value: noBytes, valueDropped: false })]);
@@ -32,4 +32,19 @@ test('a task of both sides may count twice only if the branch has forgotten it',
   ];
   expect(effectsMax(2, ...both, ['a~b', 'other', resultsMax + 5])).toBe(1);
   expect(effectsMax(2, ...both, ['a~b', 'other', resultsMax + 6])).toBe(2);
+});
+
+test('a listener hears of a second step of a task only if the first was forgotten by then', () => {
+  const forgotten = new ForgottenResults(['a'], 8);
+  const repeated: string[] = [];
+  forgotten.onRepeated = (agent, task) => repeated.push(`${agent} ${task}`);
+  for (const [task, sequence] of [
+    ['t', 1],
+    ['u', 2],
+    ['t', 9],
+    ['u', 9],
+    ['t', 9],
+  ] as const)
+    forgotten.durable('n1', [writeResult('a', { task, sequence, ok: true, value: noBytes, valueDropped: false })]);
+  expect(repeated).toEqual(['a t']);
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import { writeResult } from '../../../../node/core/log/records.ts';
+import { taskLimits } from '../../../../node/core/model/task-limits.ts';
 import { AcknowledgedByMajority } from '../../../../sim/checkers/anytime/acknowledged-by-majority.ts';
 import { bytes, created, ledgerOf, message, placed, putHolder, putResult } from '../planted.ts';
 
@@ -56,6 +57,19 @@ test('an answer whose result too few holders of one epoch have is a violation', 
     `n1 acknowledged t of a, whose result is ${what}`,
   );
   expect(() => checker.answered('n9', 'q1', task, done)).toThrow(`n9 acknowledged t of a, whose result is ${what}`);
+});
+
+test('a holder without the result counts only if it is so many steps ahead that it has forgotten it', () => {
+  const checker = watching();
+  const answer = (): void => checker.answered('n9', 'q1', task, done);
+  const skipTo = (sequence: number, epoch: number, node: string): void =>
+    checker.durable(node, [putResult('a', 'later', sequence), putHolder('a', epoch, epoch, sequence)]);
+  keep(checker, 3, 'n1');
+  skipTo(taskLimits.resultsMax, 3, 'n2');
+  skipTo(taskLimits.resultsMax + 1, 4, 'n3');
+  expect(answer).toThrow('in epoch 3 on 1 of 3 holders');
+  skipTo(taskLimits.resultsMax + 1, 4, 'n2');
+  answer();
 });
 
 test('a dead-lettered task counts as stored on holders with the whole state since its cancellation only', () => {

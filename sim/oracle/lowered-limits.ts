@@ -1,0 +1,38 @@
+import type { ErrorBody } from '../../node/core/model/errors.ts';
+import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
+
+/**
+ * The limits on tasks in a run, and the refusals that the lowered ones explain. The ordinary load does not reach the
+ * default limits, so with these such a refusal is a violation.
+ */
+export class LoweredLimits {
+  readonly values: TaskLimits;
+
+  constructor(settings: Partial<TaskLimits> = {}) {
+    this.values = { ...taskLimits, ...settings };
+  }
+
+  isLowered(limit: keyof TaskLimits): boolean {
+    return this.values[limit] < taskLimits[limit];
+  }
+
+  /** Whether a lowered limit explains this refusal of a task. */
+  explains({ code, message }: ErrorBody): boolean {
+    switch (code) {
+      case 'backlogFull':
+        return this.isLowered('agentQueueMax') || this.isLowered('agentEntryMax') || this.isLowered('messagesMax');
+      // A task that was sent twice and found no room for its messages is refused for good.
+      case 'taskFailed':
+        return this.isLowered('messagesMax') && message.includes('no room now for its messages');
+      // A newer dead letter has evicted this one.
+      case 'taskCancelled':
+        return this.isLowered('asideMax');
+      // The result was forgotten before the task or its retry arrived again.
+      case 'outcomeUnknown':
+      case 'taskUnknown':
+        return this.isLowered('resultsMax');
+      default:
+        return false;
+    }
+  }
+}

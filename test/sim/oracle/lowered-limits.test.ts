@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
+import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
+import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
+
+const task = { agent: 'a', task: 't' };
+
+test.each([
+  ['agentQueueMax', errors.backlogFull({ what: 'tasks', max: 1 })],
+  ['messagesMax', errors.taskFailed({ ...task, reason: new NoRoom('messages', 1).why })],
+  ['asideMax', errors.taskCancelled(task)],
+  ['resultsMax', errors.taskUnknown(task)],
+] as const)('a refusal that needs a lower %s is a violation without it', (limit, error) => {
+  const explains = (settings: object): boolean => new LoweredLimits(settings).explains(toErrorBody(error));
+  expect([explains({ [limit]: 1 }), explains({}), explains({ messageResultsOfSenderMax: 1 })]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
+
+test("no limit explains a refusal by the agent's code", () => {
+  const error = toErrorBody(errors.taskFailed({ ...task, reason: 'it takes no task' }));
+  expect(new LoweredLimits({ messagesMax: 1 }).explains(error)).toBe(false);
+});
