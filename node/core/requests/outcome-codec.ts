@@ -58,20 +58,25 @@ export const unknownTask = ({ agent, task }: { agent: string; task: string }): C
   errors.outcomeUnknown({ what: `task "${task}" of agent "${agent}"` });
 
 /** The final outcome in a host's answer to a task; undefined if the answer is only about the present moment. */
-export function outcomeOf({
+export function outcomeOf(answer: MessageOf<'taskAnswer'>): Outcome<'task'> | undefined {
+  const outcome = unmarkedOutcomeOf(answer);
+  if (outcome === undefined || answer.branch === undefined) return outcome;
+  // A branch's refusal is as provisional as its result: the majority's side may do the same task.
+  const mark = { provisional: true as const, branch: answer.branch };
+  if (outcome.ok) return { ok: true, result: { ...outcome.result, ...mark } };
+  return { ok: false, error: { ...outcome.error, details: { ...outcome.error.details, ...mark } } };
+}
+
+function unmarkedOutcomeOf({
   agent,
   task,
   ok,
   value,
   refusal: code,
-  branch,
 }: MessageOf<'taskAnswer'>): Outcome<'task'> | undefined {
   switch (code) {
     case '':
-      if (ok) {
-        const provisional = branch !== undefined && { provisional: true as const, branch };
-        return { ok: true, result: { agent, task, value: value.slice(), ...provisional } };
-      }
+      if (ok) return { ok: true, result: { agent, task, value: value.slice() } };
       return refusal(errors.taskFailed({ agent, task, reason: whyIn(value).reason }));
     case 'resultDropped':
       return refusal(errors.resultDropped({ agent, task }));

@@ -3,11 +3,13 @@ import { frameBytesMax } from '../../../node/core/interface/codec.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { reasonBytes } from '../../../node/core/primitives/text.ts';
 import { validate } from '../../../node/core/requests/operation-table.ts';
 import {
   decodeOutcome,
   encodeOutcome,
   explainOlderNode,
+  outcomeOf,
   tooLargeToTell,
 } from '../../../node/core/requests/outcome-codec.ts';
 
@@ -43,4 +45,15 @@ test('a host that does not know a read of an agent is reported as too old', () =
   expect(codeOf(explainOlderNode(refusalOf({ ...read, ttlMs: -1 }), read, 'node-2'))).toBe('bodyMalformed');
   const change: Operation = { type: 'revokeToken', token: 'a', revokedBy: 'b' };
   expect(codeOf(explainOlderNode(refusalOf({ type: 'of a later version' }), change, 'node-2'))).toBe('nodeTooOld');
+});
+
+test.each([
+  ['', 'taskFailed'],
+  ['taskCancelled', 'taskCancelled'],
+  ['taskSetAside', 'taskSetAside'],
+])("a branch's refusal %j says that it is provisional, and the majority's does not", (kind, code) => {
+  const answer = { agent: 'a', task: 't', ok: false, value: reasonBytes('no'), refusal: kind };
+  const details = { agent: 'a', task: 't', provisional: true, branch: 'b1' };
+  expect(outcomeOf({ ...answer, branch: 'b1' })).toMatchObject({ error: { code, details } });
+  expect(outcomeOf(answer)).not.toHaveProperty('error.details.provisional');
 });
