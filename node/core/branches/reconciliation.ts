@@ -79,7 +79,9 @@ export class Reconciliation {
     // A newer part of the branch, reported meanwhile, may contain this one. If it were merged after this one, it would
     // become a fork.
     const isWithin = next?.id === present?.id && next?.numbers?.includes(present?.number ?? 0) === true;
-    const entry = present === undefined || (isWithin && !isBegun) ? next : present;
+    // A merge that an earlier host has not reported ends first: other parts are judged by what the log says of it.
+    const merged = open.find(({ id, number }) => instance.merges.result(mergeTaskOf(id, number))?.ok);
+    const entry = merged ?? (present === undefined || (isWithin && !isBegun) ? next : present);
     if (entry === undefined) {
       this.#works.delete(agent.id);
       return;
@@ -205,6 +207,10 @@ export class Reconciliation {
     const known = others.map(({ base, end: ended }) => base.sequence + (ended?.steps ?? 0));
     if (others.length === 0 && entry.base.sequence <= (agent.branchesBelow ?? -1)) known.push(entry.base.sequence);
     if (!known.every((sequence) => merges.remembersSince(sequence))) return end('forked', othersForgotten);
+    // So could the first tasks of a long part: without their results, the merge cannot name them as common.
+    const worked = others.filter((part) => stepsOf(part) > 0);
+    const isLong = Math.max(...[copy, ...worked].map(stepsOf)) > this.#parts.context.settings.resultsMax;
+    if (isLong && worked.length > 0) return end('forked', partsTooLong);
     if (merges.mayFastForward(copy)) {
       const wrong = merges.fastForward(copy, fastForwarded, () =>
         end('fastForwarded', 'the majority side did nothing meanwhile'),
@@ -246,6 +252,10 @@ const isTakenIn = (other: BranchEntry, { id, number }: Pick<BranchEntry, 'id' | 
 
 const othersForgotten =
   'another part of it was merged, and the agent did so much since then that their common base is no longer known';
+
+const partsTooLong = 'another part of it was merged, and one of the two is too long to tell which tasks they share';
+
+const stepsOf = ({ base, sequence }: Pick<BranchEntry, 'base' | 'sequence'>): number => sequence - base.sequence;
 
 function take(work: Work, record: BranchRecord | undefined, checkpoint: Checkpoint | undefined): void {
   if (record !== undefined && isReadable(record.baseState)) work.record = record;

@@ -1,3 +1,4 @@
+import { isMergeTask } from '../model/branch.ts';
 import { limits } from '../model/settings.ts';
 import { type TaskLimits, taskLimits } from '../model/task-limits.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -29,8 +30,8 @@ export function isAnswered({ retry, wasCutShort }: QueuedTask, known: TaskResult
 /**
  * Results of an agent's latest tasks, by task id: a task that is sent again gets the same answer and takes effect once.
  * The table knows the latest `resultsMax` steps, and the latest `resultsBytesMax` bytes of their values. Beyond that it
- * keeps the latest `asideMax` dead-lettered tasks, and results of messages from other agents until these have settled.
- * Every holder drops the same results.
+ * keeps the latest `asideMax` dead-lettered tasks, the latest merge of a branch, and results of messages from other
+ * agents until these have settled. Every holder drops the same results.
  */
 export class ResultTable {
   readonly #limits: TaskLimits;
@@ -51,6 +52,8 @@ export class ResultTable {
   /** Dead-lettered tasks, oldest first. */
   readonly #aside = new Map<string, TaskResult>();
   #asideBytes = 0;
+  /** Until the log has the end of a merged branch, only this result keeps the next host from merging it again. */
+  #lastMerge: TaskResult | undefined;
 
   constructor(results: Iterable<TaskResult> = [], counts = taskLimits) {
     this.#limits = counts;
@@ -112,6 +115,7 @@ export class ResultTable {
     this.#valuesFor(result).add(result);
     for (const gone of this.#messages.add(result)) this.#letGoMessage(gone, displaced);
     if (result.aside !== undefined) this.#setAside(result, displaced);
+    if (result.ok && isMergeTask(result.task)) this.#keepMerge(result, displaced);
     while (this.#resultsInOrder.length - this.#head > this.#limits.resultsMax) this.#removeOldest(displaced);
     for (const oldest of this.#valuesFor(result).dropOldest()) {
       this.#replace(oldest, { ...oldest, value: noBytes, valueDropped: true }, displaced);
@@ -159,9 +163,15 @@ export class ResultTable {
     this.#remove(oldest, displaced);
   }
 
-  /** Whether the result is kept however many steps follow: it is dead-lettered, or an unsettled message's. */
+  /** Whether the result is kept however many steps follow: it is dead-lettered, the last merge, or an unsettled message's. */
   #isKept(result: TaskResult): boolean {
-    return this.#aside.get(result.task) === result || this.#messages.keeps(result);
+    return this.#aside.get(result.task) === result || result === this.#lastMerge || this.#messages.keeps(result);
+  }
+
+  #keepMerge(result: TaskResult, displaced: Displaced): void {
+    const before = this.#lastMerge;
+    this.#lastMerge = result;
+    if (before !== undefined && this.#placeOf(before.sequence) < 0) this.#remove(before, displaced);
   }
 
   #remove(result: TaskResult, displaced: Displaced): void {
@@ -190,7 +200,8 @@ export class ResultTable {
   /** Replaces the result of a step with `after`. */
   #replace(before: TaskResult, after: TaskResult, displaced: Displaced): void {
     const place = this.#placeOf(before.sequence);
-    if (place < 0 && !this.#messages.keeps(before)) {
+    if (before === this.#lastMerge) this.#lastMerge = after;
+    else if (place < 0 && !this.#messages.keeps(before)) {
       displaced.removed.push(before);
       if (this.#byTask.get(before.task) === before) this.#byTask.delete(before.task);
       return;
@@ -239,6 +250,7 @@ export class ResultTable {
   all(): TaskResult[] {
     const from = this.#oldest?.sequence ?? Number.POSITIVE_INFINITY;
     const kept = new Set([...this.#aside.values(), ...this.#messages.values()]);
+    if (this.#lastMerge !== undefined) kept.add(this.#lastMerge);
     const older = [...kept].filter(({ sequence }) => sequence < from).sort((a, b) => a.sequence - b.sequence);
     return [...older, ...this.#resultsInOrder.slice(this.#head)];
   }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { mergeTaskOf } from '../../../node/core/model/branch.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { ResultTable } from '../../../node/core/tasks/result-table.ts';
@@ -45,6 +46,20 @@ describe('the table of results', () => {
     expect([table.get('t3'), table.get('t4')?.sequence]).toEqual([undefined, 4]);
     expect(sequences(table.forgetBelow(99))).toEqual([4, 5]);
     expect(sequences(table.all())).toEqual([6]);
+  });
+
+  test('the table keeps the latest merge of a branch, also without its value and when it is read from disk', () => {
+    const small = { ...taskLimits, resultsMax: 20 };
+    const merge = (sequence: number) => ({ ...result(sequence, 10), task: mergeTaskOf('b1', sequence) });
+    const table = new ResultTable([merge(1), merge(2)], small);
+    for (let sequence = 3; sequence <= 30; sequence++) table.add(result(sequence));
+    for (let sequence = 31; sequence <= 50; sequence++) table.add(result(sequence, limits.resultBytesMax));
+    for (const each of [table, new ResultTable(table.all(), small)]) {
+      expect(each.get(merge(1).task)).toBeUndefined();
+      expect(each.get(merge(2).task)).toMatchObject({ ok: true, valueDropped: true });
+      expect(each.add({ ...merge(51), ok: false }).removed).toMatchObject([{ sequence: 31 }]);
+      expect(sequences(each.add(merge(52)).removed)).toEqual([2, 32]);
+    }
   });
 
   test('a result without a value keeps its kind, however it is read', () => {

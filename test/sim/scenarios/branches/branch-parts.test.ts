@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentView, Outcome, Results, StatusView } from '../../../../node/core/interface/operation.ts';
-import { taskLimits } from '../../../../node/core/model/task-limits.ts';
+import { isMergeTask } from '../../../../node/core/model/branch.ts';
 import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
 import { Cluster } from '../../cluster.ts';
 
+const resultsMax = 64;
 const bytes = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 
 /** An agent on a side without a majority, where its branch has acknowledged a task. */
@@ -12,7 +13,11 @@ class Parts {
   readonly receiver = 'tally-2';
   readonly cluster = new Cluster(
     'parts of a branch',
-    { nodes: 9, tallies: { merging: 2, plain: 0, clients: 0, holders: 5, thinkMsMax: 1_000 } },
+    {
+      nodes: 9,
+      settings: { resultsMax },
+      tallies: { merging: 2, plain: 0, clients: 0, holders: 5, thinkMsMax: 1_000 },
+    },
     { agents: 1, clients: 0 },
   ).begin();
   readonly majority: readonly string[];
@@ -98,18 +103,15 @@ class Parts {
     return parts().map(({ end }) => end?.outcome);
   }
 
-  /** Enough tasks follow that nothing is remembered of those before. */
-  forget(): void {
+  /** Sends tasks through a node; by default so many that the agent forgets the results of all earlier ones. */
+  flood(node = this.majority[0] ?? '', count = resultsMax + 1): void {
     const { world } = this.cluster;
-    const [node = ''] = this.majority;
     // One entry of the state counts them all, so that the state stays small.
     const payload = bytes({ id: 'since' });
-    for (let done = 0; done <= taskLimits.resultsMax; done += 64) {
-      const asked = Array.from({ length: 64 }, (_, i) =>
-        world.request(node, { type: 'task', agent: this.agent, task: `since-${done + i}`, payload, ttlMs: 9_000 }),
-      );
-      world.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 30_000, 'the answers');
-    }
+    const asked = Array.from({ length: count }, (_, i) =>
+      world.request(node, { type: 'task', agent: this.agent, task: `since-${i}`, payload, ttlMs: 9_000 }),
+    );
+    world.runUntil(() => asked.every(({ outcome }) => outcome?.ok === true), 30_000, 'the answers');
   }
 }
 
@@ -165,7 +167,7 @@ test('a branch whose keepers have died is merged as soon as one of them returns'
 describe('a part of a branch that is found after another one was merged and forgotten', () => {
   const counted = (parts: Parts): Record<string, number> => {
     const { since, ...counts } = parts.counts(parts.majority[0] ?? '', parts.agent);
-    expect(since).toBeGreaterThan(taskLimits.resultsMax);
+    expect(since).toBeGreaterThan(resultsMax);
     return counts;
   };
 
@@ -179,7 +181,7 @@ describe('a part of a branch that is found after another one was merged and forg
     parts.give(parts.majority[0] ?? '', 'ours');
     world.heal();
     expect(parts.ends(1)).toEqual(['merged']);
-    parts.forget();
+    parts.flood();
     world.restart(gone);
     expect(parts.ends(2)).toEqual(['merged', 'contained']);
     expect(counted(parts)).toEqual({ together: 1, ours: 1, 'apart-0': 1 });
@@ -192,9 +194,52 @@ describe('a part of a branch that is found after another one was merged and forg
     world.heal();
     world.partition([[...other], [...one, ...parts.majority]]);
     expect(parts.ends(1)).toEqual(['merged']);
-    parts.forget();
+    parts.flood();
     world.heal();
     expect(parts.ends(2)).toEqual(['merged', 'forked']);
     expect(counted(parts)).toEqual({ together: 1, ours: 1, 'apart-0': 1 });
   });
+});
+
+describe('a part of a branch with more steps than it keeps results of', () => {
+  test.each([
+    ['is merged first', 0],
+    ['is found later', 1],
+  ])('the tasks of both parts count once if the long part %s', (_, long) => {
+    const parts = new Parts();
+    const { world } = parts.cluster;
+    const sides = parts.split();
+    const [one, other] = sides;
+    // The records of first tries push the common task out of the part's results, and the agent adopts none of them.
+    parts.flood(sides[long]?.[0], resultsMax - 8);
+    world.heal();
+    world.partition([[...other], [...one, ...parts.majority]]);
+    expect(parts.ends(1)).toEqual(['merged']);
+    world.heal();
+    expect(parts.ends(2)).toEqual(['merged', 'forked']);
+    expect(parts.counts(parts.majority[0] ?? '', parts.agent)).toMatchObject({ together: 1, ours: 1, 'apart-0': 1 });
+  });
+});
+
+test('a branch is merged once, though its host dies before the log knows of it, and many steps follow', () => {
+  const parts = new Parts();
+  const { cluster, agent } = parts;
+  const { world } = cluster;
+  const others = parts.majority.filter((node) => node !== cluster.leader);
+  if (cluster.hostOf(agent) === cluster.leader)
+    cluster.ask(cluster.leader, { type: 'migrate', agent, target: others[0] ?? '' });
+  const host = cluster.hostOf(agent);
+  parts.give(host, 'ours');
+  let isMerging = false;
+  world.watch({ began: (_node, _agent, task) => void (isMerging ||= isMergeTask(task)) });
+  world.heal();
+  world.runUntil(() => isMerging, 30_000, 'the merge');
+  world.drop([[host, cluster.leader]], 'the report of the merge is lost');
+  parts.flood(host);
+  world.crash(host);
+  expect(parts.view(cluster.leader).branches?.some(({ tasks, end }) => tasks > 0 && end === undefined)).toBe(true);
+  world.heal();
+  world.restart(host);
+  expect(parts.ends(1)).toEqual(['merged']);
+  expect(parts.counts(host, agent)).toEqual({ together: 1, ours: 1, since: resultsMax + 1 });
 });
