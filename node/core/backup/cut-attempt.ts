@@ -4,10 +4,11 @@ import type { MissingAgent } from '../model/backup/contents.ts';
 import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, toErrorBody } from '../model/errors.ts';
 import { isStranded } from '../placement/placement.ts';
-import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import { StateEncoder } from '../state-machine/state-snapshot.ts';
+import { hasDroppedCode } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { contentsOf, type PinnedStep, stepOfHolders } from './chosen-steps.ts';
 import { cutTimes } from './cut-times.ts';
@@ -41,10 +42,11 @@ export class CutAttempt {
   readonly id: string;
   readonly #init: AttemptInit;
   readonly #done: (outcome: AttemptOutcome) => void;
-  /** The log index, living members, agents and times as of the beginning. */
+  /** The log index, living members, agents, types and times as of the beginning. */
   readonly #index: number;
   readonly #members: ReadonlyMap<NodeId, Member>;
   readonly #agents: ReadonlyMap<string, AgentRecord>;
+  readonly #types: ReadonlyMap<string, TypeRecord>;
   readonly #takenMs: number;
   #movesUntilMs: number | undefined;
   readonly #captured = new Map<string, PinnedStep>();
@@ -60,6 +62,7 @@ export class CutAttempt {
     this.#index = state.index;
     this.#members = new Map(state.alive().map((member) => [member.node, member]));
     this.#agents = new Map([...state.agents.values()].map((agent) => [agent.id, agent]));
+    this.#types = new Map(state.types);
     this.#takenMs = Math.floor(context.wallMs);
   }
 
@@ -177,6 +180,9 @@ export class CutAttempt {
     // A node that came meanwhile has not held its messages back.
     const changed = [...state.members.values()].find(({ since }) => since > this.#index);
     if (changed !== undefined) return this.#fail(`${changed.profile.name} has joined or left meanwhile`);
+    // A checkpoint from before a rollback can only be restored with the code that wrote it.
+    const pruned = [...state.types.values()].find((type) => hasDroppedCode(type, this.#types.get(type.type)));
+    if (pruned !== undefined) return this.#fail(`a version of type ${pruned.type} was dropped meanwhile`);
     const { agents, missing, isFinal } = this.#choose(answers);
     const { index, logVersion } = state;
     const head = { backup: this.id, cluster: context.out.cluster, index, logVersion, takenMs: this.#takenMs };

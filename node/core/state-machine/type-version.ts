@@ -25,6 +25,16 @@ export function codeIn(state: ClusterState, name: string, version: number): Type
   return type && codeOf(type, version);
 }
 
+/** Whether a type has dropped the code of a version that it had in the record `before`, or that it got since. */
+export function hasDroppedCode(type: TypeRecord, before: TypeRecord | undefined): boolean {
+  const lastOf = (record: TypeRecord): number => record.lastVersion ?? versionOf(record);
+  const had = before === undefined ? [] : [before, ...(before.others ?? [])].map(versionOf);
+  const from = before === undefined ? firstVersion : lastOf(before) + 1;
+  const kept = [type, ...(type.others ?? [])].map(versionOf);
+  const keptSince = kept.filter((version) => version >= from).length;
+  return had.some((version) => !kept.includes(version)) || keptSince <= lastOf(type) - from;
+}
+
 /** The version of a type that has the same code; undefined if there is none. */
 export function versionWith(type: TypeRecord, isSame: (code: TypeCode) => boolean): number | undefined {
   if (isSame(type)) return versionOf(type);
