@@ -44,6 +44,14 @@ export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
   return { source, state, steps, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
 }
 
+/** The agents to which the exception in the guarantee of a backup applies: no host read them, and a holder was away. */
+function unconfirmedIn({ cut }: TakenBackup, state: ClusterState): string[] {
+  return cut.agents.flatMap(({ name, node }) => {
+    const { host, holders = [] } = state.agents.get(name)?.active ?? {};
+    return node !== host && holders.some((holder) => holder !== host && !state.isAlive(holder)) ? [name] : [];
+  });
+}
+
 /** An operator who takes backups, and restores a counter of each beside the original, or in place of the last copy. */
 export class BackupOperator {
   /** The last backup that has all agents. */
@@ -86,7 +94,7 @@ export class BackupOperator {
       const onTaken: Parameters<typeof takeBackup>[2] = (taken) => {
         if (!taken.ok) return again();
         const backup = backupOf(taken.backup);
-        judge(backup.checkpoints, backup.missing);
+        judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
         if (backup.missing.size === 0) this.last = backup;
         if (this.#world.nowMs >= untilMs || this.#random.chance(0.3)) again();
         else this.#restore(backup, this.#random.pick(agents), again);

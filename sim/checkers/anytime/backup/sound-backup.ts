@@ -32,20 +32,24 @@ export class SoundBackup implements Checker, BackupLog {
 
   begin(): ReturnType<BackupLog['begin']> {
     const before = new Map([...this.#acknowledged].map(([agent, serials]) => [agent, [...serials]]));
-    return (checkpoints, missing) => {
+    return (checkpoints, missing, unconfirmed = []) => {
       for (const agent of new Set([...before.keys(), ...checkpoints.keys()])) {
-        if (this.#isJudged(agent) && !missing.has(agent)) this.#judge(agent, checkpoints.get(agent), before.get(agent));
+        if (!this.#isJudged(agent) || missing.has(agent)) continue;
+        const serials = this.#judge(agent, checkpoints.get(agent), before.get(agent));
+        if (!unconfirmed.includes(agent))
+          this.#backedUp.set(agent, new Set([...(this.#backedUp.get(agent) ?? []), ...serials]));
       }
     };
   }
 
-  #judge(agent: string, checkpoint: Checkpoint | undefined, acknowledged: readonly number[] = []): void {
+  /** Returns the serials in the checkpoint. */
+  #judge(agent: string, checkpoint: Checkpoint | undefined, acknowledged: readonly number[] = []): string[] {
     const { state } = checkpoint ?? {};
     const counts = state === undefined ? {} : countsIn(state.subarray(0, decodeMailbox(state).length));
     const lost = acknowledged.find((serial) => counts[serial] === undefined);
     if (lost !== undefined)
       throw new Violation(this.name, `a backup lacks serial ${lost}, which ${agent} had acknowledged before it began`);
-    this.#backedUp.set(agent, new Set([...(this.#backedUp.get(agent) ?? []), ...Object.keys(counts)]));
+    return Object.keys(counts);
   }
 
   asked(node: NodeId, request: string, operation: Operation): void {

@@ -42,3 +42,11 @@ test('a backup with a step that the agent loses later is a violation', () => {
   read(checker, 1, 2, 3);
   expect(() => read(checker, 1, 3)).toThrow('a backup has serial 2, which a lacks later');
 });
+
+test('an agent that was read while a holder was away may lose the last step of the backup, but not lack an acknowledged one', () => {
+  const checker = new SoundBackup(() => true);
+  acknowledge(checker, 1);
+  checker.begin()(backupWith(1, 2), none, ['a']);
+  read(checker, 1, 3);
+  expect(() => checker.begin()(backupWith(2), none, ['a'])).toThrow('lacks serial 1');
+});
