@@ -181,7 +181,9 @@ export class Reconciliation {
     const end = (outcome: BranchResult['outcome'], reason: string): void =>
       this.#end(agent.id, work, { outcome, reason, steps });
     const others = agent.branches?.filter((other) => isTakenIn(other, entry)) ?? [];
-    if (others.length > 0 && merges.knowsAllOf(copy)) {
+    // Of a part with more steps than results, nobody can tell which of the first tasks another part has as well.
+    const isLong = (part: BranchCopy | BranchEntry): boolean => stepsOf(part) > this.#parts.context.settings.resultsMax;
+    if (others.length > 0 && !isLong(copy) && merges.knowsAllOf(copy)) {
       const last = doneOn(copy).map(({ task }) => merges.result(task)?.sequence ?? 0);
       const reason = 'another part of the branch contains all of it';
       return this.#endAfter(Math.max(0, ...last), agent.id, work, { outcome: 'contained', reason, steps });
@@ -207,10 +209,8 @@ export class Reconciliation {
     const known = others.map(({ base, end: ended }) => base.sequence + (ended?.steps ?? 0));
     if (others.length === 0 && entry.base.sequence <= (agent.branchesBelow ?? -1)) known.push(entry.base.sequence);
     if (!known.every((sequence) => merges.remembersSince(sequence))) return end('forked', othersForgotten);
-    // So could the first tasks of a long part: without their results, the merge cannot name them as common.
     const worked = others.filter((part) => stepsOf(part) > 0);
-    const isLong = Math.max(...[copy, ...worked].map(stepsOf)) > this.#parts.context.settings.resultsMax;
-    if (isLong && worked.length > 0) return end('forked', partsTooLong);
+    if (worked.length > 0 && [copy, ...worked].some(isLong)) return end('forked', partsTooLong);
     if (merges.mayFastForward(copy)) {
       const wrong = merges.fastForward(copy, fastForwarded, () =>
         end('fastForwarded', 'the majority side did nothing meanwhile'),
@@ -291,11 +291,12 @@ function isReadable(state: Uint8Array): boolean {
   }
 }
 
-function doneBy({ ok, value, sequence, cancelled }: TaskResult, { base }: BranchEntry): BranchResult {
+function doneBy({ ok, value, sequence, cancelled }: TaskResult, { base, tasks }: BranchEntry): BranchResult {
   const steps = Math.max(0, sequence - base.sequence - 1);
   if (!ok || cancelled === true) return { outcome: 'forked', reason: reasonIn(value), steps };
   const outcome = fromBytes(value).includes('fastForwarded') ? 'fastForwarded' : 'merged';
-  return { outcome, reason: 'an earlier host merged it', steps };
+  // The steps before the merge adopted the results of the branch, and a later part needs all of them.
+  return { outcome, reason: 'an earlier host merged it', steps: Math.max(0, steps - tasks) };
 }
 
 function reasonIn(value: Uint8Array): string {

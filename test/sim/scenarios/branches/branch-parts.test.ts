@@ -62,6 +62,12 @@ class Parts {
     return parts;
   }
 
+  /** One part reaches the majority again, and the other stays apart. */
+  rejoin(part: readonly string[], apart: readonly string[]): void {
+    this.cluster.world.heal();
+    this.cluster.world.partition([[...apart], [...part, ...this.majority]]);
+  }
+
   #ok<T>(outcome: Outcome): T {
     if (!outcome.ok) throw this.cluster.world.failure(outcome.error.message);
     return outcome.result as T;
@@ -104,12 +110,12 @@ class Parts {
   }
 
   /** Sends tasks through a node; by default so many that the agent forgets the results of all earlier ones. */
-  flood(node = this.majority[0] ?? '', count = resultsMax + 1): void {
+  flood(node = this.majority[0] ?? '', count = resultsMax + 1, name = 'since'): void {
     const { world } = this.cluster;
     // One entry of the state counts them all, so that the state stays small.
     const payload = bytes({ id: 'since' });
     const asked = Array.from({ length: count }, (_, i) =>
-      world.request(node, { type: 'task', agent: this.agent, task: `since-${i}`, payload, ttlMs: 9_000 }),
+      world.request(node, { type: 'task', agent: this.agent, task: `${name}-${i}`, payload, ttlMs: 9_000 }),
     );
     world.runUntil(() => asked.every(({ outcome }) => outcome?.ok === true), 30_000, 'the answers');
   }
@@ -191,8 +197,7 @@ describe('a part of a branch that is found after another one was merged and forg
     const parts = new Parts();
     const { world } = parts.cluster;
     const [one, other] = parts.split();
-    world.heal();
-    world.partition([[...other], [...one, ...parts.majority]]);
+    parts.rejoin(one, other);
     expect(parts.ends(1)).toEqual(['merged']);
     parts.flood();
     world.heal();
@@ -212,8 +217,7 @@ describe('a part of a branch with more steps than it keeps results of', () => {
     const [one, other] = sides;
     // The records of first tries push the common task out of the part's results, and the agent adopts none of them.
     parts.flood(sides[long]?.[0], resultsMax - 8);
-    world.heal();
-    world.partition([[...other], [...one, ...parts.majority]]);
+    parts.rejoin(one, other);
     expect(parts.ends(1)).toEqual(['merged']);
     world.heal();
     expect(parts.ends(2)).toEqual(['merged', 'forked']);
@@ -221,25 +225,53 @@ describe('a part of a branch with more steps than it keeps results of', () => {
   });
 });
 
-test('a branch is merged once, though its host dies before the log knows of it, and many steps follow', () => {
+test('a long part is kept as a fork even if the agent has done all tasks that the part remembers', () => {
   const parts = new Parts();
-  const { cluster, agent } = parts;
-  const { world } = cluster;
-  const others = parts.majority.filter((node) => node !== cluster.leader);
-  if (cluster.hostOf(agent) === cluster.leader)
-    cluster.ask(cluster.leader, { type: 'migrate', agent, target: others[0] ?? '' });
-  const host = cluster.hostOf(agent);
-  parts.give(host, 'ours');
-  let isMerging = false;
-  world.watch({ began: (_node, _agent, task) => void (isMerging ||= isMergeTask(task)) });
-  world.heal();
-  world.runUntil(() => isMerging, 30_000, 'the merge');
-  world.drop([[host, cluster.leader]], 'the report of the merge is lost');
-  parts.flood(host);
-  world.crash(host);
-  expect(parts.view(cluster.leader).branches?.some(({ tasks, end }) => tasks > 0 && end === undefined)).toBe(true);
-  world.heal();
-  world.restart(host);
+  const [one, other] = parts.split();
+  parts.flood(other[0]);
+  parts.rejoin(one, other);
   expect(parts.ends(1)).toEqual(['merged']);
-  expect(parts.counts(host, agent)).toEqual({ together: 1, ours: 1, since: resultsMax + 1 });
+  parts.flood();
+  parts.cluster.world.heal();
+  expect(parts.ends(2)).toEqual(['merged', 'forked']);
+});
+
+describe('a host that dies before the log knows of its merge', () => {
+  /** After `heal` the host merges a part and does further tasks, but its report is lost. */
+  function mergeAndDie(parts: Parts, heal: () => void, tasks: number): void {
+    const { cluster, agent } = parts;
+    const { world, leader } = cluster;
+    const target = parts.majority.find((node) => node !== leader) ?? '';
+    if (cluster.hostOf(agent) === leader) cluster.ask(leader, { type: 'migrate', agent, target });
+    const host = cluster.hostOf(agent);
+    let isMerging = false;
+    world.watch({ began: (_node, _agent, task) => void (isMerging ||= isMergeTask(task)) });
+    heal();
+    world.runUntil(() => isMerging, 30_000, 'the merge');
+    world.drop([[host, leader]], 'the report of the merge is lost');
+    parts.flood(host, tasks, 'after');
+    world.crash(host);
+    expect(parts.view(leader).branches?.some(({ tasks, end }) => tasks > 0 && end === undefined)).toBe(true);
+    heal();
+    world.restart(host);
+    expect(parts.ends(1)).toEqual(['merged']);
+  }
+
+  test('the branch is merged once, however many steps follow', () => {
+    const parts = new Parts();
+    parts.give(parts.cluster.leader, 'ours');
+    mergeAndDie(parts, () => parts.cluster.world.heal(), resultsMax + 1);
+    expect(parts.counts(parts.cluster.leader, parts.agent)).toEqual({ together: 1, ours: 1, since: resultsMax + 1 });
+  });
+
+  test('a later part is kept as a fork once the agent has forgotten the first results that it adopted', () => {
+    const parts = new Parts();
+    const [one, other] = parts.split();
+    parts.flood(one[0], 25, 'apart');
+    mergeAndDie(parts, () => parts.rejoin(one, other), 1);
+    parts.flood(undefined, 30);
+    parts.cluster.world.heal();
+    expect(parts.ends(2)).toEqual(['merged', 'forked']);
+    expect(parts.counts(parts.cluster.leader, parts.agent)).toMatchObject({ together: 1 });
+  });
 });
