@@ -75,6 +75,9 @@ export function tableOf(key: string): number {
   return dot === -1 ? 0 : Number(key.slice(dot + 1));
 }
 
+/** The sequence number in the key of a result, or of a step of a state. */
+export const sequenceOf = (key: string): number => Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10);
+
 export const writeResult = (agent: string, result: TaskResult, table = 0): Write => ({
   key: keys.result(agent, result.sequence, table),
   value: TaskResultCodec.encode(result),

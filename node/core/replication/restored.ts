@@ -1,6 +1,6 @@
 import { readLog, type StoredLog } from '../log/log-records.ts';
 import type { KnownDisk, UnconfirmedStarts } from '../log/records.ts';
-import { keys, tableOf } from '../log/records.ts';
+import { keys, sequenceOf, tableOf } from '../log/records.ts';
 import type { Settings } from '../model/settings.ts';
 import { fromBytes, fromJson } from '../primitives/text.ts';
 import type { NodeId, TaskResult } from '../wire/message.ts';
@@ -77,7 +77,7 @@ export function readHolders(records: ReadonlyMap<string, Uint8Array>): Map<strin
       const holder = holders.get(agentIn(key, resultPrefix));
       if (holder !== undefined && isNamed(holder, key)) holder.results.push(TaskResultCodec.decode(value));
     } else if (key.startsWith(stepPrefix)) {
-      const sequence = Number(key.slice(key.lastIndexOf('/') + 1));
+      const sequence = sequenceOf(key);
       const { changes } = StateStep.decode(value);
       holders.get(agentIn(key, stepPrefix))?.parts?.steps.push({ sequence, changes });
     }
@@ -112,7 +112,12 @@ function strayParts(records: ReadonlyMap<string, Uint8Array>): string[] {
   });
 }
 
-const isNamed = ({ record }: RestoredHolder, key: string): boolean => tableOf(key) === (record.table ?? 0);
+/**
+ * Whether a result is part of the holder's step. One beyond it is left from a deleted agent of the same name: an older
+ * program stores the result of the last merge, but does not know to delete it.
+ */
+const isNamed = ({ record }: RestoredHolder, key: string): boolean =>
+  tableOf(key) === (record.table ?? 0) && sequenceOf(key) <= record.sequence;
 
 function strayResults(
   records: ReadonlyMap<string, Uint8Array>,
