@@ -60,9 +60,13 @@ export const unknownTask = ({ agent, task }: { agent: string; task: string }): C
 /** The final outcome in a host's answer to a task; undefined if the answer is only about the present moment. */
 export function outcomeOf(answer: MessageOf<'taskAnswer'>): Outcome<'task'> | undefined {
   const outcome = unmarkedOutcomeOf(answer);
-  if (outcome === undefined || answer.branch === undefined) return outcome;
-  // A branch's refusal is as provisional as its result: the majority's side may do the same task.
-  const mark = { provisional: true as const, branch: answer.branch };
+  return outcome && markedBy(answer.branch, outcome);
+}
+
+/** Marks the outcome of a branch. A refusal is as provisional as a result: the majority's side may do the same task. */
+export function markedBy(branch: string | undefined, outcome: Outcome<'task'>): Outcome<'task'> {
+  if (branch === undefined) return outcome;
+  const mark = { provisional: true as const, branch };
   if (outcome.ok) return { ok: true, result: { ...outcome.result, ...mark } };
   return { ok: false, error: { ...outcome.error, details: { ...outcome.error.details, ...mark } } };
 }

@@ -39,6 +39,7 @@ import {
   decodeOutcome,
   encodeOutcome,
   explainOlderNode,
+  markedBy,
   outcomeOf,
   tooLargeToTell,
   unknownTask,
@@ -598,7 +599,8 @@ export class Requests {
       // The result may belong to a different task with the same id, which arrived at another node.
       const isOther = isOtherContent((pending.operation as TaskOperation).contentHash, answer.contentHash);
       if (!isOther) return this.#end(pending, over);
-      return this.#end(pending, refusal(errors.idReused({ id: task, what: `another task of agent "${agent}"` })));
+      const reused = errors.idReused({ id: task, what: `another task of agent "${agent}"` });
+      return this.#end(pending, markedBy(answer.branch, refusal(reused)));
     }
     if (pending.sentTo !== from || !pending.isToHost) return;
     // The task was sent before, by this node or by the one that forwarded it.
