@@ -141,7 +141,7 @@ export class Tallies {
       const payload = encoder.encode(JSON.stringify({ id, send }));
       this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, (outcome) => {
         if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
-        // Such an answer does not say whether a branch gave it, so the task counts as unacknowledged.
+        // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
         else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
           throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
         this.#openCount -= 1;

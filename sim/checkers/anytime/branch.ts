@@ -119,8 +119,9 @@ export class BranchAcknowledged implements Checker {
   }
 
   answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (operation.type !== 'task' || !outcome.ok) return;
-    const { branch } = outcome.result as Results['task'];
+    // A host that has forgotten a task has nothing on disk for it.
+    if (operation.type !== 'task' || (!outcome.ok && outcome.error.code === 'outcomeUnknown')) return;
+    const { branch } = (outcome.ok ? outcome.result : outcome.error.details) as Pick<Results['task'], 'branch'>;
     if (branch === undefined) return;
     const key = `${readInstanceName(operation.agent).agent}~${branch}`;
     const having = [...(this.#keepers.get(key) ?? [])].filter((keeper) =>

@@ -46,5 +46,10 @@ test('a listener hears of a second step of a task only if the first was forgotte
     ['t', 9],
   ] as const)
     forgotten.durable('n1', [writeResult('a', { task, sequence, ok: true, value: noBytes, valueDropped: false })]);
+  const tried = { task: 'v', ok: false, value: noBytes, valueDropped: false };
+  forgotten.durable('n1', [
+    writeResult('a', { ...tried, sequence: 10, tries: 1 }),
+    writeResult('a', { ...tried, sequence: 20 }),
+  ]);
   expect(repeated).toEqual(['a t']);
 });

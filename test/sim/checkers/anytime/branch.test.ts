@@ -110,6 +110,8 @@ test('an answer that no disk has is a violation', () => {
   const operation: Operation = { type: 'task', agent: 'a', task: 't', payload: bytes(''), ttlMs: 1 };
   const result = { agent: 'a', task: 't', value: bytes('1'), provisional: true as const, branch: 'b1' };
   expect(() => checker.answered('n3', 'q', operation, { ok: true, result })).toThrow('n3 told that a~b1 did t');
+  const error = { code: 'taskFailed', message: '', details: { provisional: true, branch: 'b1' } } as const;
+  expect(() => checker.answered('n3', 'q', operation, { ok: false, error })).toThrow('n3 told that a~b1 did t');
   step('n1', 7, 't');
   checker.answered('n3', 'q', operation, { ok: true, result });
 });
