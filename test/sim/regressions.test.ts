@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { limits } from '../../node/core/model/settings.ts';
 import { runConsensusPlan } from '../../sim/consensus/run.ts';
 import type { Plan } from '../../sim/faults/plan.ts';
 import { runPlan } from '../../sim/run/run.ts';
@@ -13,13 +14,18 @@ interface Regression {
   found: string;
   checker: string;
   plan: Plan;
+  /** Fixed limits that the run needs lower than any plan can set them. */
+  limits?: Partial<Record<keyof typeof limits, number>>;
 }
 
 const folder = join(import.meta.dirname, 'regressions');
 const filesIn = (place: string): string[] => readdirSync(place).filter((name) => name.endsWith('.json'));
 
 function expectNotBack(file: string, run: (plan: Plan) => Verdict): void {
-  const { found, plan } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
+  const { found, plan, limits: lowered } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
+  const usual = { ...limits };
+  onTestFinished(() => void Object.assign(limits, usual));
+  Object.assign(limits, lowered);
   const { ok, violation } = run(plan);
   expect(ok, `${found} Now: ${violation?.checker}: ${violation?.what}`).toBe(true);
 }

@@ -207,10 +207,12 @@ export class Reconciliation {
     }
     // Where the agent no longer remembers what came with other parts of the branch, tasks could be merged twice.
     const known = others.map(({ base, end: ended }) => base.sequence + (ended?.steps ?? 0));
-    if (others.length === 0 && entry.base.sequence <= (agent.branchesBelow ?? -1)) known.push(entry.base.sequence);
+    // The log may have dropped an ended part, even if it still lists a later one.
+    const mayLackParts = entry.base.sequence <= (agent.branchesBelow ?? -1);
+    if (mayLackParts) known.push(entry.base.sequence);
     if (!known.every((sequence) => merges.remembersSince(sequence))) return end('forked', othersForgotten);
     const worked = others.filter((part) => stepsOf(part) > 0);
-    if (worked.length > 0 && [copy, ...worked].some(isLong)) return end('forked', partsTooLong);
+    if ((worked.length > 0 || mayLackParts) && [copy, ...worked].some(isLong)) return end('forked', partsTooLong);
     if (merges.mayFastForward(copy)) {
       const wrong = merges.fastForward(copy, fastForwarded, () =>
         end('fastForwarded', 'the majority side did nothing meanwhile'),
