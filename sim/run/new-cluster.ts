@@ -65,6 +65,8 @@ interface OldCluster {
   index: number;
   /** Undefined if an accepted loss has voided some messages. */
   consequences: Consequences | undefined;
+  /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
+  mayRepeat(agent: string, serial: number): boolean;
 }
 
 /** Restores a backup into a new cluster under faults, and waits until every message of the backup took effect once. */
@@ -109,7 +111,7 @@ function readCounts(world: World, agents: readonly string[]): Counts {
   return new Map(states.map(({ agent, state }: Results['state']) => [agent, countsIn(state)]));
 }
 
-function whatIsWrong(counts: Counts, agents: readonly string[], { backup, consequences }: OldCluster) {
+function whatIsWrong(counts: Counts, agents: readonly string[], { backup, consequences, mayRepeat }: OldCluster) {
   for (const agent of agents) {
     const own = counts.get(agent);
     if (own === undefined) return `${agent} does not answer`;
@@ -121,6 +123,7 @@ function whatIsWrong(counts: Counts, agents: readonly string[], { backup, conseq
       const caused = [[send?.to, send?.serial] as const, [agent, timer?.serial] as const];
       for (const [to = '', other] of caused) {
         const times = other === undefined ? 1 : (counts.get(to)?.[other] ?? 0);
+        if (times > 1 && mayRepeat(to, other ?? 0)) continue;
         if (times !== 1) return `${to} counted serial ${other}, which ${agent} sent before the backup, ${times} times`;
       }
     }

@@ -267,7 +267,13 @@ export class Simulation {
     const counters = this.workload.agents;
     const consequences = counters.some((agent) => oracle.wentBack(agent)) ? undefined : this.#backups?.consequences;
     const index = ledger.raftIndexOf(ledger.index) + backup.state.skipped;
-    restoreInto(fresh, { backup, counters, index, consequences });
+    restoreInto(fresh, {
+      backup,
+      counters,
+      index,
+      consequences,
+      mayRepeat: (agent, serial) => oracle.mayRepeat(agent, serial),
+    });
   }
 
   get #isDeployed(): boolean {
