@@ -4,7 +4,6 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
-import { LoweredLimits } from '../oracle/lowered-limits.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
@@ -31,16 +30,19 @@ export class Prompt implements Checker {
   readonly name = 'eventually-prompt';
   readonly #nowMs: () => number;
   readonly #slowness: number;
-  readonly #limits: LoweredLimits;
+  readonly #judgesTasks: boolean;
   /** By request, when it was sent, ms. */
   readonly #askedMs = new Map<string, number>();
   #isHealthy = false;
 
-  /** `slowness`: factor by which all work takes longer. */
-  constructor(nowMs: () => number, slowness = 1, limits = new LoweredLimits()) {
+  /**
+   * `slowness`: factor by which all work takes longer. `judgesTasks`: false if queues are so short that a healthy
+   * cluster turns tasks away, or lets them wait for their next try.
+   */
+  constructor(nowMs: () => number, slowness = 1, judgesTasks = true) {
     this.#nowMs = nowMs;
     this.#slowness = slowness;
-    this.#limits = limits;
+    this.#judgesTasks = judgesTasks;
   }
 
   /** The cluster is healthy from now on. */
@@ -49,6 +51,7 @@ export class Prompt implements Checker {
   }
 
   asked(_node: NodeId, request: string, operation: Operation): void {
+    if (operation.type === 'task' && !this.#judgesTasks) return;
     // Some clients have no patience, and a move may take longer.
     const isPatient = !('ttlMs' in operation) || operation.ttlMs >= promptMs;
     // No client waits for the webhook's sender, whose request runs into its deadline if the node no longer leads.
@@ -61,7 +64,7 @@ export class Prompt implements Checker {
     this.#askedMs.delete(request);
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
-    if (!outcome.ok && retried.has(outcome.error.code) && !(type === 'task' && this.#limits.explains(outcome.error)))
+    if (!outcome.ok && retried.has(outcome.error.code))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > promptMs * this.#slowness) throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }

@@ -16,19 +16,16 @@ export class LoweredLimits {
     return this.values[limit] < taskLimits[limit];
   }
 
-  /** Whether a lowered limit explains this refusal of a task. */
+  /** Whether a lowered limit explains this final refusal of a task. */
   explains({ code, message }: ErrorBody): boolean {
     switch (code) {
-      case 'backlogFull':
-        return this.isLowered('agentQueueMax') || this.isLowered('agentEntryMax') || this.isLowered('messagesMax');
       // A task that was sent twice and found no room for its messages is refused for good.
       case 'taskFailed':
         return this.isLowered('messagesMax') && message.includes('no room now for its messages');
       // A newer dead letter has evicted this one.
       case 'taskCancelled':
         return this.isLowered('asideMax');
-      // The result was forgotten before the task or its retry arrived again.
-      case 'outcomeUnknown':
+      // A dead letter had ended and was forgotten when its retry arrived.
       case 'taskUnknown':
         return this.isLowered('resultsMax');
       default:

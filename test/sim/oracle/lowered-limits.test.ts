@@ -6,7 +6,6 @@ import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
 const task = { agent: 'a', task: 't' };
 
 test.each([
-  ['agentQueueMax', errors.backlogFull({ what: 'tasks', max: 1 })],
   ['messagesMax', errors.taskFailed({ ...task, reason: new NoRoom('messages', 1).why })],
   ['asideMax', errors.taskCancelled(task)],
   ['resultsMax', errors.taskUnknown(task)],
