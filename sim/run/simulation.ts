@@ -1,5 +1,5 @@
 import type { Operation } from '../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
+import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import { Node, type NodeInit } from '../../node/core/node.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
@@ -361,7 +361,9 @@ export class Simulation {
       ...copies,
       ...this.foreignAgents(),
     ];
-    awaitSettled(this.world, { ...settled, excused, mayFail }, settleWithinMs);
+    // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
+    const { host: patience } = timeoutProfiles[this.plan.settings?.timeoutProfile ?? defaultSettings.timeoutProfile];
+    awaitSettled(this.world, { ...settled, excused, mayFail }, patience * settleWithinMs);
   }
 
   /** Limits the entry nodes of clients, operators and registrants to these nodes; undefined allows all nodes. */
