@@ -23,6 +23,8 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
       stateChangesBytesMax: random.pick([4_000, 500_000]),
       // Small journals forget a run within seconds. Then only the result of its start keeps it from beginning again.
       resultsMax: taskLimits.resultsMax,
+      // The users of flows expect no command to be refused for a full mailbox.
+      messagesMax: taskLimits.messagesMax,
     },
     flows: drawFlows(random.fork('flows'), wishes),
   };
