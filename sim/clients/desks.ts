@@ -112,7 +112,7 @@ export class Desks {
       this.#client.ask(operation, (outcome) => {
         this.#openCount -= 1;
         this.#retriedTasks.delete(retried);
-        // An evicted dead letter never takes effect.
+        // A dead-lettered task that was evicted never takes effect.
         if (outcome.ok || !this.#limits.explains(outcome.error)) this.#messages.retried(agent, task);
       }),
     );

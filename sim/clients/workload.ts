@@ -465,7 +465,7 @@ export class Workload {
       const code = outcome?.error.code;
       const isAtLimit = outcome !== undefined && this.#limits.explains(outcome.error);
       const isGone = code === 'taskUnknown' && sent.isAside && (isAtLimit || this.#oracle.wentBack(agent));
-      // The dead letter was forgotten, or was lost together with the steps that an operator gave up.
+      // The dead-lettered task was forgotten, or was lost together with the steps that an operator gave up.
       if (isGone) sent.isAside = false;
       if (isGone || code === undefined || retried.has(code)) return again();
       if (code === 'idReused' && sent.sharedId !== undefined) sent.isOther = true;

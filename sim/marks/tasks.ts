@@ -76,7 +76,7 @@ export const taskMarks = new MarkTable()
     const passedOn = decodeOperation(operation);
     return passedOn.type === 'doorTasks' && passedOn.cancelled;
   })
-  .mark('dead-letter-evicted', 'A dead-lettered task was cancelled to make room for a newer one.')
+  .mark('dead-lettered-task-evicted', 'A dead-lettered task was cancelled to make room for a newer one.')
   .on('setAsideDisplaced', () => true)
   .mark('message-met-a-full-queue', 'A message from another agent was turned away because its receiver had no room.')
   .on('sent taskAnswer', ({ task, refusal }) => refusal === 'backlogFull' && readMessageId(task))

@@ -41,7 +41,7 @@ export class ForgottenResults implements Observer {
       if (result === undefined || !this.#isWatched(instance)) continue;
       const { task, sequence } = result;
       this.#newest.set(instance, Math.max(sequence, this.#newest.get(instance) ?? 0));
-      // A try or a dead letter has no effect that could be repeated.
+      // A task that was only begun, or is dead-lettered, has no effect that could be repeated.
       if (result.tries !== undefined || result.aside !== undefined) continue;
       const steps = this.#steps.get(task) ?? [];
       if (steps.some((step) => step.sequence === sequence && step.instance === instance)) continue;

@@ -3,7 +3,7 @@ import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.t
 
 /**
  * The limits on tasks in a run, and the refusals that the lowered ones explain. The ordinary load does not reach the
- * default limits, so with these such a refusal is a violation.
+ * default limits, so under them such a refusal is a violation.
  */
 export class LoweredLimits {
   readonly values: TaskLimits;
@@ -22,10 +22,10 @@ export class LoweredLimits {
       // A task that was sent twice and found no room for its messages is refused for good.
       case 'taskFailed':
         return this.isLowered('messagesMax') && message.includes('no room now for its messages');
-      // A newer dead letter has evicted this one.
+      // The task was dead-lettered, and a newer one has evicted it.
       case 'taskCancelled':
         return this.isLowered('asideMax');
-      // A dead letter had ended and was forgotten when its retry arrived.
+      // A dead-lettered task had ended, and its result was forgotten when its retry arrived.
       case 'taskUnknown':
         return this.isLowered('resultsMax');
       default:

@@ -181,7 +181,7 @@ export class Reconciliation {
     const end = (outcome: BranchResult['outcome'], reason: string): void =>
       this.#end(agent.id, work, { outcome, reason, steps });
     const others = agent.branches?.filter((other) => isTakenIn(other, entry)) ?? [];
-    // Of a part with more steps than results, nobody can tell which of the first tasks another part has as well.
+    // A part that exceeds the deduplication window has forgotten its first tasks, which another part may have as well.
     const isLong = (part: BranchCopy | BranchEntry): boolean => stepsOf(part) > this.#parts.context.settings.resultsMax;
     if (others.length > 0 && !isLong(copy) && merges.knowsAllOf(copy)) {
       const last = doneOn(copy).map(({ task }) => merges.result(task)?.sequence ?? 0);

@@ -77,8 +77,8 @@ export class ResultTable {
   }
 
   /**
-   * The step that must be durable before a client gets this result. An evicted dead letter keeps its sequence, though a
-   * later step cancelled it, so a cancelled result waits for the newest step.
+   * The step that must be durable before a client gets this result. A dead-lettered task that is evicted keeps its
+   * sequence, though a later step cancelled it, so a cancelled result waits for the newest step.
    */
   stepToAwait({ sequence, cancelled }: TaskResult): number {
     return cancelled === true ? (this.#newest?.sequence ?? sequence) : sequence;

@@ -45,7 +45,7 @@ export class AcknowledgedByMajority implements Checker {
   readonly #ledger: Ledger;
   readonly #hostedEpochs = new HostedEpochs();
   readonly #resultsMax: number;
-  /** By agent, and by task with its fate. */
+  /** By agent, and by task with its outcome. */
   readonly #copies = new Map<string, Map<string, Copies>>();
   /** The newest result on each disk, by agent. */
   readonly #newest = new Map<string, Copies>();

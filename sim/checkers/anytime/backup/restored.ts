@@ -82,7 +82,7 @@ export class Restored implements Checker, RestoreLog {
     const own = state === undefined ? fail(' without a state') : fromBytes(joined([state, ...more]));
     if (!known.hasMoved && own !== known.own) fail(` from ${own}, and its checkpoint is ${known.own}`);
     const lost = known.results.find((sequence) => !this.#storedResults.get(keys.result(agent, sequence))?.size);
-    // A step that runs no code, such as the record of a try, evicts the oldest result of a full table.
+    // A step that runs no code, such as the record that a task begins, evicts the oldest result of a full table.
     const hasNextStep = this.#storedResults.has(keys.result(agent, (known.results.at(-1) ?? 0) + 1));
     if (!known.hasMoved && !hasNextStep && !known.isDeleted && lost !== undefined)
       fail(`, and no disk has the result of its step ${lost}`);
