@@ -353,6 +353,9 @@ export class Mail {
       ...(typeof to === 'object' && 'topic' in to && { topic: to.topic }),
       ...(reply !== undefined && { reply }),
     });
+    // An inbox tells an agent itself that a message has expired. If this host gave the message up as well, because the
+    // inbox's acknowledgement was lost, the agent would get two replies.
+    const endsAtInbox = (target: string): boolean => reply !== undefined && isInbox(target) && !isInbox(this.#agent);
     return targets.map((target, i) => ({
       id: messageId(this.#sender, sequence, place, i),
       sequence,
@@ -360,7 +363,7 @@ export class Mail {
       task: isInbox(target) ? post() : task,
       priority,
       key: key ?? this.#agent,
-      ...this.#timeOf(ttlMs, sendersMs),
+      ...this.#timeOf(endsAtInbox(target) ? undefined : ttlMs, sendersMs),
       ...(reply !== undefined && { reply }),
     }));
   }

@@ -7,8 +7,9 @@ import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
-import { Cluster, settleWithinMs } from '../../cluster.ts';
+import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 
 const { outputFiles } = buildSync({
   entryPoints: ['node/runtime/hub/inbox-agent.ts'],
@@ -21,6 +22,22 @@ const inboxSource = outputFiles[0]?.text ?? '';
 const lossy = { lossChance: 0.03, reorderChance: 0.03, strayChance: 0.1, strayMsMax: 300 };
 const startMs = Date.UTC(2026, 0, 1);
 
+/** Sends the messages that a task names, and keeps every other task in its state. */
+const asker: Program = {
+  start(_context, first = toBytes('[]')) {
+    let state = first;
+    return {
+      state,
+      handle(payload) {
+        const task = JSON.parse(fromBytes(payload)) as object;
+        if ('send' in task) return { ok: true, value: toBytes('null'), state, outputs: payload };
+        state = toBytes(JSON.stringify([...JSON.parse(fromBytes(state)), task]));
+        return { ok: true, value: toBytes('null'), state };
+      },
+    };
+  },
+};
+
 /** A cluster with the production code of inboxes, and the requests that the API makes of them. */
 class Hub {
   readonly cluster: Cluster;
@@ -28,7 +45,7 @@ class Hub {
 
   constructor(seed: string, parts: Partial<Plan>) {
     const plan = { nodes: 4, clockOffsetMsMax: 0, settings: { inboxSource }, ...parts };
-    const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
+    const programs = { asker, [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
     this.cluster = new Cluster(seed, plan, { agents: 1 }, programs).begin();
     this.cluster.workload.stop();
     const access = { networks: ['10.0.0.0/8'], probe: () => ({ afterMs: 1 }) };
@@ -114,6 +131,29 @@ test.each([1, 2])('each message and answer arrives once and in order while hosts
   for (const node of cluster.world.nodes) cluster.world.restart(node);
   expect(hub.send(anna, bert, 0)).toBe('repeated');
   expect(hub.read(bert)).toMatchObject({ waiting: [], arrivals: { all: 6 }, counts: { received: 6 } });
+});
+
+test.each([
+  { isAnswered: true, reply: { ok: true, result: 'done' } },
+  { isAnswered: false, reply: { ok: false, error: { code: 'deadlineExceeded' } } },
+])('an agent gets one reply although the acknowledgement of the inbox is lost, answered: $isAnswered', (expected) => {
+  const hub = new Hub('hub one reply', {});
+  const { cluster } = hub;
+  const { world } = cluster;
+  const bert = hub.register('bert');
+  hub.read(bert);
+  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  const replies = () => JSON.parse(fromBytes(hub.ask({ type: 'state', agent: 'asker', ttlMs: 10_000 }).state));
+  expect(replies()).toEqual([]);
+  const lost = [[cluster.hostOf(inboxOf(bert)), cluster.hostOf('asker')]] as const;
+  const send = [{ to: { container: bert }, task: 'work', reply: 1, ttlMs: 1_000 }];
+  hub.ask({ type: 'task', agent: 'asker', task: 'ask', payload: toBytes(JSON.stringify({ send })), ttlMs: 10_000 });
+  world.drop(lost, 'the acknowledgement is lost');
+  world.runFor(200);
+  world.heal();
+  if (expected.isAnswered) hub.command(bert, { kind: 'answer', receipt: 1, content: { payload: 'done' } });
+  world.runFor(5_000);
+  expect(replies()).toMatchObject([{ reply: 1, ...expected.reply }]);
 });
 
 test('a reader that waits is answered at the next step of the inbox, also on its next host', () => {
