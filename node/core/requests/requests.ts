@@ -668,10 +668,10 @@ export class Requests {
     const { agent } = operation;
     if (this.#isRerouted(pending)) this.#dispatch(pending);
     if (!pending.isToHost || this.#pendingOperations.get(pending.id) !== pending) return;
-    // Once the task was sent, it may have been done before.
     if (!isKnown(agent, this.#parts)) {
-      const wasSent = pending.firstSentMs !== undefined;
-      this.#end(pending, refusal(wasSent ? unknownTask(operation) : errors.agentUnknown({ agent })));
+      // Once the task was sent, it may have been done before. Otherwise the tick sends it to the leader: this node's
+      // log may be behind, and another agent may have had the name since before the task came.
+      if (pending.firstSentMs !== undefined) this.#end(pending, refusal(unknownTask(operation)));
     } else if (pending.sentTo !== taskHostOf(operation, this.#parts)) this.#dispatch(pending);
   }
 

@@ -58,7 +58,7 @@ class EntryNode {
 
 const codeOf = (outcome: Outcome): string => (outcome.ok ? 'ok' : outcome.error.code);
 
-test('a task of a deleted agent is reported as not done only if it was never sent', () => {
+test('a task of a deleted agent has an unknown outcome if it was sent, and goes to the leader otherwise', () => {
   const entry = new EntryNode();
   entry.agents.set('a', {} as never);
   entry.ask('waiting');
@@ -66,10 +66,9 @@ test('a task of a deleted agent is reported as not done only if it was never sen
   entry.ask('sent');
   entry.agents.clear();
   entry.requests.onDecided('a');
-  expect([...entry.outcomes]).toEqual([
-    ['waiting', 'agentUnknown'],
-    ['sent', 'outcomeUnknown'],
-  ]);
+  entry.pass(defaultSettings.tickMs);
+  expect([...entry.outcomes]).toEqual([['sent', 'outcomeUnknown']]);
+  expect(entry.take()).toEqual(['taskAsk to host', 'forward to leader']);
 });
 
 test('a repeated task carries the time of its first try, even if another node sent that', () => {
