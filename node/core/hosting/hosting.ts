@@ -92,6 +92,9 @@ export class Hosting {
   /** Starts, continues or ends the agent's instance after a log entry about the agent. */
   onDecided(id: string): void {
     const agent = this.#state.agents.get(id);
+    const before = this.#instances.get(id);
+    // A snapshot can skip the deletion between two agents of one name. The second must not get the replies of the first.
+    if (before !== undefined && before.assignment.created !== agent?.created) this.#end(before);
     const instance = this.#instances.get(id);
     const epoch = this.#epochHere(agent);
     this.#preparations.onDecided(id);

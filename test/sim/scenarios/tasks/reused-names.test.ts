@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Outcome } from '../../../../node/core/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 test('a node that learns late of a deletion gives a task to the agent that has the name now', () => {
@@ -21,4 +23,43 @@ test('a node that learns late of a deletion gives a task to the agent that has t
   world.heal();
   world.runUntil(() => asked.state !== 'waiting', 15_000, 'the answer');
   expect(asked.outcome).toEqual({ ok: true, result: expect.anything() });
+});
+
+/** Sends the messages that a task names. Any other task becomes its state. */
+const asker: Program = {
+  start: (_context, state = toBytes('null')) => ({
+    state,
+    handle(payload) {
+      const isSending = 'send' in JSON.parse(fromBytes(payload));
+      return { ok: true, value: toBytes('null'), ...(isSending ? { state, outputs: payload } : { state: payload }) };
+    },
+  }),
+};
+
+test('a host that learns from a snapshot of a new agent with the same name gives it no reply of the old one', () => {
+  const plan = { settings: { compactEntries: 2, keptEntries: 0 } };
+  const cluster = new Cluster('reused name', plan, { agents: 1, clients: 0 }, { asker }).begin();
+  const { world, leader } = cluster;
+  const host = world.nodes.find((node) => node !== leader) ?? '';
+  const constraints = { affinities: [{ kind: 'node' as const, to: host, weight: 100, required: true }] };
+  const deploy = deployment('asker', { agentType: 'asker', source: 'simulated', constraints });
+  cluster.ask(leader, deploy);
+  world.runFor(1_000);
+  let hasReply = false;
+  world.watch({ decided: (_node, { task }) => void (hasReply ||= task.endsWith('-r')) });
+  const payload = toBytes(JSON.stringify({ send: [{ to: 'nobody', task: 1, reply: 'for the old agent' }] }));
+  world.request(host, { type: 'task', agent: 'asker', task: 'ask', payload, ttlMs: 5_000 });
+  world.runUntil(() => hasReply, 5_000, 'the reply');
+  world.drop(
+    world.nodes.map((node) => [node, host] as const),
+    'the host hears nothing',
+  );
+  expect(cluster.ask(leader, { type: 'delete', agent: 'asker' }).ok).toBe(true);
+  expect(cluster.ask(leader, deploy).ok).toBe(true);
+  world.runFor(30);
+  world.heal();
+  world.runFor(2_000);
+  expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
+  const read = cluster.ask(leader, { type: 'state', agent: 'asker', ttlMs: 5_000 }) as Outcome<'state'>;
+  expect(read.ok && fromBytes(read.result.state)).toBe('null');
 });
