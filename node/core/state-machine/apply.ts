@@ -56,7 +56,7 @@ import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
 import { siteAccountAppliers } from './sites/account-apply.ts';
 import { homeAppliers } from './sites/home-apply.ts';
-import { isMoving, isOrphaned, moveAppliers } from './sites/move-apply.ts';
+import { isNeededByMove, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { hasRoom, oldestUnused, pruned, versionOf, whyNotKind, withPresent } from './type-version.ts';
@@ -282,8 +282,8 @@ const appliers: Appliers = {
     const agent = state.agents.get(id);
     if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
     // The leader drops the spare copy of a move. A user might delete the one that the other side counts on.
-    const isSealed = isMoving(state, id) || (agent.sealedFor !== undefined && !isOrphaned(state, agent));
-    if (isSealed && by !== undefined) return { ok: false, error: errors.agentSealed({ agent: id }) };
+    if (isNeededByMove(state, agent) && by !== undefined)
+      return { ok: false, error: errors.agentSealed({ agent: id }) };
     const refused = whyNotShrink(state, agent, surplusOf);
     if (refused !== undefined) return refused;
     state.deleteAgent(agent, index);

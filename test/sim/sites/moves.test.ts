@@ -189,3 +189,23 @@ describe('an operator', () => {
     expect(roaming.state(roamer, site).counts).toEqual({ 1: 1 });
   });
 });
+
+test.each([
+  { side: 'home', to: 'eu-1', runsOn: 'a1' },
+  { side: 'site', to: undefined, runsOn: 'h1' },
+] as const)('a restore does not replace the sealed copy that a move leaves at $side', ({ side, to, runsOn }) => {
+  const roaming = single('replaced');
+  const at = roaming[side];
+  if (to === undefined) expect(roaming.move('eu-1')).toBe('ok');
+  roaming.sites.line().delay(200);
+  begin(roaming, to, 'switching');
+  const replaces = at.result({ type: 'restoreStatus', name: roamer, consistency: 'linearizable' }).agent?.created;
+  const code = { type: 'roamer', version: 1, source: 'roamer' };
+  const step = { epoch: 1, sequence: 1 };
+  const agents = [{ name: roamer, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] }];
+  expect(said(at.ask({ type: 'restoreAgents', id: 'backup', above: 1, code, agents, replaces }))).toMatch(
+    /^agentSealed/,
+  );
+  roaming.sites.runUntil(() => roaming.phases.includes('done'));
+  expect(roaming.runsOn()).toEqual([runsOn]);
+});

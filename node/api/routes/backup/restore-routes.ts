@@ -91,7 +91,15 @@ export const restoreRoutes: readonly Route[] = [
       'may change between releases. A step may be repeated.',
     body: Type.Object({ type: Type.Enum(stepTypes) }),
     answer: StepAnswer,
-    errors: ['clusterNotEmpty', 'restoreRefused', 'agentExists', 'agentsTooMany', 'versionsTooMany', 'commandInvalid'],
+    errors: [
+      'clusterNotEmpty',
+      'restoreRefused',
+      'agentExists',
+      'agentSealed',
+      'agentsTooMany',
+      'versionsTooMany',
+      'commandInvalid',
+    ],
     async handle(api, request): Promise<StepJson> {
       const result = await perform<StepOperation['type']>(api, stepIn(request.body));
       return { awaited: 'awaited' in result ? result.awaited : [] };

@@ -14,6 +14,7 @@ import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
 import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine/backup/restore-apply.ts';
 import type { Draft } from '../../state-machine/command.ts';
+import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import { Uploads } from './uploads.ts';
 
 type StatusDone = Done<'restoreStatus'>;
@@ -43,6 +44,11 @@ export class Restores {
       done(result.ok ? { ok: true, result: { awaited } } : result);
     };
     if (taken !== undefined) return this.#refuse(errors.agentExists({ agent: taken }), by, answer);
+    // The replacement would not be sealed, and would run beside the agent on the other side. The leader checks this,
+    // since nodes of all versions must apply an entry alike.
+    const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
+    if (replaced !== undefined && isNeededByMove(state, replaced))
+      return this.#refuse(errors.agentSealed({ agent: replaced.id }), by, answer);
     const feature = featureOf([{ kind: 'code', code }]);
     if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;

@@ -46,6 +46,10 @@ export function isOrphaned(state: ClusterState, { id, sealedFor }: AgentRecord):
   return sealedFor !== undefined && !isOfHome && !state.siteMoves.open.some((move) => move.id === sealedFor);
 }
 
+/** Whether a move counts on this copy of an agent, so that a user may neither delete nor replace it. */
+export const isNeededByMove = (state: ClusterState, agent: AgentRecord): boolean =>
+  isMoving(state, agent.id) || (agent.sealedFor !== undefined && !isOrphaned(state, agent));
+
 /** The site between which and home the agent would move; otherwise why it cannot. */
 export function siteToMove(state: ClusterState, agent: string, to: string | undefined): Site | ConclaveError {
   const cannot = (reason: string): ConclaveError => errors.agentImmovable({ agent, reason });
