@@ -209,3 +209,15 @@ test.each([
   roaming.sites.runUntil(() => roaming.phases.includes('done'));
   expect(roaming.runsOn()).toEqual([runsOn]);
 });
+
+test('an intent to delete an agent is refused while the agent moves', () => {
+  const roaming = single('deleted by intent');
+  const order = { type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: roamer } } as const;
+  expect(roaming.move('eu-1')).toBe('ok');
+  roaming.sites.line().delay(200);
+  begin(roaming, undefined, 'copying');
+  expect(said(roaming.home.ask(order))).toMatch(/^agentSealed/);
+  roaming.sites.runUntil(() => roaming.phases.includes('done'));
+  expect([roaming.move('eu-1'), said(roaming.home.ask(order))]).toEqual(['ok', 'ok']);
+  roaming.sites.runUntil(() => roaming.runsOn().length === 0);
+});

@@ -98,6 +98,7 @@ export const siteRoutes: readonly Route[] = [
     method: 'DELETE',
     url: `${base}/sites/:site/groups/:name`,
     summary: 'Asks a site to delete a group with its agents, or a single agent',
+    errors: [...intent.errors, 'agentSealed'],
     handle: (api, request, reply) => submit(api, request, reply, { kind: 'delete', name: paramsOf(request).name }),
   },
   {

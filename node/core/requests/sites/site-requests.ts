@@ -2,7 +2,7 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { errors, refusal } from '../../model/errors.ts';
+import { errors, refusal, toErrorBody } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import type { Order } from '../../model/sites/intent.ts';
@@ -10,6 +10,7 @@ import { type Site, type SiteKey, type SiteView, stateOfSite } from '../../model
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
 import type { Sites } from '../../sites/sites.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-apply.ts';
 import type { NodeId } from '../../wire/message.ts';
@@ -100,12 +101,27 @@ function withCode({ types }: ClusterState, order: Order): Order {
   return { ...order, ...code, ...(order.kind === 'deploy' && { isFallback: true }) };
 }
 
+/**
+ * The moving agent that a new intent would delete. The site would drop its own copy alone: the agent would live on at
+ * home, or be left there sealed.
+ */
+function movingAgentOf({ sites, siteMoves }: ClusterState, { site: name, order, request }: OperationOf<'siteOrder'>) {
+  const site = sites.get(name);
+  if (site === undefined || order.kind !== 'delete') return undefined;
+  const isRepeated = request !== undefined && intentsOf(site).some((intent) => intent.request === request);
+  const isGroup = order.isAgent !== true && site.status?.groups.some(({ group }) => group === order.name) === true;
+  return isRepeated || isGroup
+    ? undefined
+    : siteMoves.openOf(order.name).find(({ siteId }) => siteId === site.id)?.agent;
+}
+
 export function orderAtSite(
   { context, decisions }: SiteParts,
-  { site, order: asked, request, contentHash }: OperationOf<'siteOrder'>,
+  operation: OperationOf<'siteOrder'>,
   by: Serial,
   done: Done<'siteOrder'>,
 ): void {
+  const { site, order: asked, request, contentHash } = operation;
   const { state } = decisions;
   if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
   const order = withCode(state, asked);
@@ -114,17 +130,20 @@ export function orderAtSite(
       'flows, and code above 256 KiB, are kept as blobs, which a site cannot read; deploy them at the site itself';
     return done(refusal(errors.commandInvalid({ reason })));
   }
-  decisions.propose(
-    { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by },
-    (result) => {
-      if (!result.ok) return done(result);
-      const known = state.sites.get(site);
-      const intent = (known ? intentsOf(known) : []).find((each) =>
-        request === undefined ? each.index === result.index : each.request === request,
-      );
-      done(intent ? { ok: true, result: { intent } } : refusal(errors.outcomeUnknown({ what: 'intent' })));
-    },
-  );
+  const agent = movingAgentOf(state, operation);
+  // The refusal is logged, so that a repeated command gets the outcome of its first copy.
+  const draft: Draft =
+    agent === undefined
+      ? { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by }
+      : { kind: 'outcome', error: toErrorBody(errors.agentSealed({ agent })), by };
+  decisions.propose(draft, (result) => {
+    if (!result.ok) return done(result);
+    const known = state.sites.get(site);
+    const intent = (known ? intentsOf(known) : []).find((each) =>
+      request === undefined ? each.index === result.index : each.request === request,
+    );
+    done(intent ? { ok: true, result: { intent } } : refusal(errors.outcomeUnknown({ what: 'intent' })));
+  });
 }
 
 export function removeSite(at: SiteParts, { site }: OperationOf<'siteRemove'>, by: Serial, done: Done<'siteRemove'>) {
