@@ -2,12 +2,14 @@ import type { Context } from '../interface/context.ts';
 import type { Done, OperationOf } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
-import type { Account, Receipt, SiteLoad } from '../model/sites/account.ts';
+import type { Account, Receipt, SiteLoad, SiteStatus } from '../model/sites/account.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { linkVersion, type OfLink, type Site } from '../model/sites/site.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { isJoined } from '../state-machine/sites/site-apply.ts';
+import { namesKept } from '../state-machine/sites/site-names.ts';
 import { wallMsAt } from './line.ts';
 
 /** An account takes three rounds at most: the link, what it reports, and new numbers. */
@@ -49,7 +51,7 @@ export class SiteAccounts {
     this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
     const { cluster, eventsFrom } = account;
     const drafts: Draft[] = isPresent
-      ? newsOf(site, account, { siteId, link })
+      ? newsOf(this.#decisions.state, site, account, { siteId, link })
       : [{ kind: 'siteLink', siteId, link, node, cluster, eventsFrom }];
     if (drafts.length === 0) return done({ ok: true, result: { receipt: receiptOf(site) } });
     if (round >= roundsMax) return done(tryAgain);
@@ -88,15 +90,21 @@ export class SiteAccounts {
 const mayOpenLink = (site: Site, { account, replaces }: OperationOf<'siteAccount'>): boolean =>
   account.serial === 1 && (replaces === undefined || replaces === linkVersion(site));
 
+/** A known status is logged again if it lacks an agent whose name was kept for a move that has ended since. */
+const changesState = (state: ClusterState, site: Site, status: SiteStatus): boolean =>
+  (status !== site.status && JSON.stringify(status) !== JSON.stringify(site.status)) ||
+  namesKept(state, site, status).length < (site.named?.length ?? 0);
+
 /** The commands for what the log lacks of an account. */
-function newsOf(site: Site, account: Account, of: OfLink): Draft[] {
-  const { serial, status, cursor } = account;
+function newsOf(state: ClusterState, site: Site, account: Account, of: OfLink): Draft[] {
+  // A site leaves out a status that has not changed.
+  const { serial, status = site.status, cursor } = account;
   const settling = outcomesOf(site, account, of);
   const isLater = serial > (site.link?.serial ?? 0);
-  const isChanged = status !== undefined && isLater && JSON.stringify(status) !== JSON.stringify(site.status);
+  const isNews = status !== undefined && isLater && changesState(state, site, status);
   return [
     // The status comes first: a user who sees an outcome or an event finds what it has led to.
-    ...(isChanged ? [{ kind: 'siteStatus' as const, ...of, serial, status }] : []),
+    ...(isNews ? [{ kind: 'siteStatus' as const, ...of, serial, status }] : []),
     ...settling,
     ...(settling.length === 0 && cursor > site.settled ? [{ kind: 'intentsRenumber' as const, ...of, cursor }] : []),
     ...eventsOf(site, account, of),

@@ -221,3 +221,16 @@ test('an intent to delete an agent is refused while the agent moves', () => {
   expect([roaming.move('eu-1'), said(roaming.home.ask(order))]).toEqual(['ok', 'ok']);
   roaming.sites.runUntil(() => roaming.runsOn().length === 0);
 });
+
+test('the name of an agent that the owner deletes at the beginning of its move home is free again', () => {
+  const roaming = single('released');
+  const { home, site, sites } = roaming;
+  expect(roaming.move('eu-1')).toBe('ok');
+  sites.line().delay(200);
+  begin(roaming, undefined, 'asking');
+  site.result({ type: 'delete', agent: roamer });
+  sites.runUntil(() => roaming.phases.includes('failed'));
+  sites.poll(() => said(home.ask({ type: 'agent', agent: roamer })).startsWith('agentUnknown'), 10_000);
+  roaming.deploy(roamer);
+  expect(said(home.ask(task(roamer, 1)))).toBe('ok');
+});

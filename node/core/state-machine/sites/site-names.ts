@@ -30,6 +30,12 @@ export function setNames(state: ClusterState, site: Site, named: readonly NamedA
   state.names.forget();
 }
 
+/** The names that a site keeps with this status. */
+export function namesKept({ siteMoves }: ClusterState, { named = [] }: Site, status: SiteStatus): NamedAgent[] {
+  const there = new Set(status.agents.map(({ id }) => id));
+  return named.filter(({ id }) => there.has(id) || siteMoves.openOf(id).length > 0);
+}
+
 /**
  * The names after a site's new status. An agent of a group that home has ordered there gets its name if that is free,
  * so a site can take no other names. A name is released when the agent is gone, but not during a move: the status may be
@@ -42,8 +48,7 @@ export function namesAfter(state: ClusterState, site: Site, status: SiteStatus):
   const reported = new Set(status.groups.map(({ group, type }) => `${group} ${type}`));
   const wanted = [...(site.ordered ?? []), ...deployed].filter(({ group, type }) => reported.has(`${group} ${type}`));
   const types = new Map(wanted.map(({ group, type }) => [group, type]));
-  const there = new Set(status.agents.map(({ id }) => id));
-  const kept = (site.named ?? []).filter(({ id }) => there.has(id) || state.siteMoves.openOf(id).length > 0);
+  const kept = namesKept(state, site, status);
   const isNew = ({ id, type, group = '' }: SiteAgent): boolean =>
     types.get(group) === type && /^(.*)-\d+$/.exec(id)?.[1] === group && !state.isNameTaken(id);
   const added = new Map(status.agents.filter(isNew).map(({ id, type }) => [id, { id, type }]));
