@@ -180,7 +180,7 @@ export const agentRoutes: readonly Route[] = [
     description:
       'Answers once the log has the topics. A host that has not applied the change yet still sends by the old ones.',
     answer: OneAgent,
-    errors: ['agentUnknown', 'agentAtSite'],
+    errors: ['agentUnknown', 'agentAtSite', 'agentSealed'],
     params: AgentParams,
     body: TopicsBody,
     handle: (api, request) => {

@@ -215,9 +215,11 @@ export class Operator {
   }
 
   setTopics({ agent, topics }: OperationOf<'setTopics'>, by: Serial, done: Done<'setTopics'>): void {
-    this.#decisions.propose({ kind: 'agentTopics', agent, topics, by }, (result) =>
-      done(result.ok ? this.#outcomeOfMove(agent, undefined) : result),
-    );
+    const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfMove(agent, undefined) : result);
+    // The other side of the move may have the agent's record already, and would run it without these topics.
+    const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
+    if (isSealed && topics.length > 0) this.#conclude(errors.agentSealed({ agent }), by, onResult);
+    else this.#decisions.propose({ kind: 'agentTopics', agent, topics, by }, onResult);
   }
 
   /** The outcome of the migration that began at a log index; without an index, the present view of the agent. */

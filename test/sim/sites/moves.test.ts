@@ -234,3 +234,10 @@ test('the name of an agent that the owner deletes at the beginning of its move h
   roaming.deploy(roamer);
   expect(said(home.ask(task(roamer, 1)))).toBe('ok');
 });
+
+test('a sealed agent gets no topics, which its move would drop', () => {
+  const roaming = single('subscribed');
+  roaming.sites.line().delay(200);
+  begin(roaming, 'eu-1', 'copying');
+  expect(said(roaming.home.ask({ type: 'setTopics', agent: roamer, topics: ['news'] }))).toMatch(/^agentSealed/);
+});
