@@ -23,6 +23,8 @@ export interface Assignment extends RunnableCode {
   created: number;
   /** Log index of an operator's last decision to continue the agent without most of its holders. */
   restoredAtIndex?: number | undefined;
+  /** The move between home and a site that brought the agent to this cluster. */
+  arrivedBy?: number | undefined;
   epoch: number;
   holders: NodeId[];
   /** Holders of the last active epoch, which have to be sealed; undefined for a new agent. */

@@ -2,6 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { EventOf } from '../interface/event.ts';
 import { isOvertaken, restoredAtIndexOf } from '../model/agent-loss.ts';
 import { printedLines } from '../model/inspection.ts';
+import { moveOfOrigin } from '../model/sites/move.ts';
 import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -153,6 +154,7 @@ export class Hosting {
       ...work,
       partition: agent.partition,
       restoredAtIndex: restoredAtIndexOf(agent),
+      arrivedBy: moveOfOrigin(agent.origin?.id),
       epoch: placement.epoch,
       holders: placement.holders,
       previousHolders: active?.holders,

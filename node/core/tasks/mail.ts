@@ -79,16 +79,19 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /**
  * A sender name that is unique among all agents that ever existed. If an operator lets an agent continue from an earlier
  * step (`restoredAtIndex`), other agents may know messages of the steps that it takes again, so the new ones need other
- * ids.
+ * ids. An agent that came from another cluster adds its move: the other log may create a namesake at the same index.
  */
-export const senderOf = ({ agent, created, restoredAtIndex }: Sender): string =>
-  `${agent}:${created}${restoredAtIndex === undefined ? '' : `.${restoredAtIndex}`}`;
+export function senderOf({ agent, created, restoredAtIndex, arrivedBy }: Sender): string {
+  const suffix = restoredAtIndex ?? arrivedBy;
+  return `${agent}:${created}${suffix === undefined ? '' : `.${suffix}`}`;
+}
 
 interface Sender {
   agent: string;
   /** Log index of the agent's creation. */
   created: number;
   restoredAtIndex?: number | undefined;
+  arrivedBy?: number | undefined;
 }
 
 /** Whether the task comes from a timer of the agent itself. */

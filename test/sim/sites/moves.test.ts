@@ -241,3 +241,28 @@ test('a sealed agent gets no topics, which its move would drop', () => {
   begin(roaming, 'eu-1', 'copying');
   expect(said(roaming.home.ask({ type: 'setTopics', agent: roamer, topics: ['news'] }))).toMatch(/^agentSealed/);
 });
+
+test('the messages of a new agent are not taken for those of a deleted namesake that had moved to a site', () => {
+  const roaming = single('namesake');
+  const { home, site, sites } = roaming;
+  const put = (at = home): number => at.result({ type: 'kvPut', key: 'any', value: toBytes('') }).index;
+  const created = (at = home): number =>
+    Number(at.result({ type: 'restoreStatus', name: roamer, consistency: 'linearizable' }).agent?.created);
+  const send = (serial: number): void => {
+    home.result(task(roamer, serial, { send: { to: 'peer', serial } }));
+    sites.runFor(300);
+  };
+  roaming.deploy('peer');
+  expect(roaming.move('eu-1', 'peer')).toBe('ok');
+  while (put(site) < 200);
+  expect(roaming.move('eu-1')).toBe('ok');
+  const index = created(site);
+  for (const serial of [1, 2]) send(serial);
+  home.result({ type: 'delete', agent: roamer });
+  sites.runFor(3_000);
+  while (put() < index - 1);
+  roaming.deploy(roamer);
+  expect(created(), 'both logs have created the agent at the same index').toBe(index);
+  send(3);
+  expect(roaming.state('peer').counts).toEqual({ 1: 1, 2: 1, 3: 1 });
+});

@@ -66,6 +66,12 @@ export const hasEnded = ({ phase }: Pick<SiteMove, 'phase'>): boolean =>
 /** The id under which the target restores the agent. */
 export const originOf = (move: number): string => `move-${move}`;
 
+/** The move that created an agent with this origin; undefined for any other origin. */
+export function moveOfOrigin(origin = ''): number | undefined {
+  const [, move] = /^move-(\d{1,15})$/.exec(origin) ?? [];
+  return move === undefined ? undefined : Number(move);
+}
+
 /** A name that home has given to an agent at a site. */
 export interface NamedAgent {
   readonly id: string;
