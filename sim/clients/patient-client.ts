@@ -9,6 +9,8 @@ export const ttlMs = 3_000;
 /** Any other request is repeated when it has no answer within this time, ms. */
 export const patienceMs = 17_000;
 
+type Done = (outcome: Outcome, tries: number) => void;
+
 interface PatientClientInit {
   world: World;
   random: Random;
@@ -25,19 +27,23 @@ export class PatientClient {
     this.#init = init;
   }
 
-  /** `done` also gets the number of tries. */
-  ask(operation: Operation, done: (outcome: Outcome, tries: number) => void, tries = 1): void {
+  /** `done` also gets the number of tries. The first try goes to `firstNode`, if that is given and runs. */
+  ask(operation: Operation, done: Done, firstNode?: NodeId): void {
+    this.#try(operation, done, 1, firstNode);
+  }
+
+  #try(operation: Operation, done: Done, tries: number, wanted?: NodeId): void {
     const { world, random, askedAgain, entryNodes } = this.#init;
     let over = false;
     const again = (more: object = {}): void => {
       if (over) return;
       over = true;
       const request = { ...operation, ...more };
-      world.timeline.after(random.between(30, 250), () => this.ask(request, done, tries + 1));
+      world.timeline.after(random.between(30, 250), () => this.#try(request, done, tries + 1));
     };
     const there = (entryNodes() ?? world.nodes).filter((node) => world.host(node).state !== 'off');
     if (there.length === 0) return again();
-    world.request(random.pick(there), operation, ({ outcome }) => {
+    world.request(there.find((node) => node === wanted) ?? random.pick(there), operation, ({ outcome }) => {
       if (over) return;
       if (outcome === undefined || (!outcome.ok && askedAgain.has(outcome.error.code))) return again();
       // Other faults ended the instances that ran the task, so a retry can succeed.

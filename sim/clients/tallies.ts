@@ -1,4 +1,4 @@
-import type { AgentView, Operation, Results } from '../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { instanceName } from '../../node/core/model/branch.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
@@ -127,27 +127,35 @@ export class Tallies {
     this.#flood?.stop();
   }
 
+  /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
+  poke(agent: string, entryNode: NodeId): void {
+    if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, () => {}, entryNode);
+  }
+
   #next(random: Random): void {
     this.#world.timeline.after(random.between(20, this.#settings.thinkMsMax) * this.thinkFactor, () => {
-      if (this.#isStopping) return;
-      const agent = random.pick(this.agents);
-      const id = `tally-${++this.#count}`;
-      const task: Task = { agent, answered: undefined };
-      this.#tasks.set(id, task);
-      this.#openCount += 1;
-      const { sendChance = 0 } = this.#settings;
-      const isSent = sendChance > 0 && random.chance(sendChance);
-      const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
-      const payload = encoder.encode(JSON.stringify({ id, send }));
-      this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, (outcome) => {
-        if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
-        // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
-        else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
-          throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
-        this.#openCount -= 1;
-        this.#next(random);
-      });
+      if (!this.#isStopping) this.#send(random, random.pick(this.agents), () => this.#next(random));
     });
+  }
+
+  #send(random: Random, agent: string, done: () => void, entryNode?: NodeId): void {
+    const id = `tally-${++this.#count}`;
+    const task: Task = { agent, answered: undefined };
+    this.#tasks.set(id, task);
+    this.#openCount += 1;
+    const { sendChance = 0 } = this.#settings;
+    const isSent = sendChance > 0 && random.chance(sendChance);
+    const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
+    const payload = encoder.encode(JSON.stringify({ id, send }));
+    const onOutcome = (outcome: Outcome): void => {
+      if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
+      // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
+      else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
+        throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
+      this.#openCount -= 1;
+      done();
+    };
+    this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, onOutcome, entryNode);
   }
 
   // ---- end of the run ----

@@ -1,50 +1,14 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Cut } from '../engine/reach.ts';
+import { aim, aimInSeries } from './aim.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
-import { crash } from './machines.ts';
+import { disturbMerge } from './merges.ts';
 import { type Moment, placementIn } from './moments.ts';
 
-/** Time between the moment and the fault, ms. With 0 the message is under way, and the write behind it as well. */
-const delaysMs = [0, 0, 0.3, 1, 3, 15];
 /** Number of such moments that may pass before. */
 const passedMax = 3;
-
-/** What follows a moment: a kill, a cut, a pause or a lost answer. */
-const blows: readonly ((scene: Scene, node: NodeId, peer: NodeId) => void)[] = [
-  (scene, node) => crash(scene, [node], 'noticed'),
-  (scene, node) => crash(scene, [node], 'silent'),
-  (scene, node) => {
-    const { world, random, lastsMs } = scene;
-    const others = world.nodes.filter((other) => other !== node);
-    const cut = world.partition([[node], others], random.chance(0.5) ? 'held' : 'lost');
-    scene.mend(lastsMs, () => world.mend(cut));
-  },
-  ({ world, random, lastsMs, mend }, node) => {
-    if (world.host(node).state !== 'running') return;
-    world.pause(node, random.chance(0.3));
-    mend(lastsMs, () => world.resume(node));
-  },
-  ({ world, random, mend }, node, peer) => {
-    const cut = world.cut(peer, node);
-    mend(random.between(5, 100), () => world.mend(cut));
-  },
-];
-
-/** Waits for a moment, and strikes one of the nodes that are part of it. */
-function aim(scene: Scene, moment: Moment, passed: number): void {
-  const { world, random } = scene;
-  scene.next(moment, (node, peer) => {
-    if (scene.isOver()) return;
-    if (passed > 0) return aim(scene, moment, passed - 1);
-    const other = peer ?? random.pick(world.nodes);
-    const [victim, witness] = random.chance(0.5) ? [node, other] : [other, node];
-    world.timeline.after(random.pick(delaysMs), () => {
-      if (scene.isOver() || world.gone.has(victim)) return;
-      world.act('fault', victim, `struck at a ${moment}`);
-      random.pick(blows)(scene, victim, witness);
-    });
-  });
-}
+/** Rare steps come in bunches, such as all messages and events of one recovery. */
+const rarePassedMax = 12;
 
 const aimed = (moment: Moment, what: string): Fault =>
   fault('aimed', what, (scene) => aim(scene, moment, scene.random.below(passedMax)), {
@@ -113,6 +77,23 @@ export const aimedFaults = {
   atPlacement: aimed('placement', 'the leader or a follower is struck as an agent is placed'),
   atSeal: aimed('seal', 'a holder or the new host is struck as the holder is sealed'),
   atSwitchOver: aimed('switch-over', 'the leader or a follower is struck as an agent is switched over'),
+  atMerge: fault(
+    'aimed',
+    'nodes are struck one after the other as a branch is merged after a partition',
+    disturbMerge,
+    {
+      everyMsMin: 15_000,
+      everyMsMax: 60_000,
+      lastsMsMin: 50,
+      lastsMsMax: 5_000,
+    },
+  ),
+  atRareStep: fault(
+    'aimed',
+    'nodes are struck one after the other at messages and events that are rare in the run',
+    (scene) => aimInSeries(scene, 'rare step', rarePassedMax),
+    { everyMsMin: 3_000, everyMsMax: 15_000, lastsMsMin: 50, lastsMsMax: 5_000 },
+  ),
   lateActivation: fault('aimed', "a host's report reaches the leader only as it places agents anew", delayActivation, {
     everyMsMin: 5_000,
     everyMsMax: 25_000,

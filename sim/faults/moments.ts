@@ -1,6 +1,7 @@
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
-import type { Write } from '../../node/core/interface/effect.ts';
+import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
 import { keys } from '../../node/core/log/records.ts';
+import { isMergeTask } from '../../node/core/model/branch.ts';
 import { type Command, decodeCommand } from '../../node/core/state-machine/command.ts';
 import type { Message, MessageOf, NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
@@ -16,7 +17,9 @@ export type Moment =
   | 'seal'
   | 'activation'
   | 'preparation'
-  | 'switch-over';
+  | 'switch-over'
+  | 'merge'
+  | 'rare step';
 
 type Said = { [K in Message['type']]?: (body: MessageOf<K>) => readonly Moment[] };
 
@@ -30,6 +33,10 @@ const momentsOfMessage: Said = {
   sealed: ({ granted }) => only('seal', granted),
   activate: () => ['activation'],
   prepared: ({ reason }) => only('preparation', reason === ''),
+  branchTold: () => ['merge'],
+  branchCopy: ({ branch, base }) => only('merge', branch !== '' && !base),
+  replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => isMergeTask(task))),
+  branchDone: () => ['merge'],
   appendRequest: ({ entries }) =>
     entries.flatMap((entry) => {
       if (entry.kind === entryKinds.configuration) return only('voter change', true);
@@ -48,9 +55,15 @@ export function placementIn({ kind, data }: Entry): Extract<Command, { kind: 'ag
 /** Called with the node at which the moment occurred, and with the receiver and the message if there was one. */
 export type OnMoment = (node: NodeId, peer: NodeId | undefined, message: Message | undefined) => void;
 
+/** A type of message or event is rare until a run has had it this often. */
+const rareMax = 6;
+
 /** Tells faults about the next critical moment of a kind. */
 export class Moments implements Observer {
   #watches: { moment: Moment; onMoment: OnMoment }[] = [];
+  /** Number of messages and of events so far, by type. */
+  readonly #counts = new Map<string, number>();
+  #index = 0;
 
   /** Calls back once, at the next such moment: within the step that sends the message or ends the write. */
   next(moment: Moment, onMoment: OnMoment): void {
@@ -59,6 +72,7 @@ export class Moments implements Observer {
 
   sent(node: NodeId, _cluster: string, message: Message, to: NodeId | undefined): void {
     const { type, body } = message;
+    if (this.#countRare(type)) this.#notify(['rare step'], node, to, message);
     const momentsOf = this.#watches.length === 0 ? undefined : momentsOfMessage[type];
     if (momentsOf !== undefined)
       this.#notify((momentsOf as (body: Message['body']) => readonly Moment[])(body), node, to, message);
@@ -66,6 +80,20 @@ export class Moments implements Observer {
 
   durable(node: NodeId, writes: readonly Write[]): void {
     if (this.#watches.length > 0 && writes.some(({ key }) => key === keys.hardState)) this.#notify(['term'], node);
+  }
+
+  /** A decision of the log counts at the first node that applies it: the others may not know yet that it is committed. */
+  reported(node: NodeId, { index, kind }: EffectOf<'report'>['report']): void {
+    if (index !== 0 && index <= this.#index) return;
+    this.#index = Math.max(index, this.#index);
+    if (this.#countRare(`event ${kind}`)) this.#notify(['rare step'], node);
+  }
+
+  /** Counts a message or an event, and returns whether its type is still rare. */
+  #countRare(type: string): boolean {
+    const count = this.#counts.get(type) ?? 0;
+    if (count < rareMax) this.#counts.set(type, count + 1);
+    return count < rareMax;
   }
 
   #notify(moments: readonly Moment[], node: NodeId, peer?: NodeId, message?: Message): void {

@@ -198,6 +198,7 @@ const plots: readonly FaultKind[] = [
   'noRoom',
   'splitAgain',
   'olderCopy',
+  'atMerge',
 ];
 const plotChance = 0.35;
 /** Probability of each other kind in a run that focuses on one. */

@@ -155,9 +155,10 @@ export class Simulation {
     this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
     this.notes = new Notes(world);
-    this.director = new Director(world, this.losses, this.operators, (agent, entryNode) =>
-      this.workload.poke([agent], entryNode),
-    );
+    this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
+      this.workload.poke([agent], entryNode);
+      this.tallies?.poke(agent, entryNode);
+    });
     this.guests = plan.guests && new Guests(world, plan.guests);
     this.admissions = plan.admissions && new Admissions(world, this.losses, plan.admissions);
     this.upgrades = plan.upgrades && new RollingUpgrades(world, plan.upgrades);

@@ -69,6 +69,8 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   atPlacement: (stage) => stage.isStruckAt('placement'),
   atSeal: (stage) => stage.isStruckAt('seal'),
   atSwitchOver: (stage) => stage.isStruckAt('switch-over'),
+  atMerge: (stage) => stage.acts.some(({ text }) => text === 'struck at a merge'),
+  atRareStep: (stage) => stage.acts.some(({ text }) => text === 'struck at a rare step'),
   lateActivation: (stage) =>
     ['held back', 'mended'].every((what) => stage.acts.some(({ text }) => text.includes(what))),
   overtakenActivation: (stage) =>

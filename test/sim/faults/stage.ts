@@ -15,14 +15,18 @@ import { activated, bytes, created, ledgerOf, placed, report, votersAre } from '
 import { type Seen, scriptedWorld, send } from '../scripted-node.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
+const readyMs = 2_000;
 
-/** The log: three nodes vote, n1 leads, and n2 hosts an agent with the holders n3 and n4. */
+/** The log: three nodes vote, n1 leads, and n2 hosts two agents with the holders n3 and n4. */
 const decided = [
   votersAre(1, 'n1', 'n2', 'n5'),
   report(2, 'leaderElected', { leader: 'n1', term: 1 }),
   created(3, 'counter'),
   placed(4, 'counter', 'n2', 4, ['n2', 'n3', 'n4']),
   activated(5, 'counter', 4),
+  report(6, 'agentsCreated', { agents: ['tally'], type: 'tally' }),
+  placed(7, 'tally', 'n2', 7, ['n2', 'n3', 'n4']),
+  activated(8, 'tally', 7),
 ];
 
 const entry = (kind: number, command: object): Entry => ({
@@ -37,6 +41,7 @@ const place = { kind: 'agentPlace', agent: 'a', host: 'n1' };
 const critical: readonly Message[] = [
   { type: 'voteReply', body: { term: 1, pre: false, granted: true } },
   { type: 'activate', body: { agent: 'a', epoch: 1 } },
+  { type: 'branchDone', body: { agent: 'a', branch: 'b', number: 1, outcome: 'merged', reason: '', steps: 0 } },
   { type: 'sealed', body: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1 } },
   {
     type: 'snapshotChunk',
@@ -73,6 +78,15 @@ const critical: readonly Message[] = [
   },
 ];
 
+/** Messages that are rare, since they begin only when a stage is ready for its fault. */
+const rareAt = (nowMs: number): Message[] =>
+  nowMs < readyMs
+    ? []
+    : [
+        { type: 'confirm', body: { agent: 'a', epoch: 1, round: 1 } },
+        { type: 'branchFetch', body: { agent: 'a', branch: 'b', base: true } },
+      ];
+
 /**
  * A node that is connected to all others and does a bit of everything each second: writes, sends, and gives its agent a
  * task.
@@ -86,7 +100,9 @@ function busy(event: Event, at: Instant, id: string, world: World): Effect[] {
     case 'load':
       return [
         { type: 'persist', id: 1, writes: [{ key: keys.hardState, value: bytes('something') }] },
-        ...critical.map((message): Effect => ({ ...send(id === 'n1' ? 'n2' : 'n1', 0), message }) as Effect),
+        ...[...critical, ...rareAt(world.nowMs)].map(
+          (message): Effect => ({ ...send(id === 'n1' ? 'n2' : 'n1', 0), message }) as Effect,
+        ),
         ...nodes.filter((node) => node !== id).map((node) => send(node, Math.floor(world.nowMs))),
         {
           type: 'runTask',
@@ -137,7 +153,7 @@ export class Stage {
     world.run(1_500);
     // An agent that an operator may delete.
     this.operators.deploy();
-    world.run(2_000);
+    world.run(readyMs);
     this.acts.length = 0;
     this.#from = seen.length;
   }
