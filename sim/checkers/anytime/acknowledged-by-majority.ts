@@ -1,4 +1,4 @@
-import type { Effect, Write } from '../../../node/core/interface/effect.ts';
+import type { Effect, EffectOf, Write } from '../../../node/core/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
@@ -49,6 +49,8 @@ export class AcknowledgedByMajority implements Checker {
   readonly #copies = new Map<string, Map<string, Copies>>();
   /** The newest result on each disk, by agent. */
   readonly #newest = new Map<string, Copies>();
+  /** By agent and task: the epoch in which the task was last begun, and the lowest sequence that its step can have. */
+  readonly #earliestSteps = new Map<string, Map<string, [epoch: number, sequence: number]>>();
   readonly #disks = new ResultsOnDisk(stepOf);
 
   constructor(ledger: Ledger, resultsMax = taskLimits.resultsMax) {
@@ -62,6 +64,11 @@ export class AcknowledgedByMajority implements Checker {
 
   did(node: NodeId, effect: Effect): void {
     this.#hostedEpochs.did(node, effect);
+  }
+
+  decided(node: NodeId, { agent, task, epoch }: EffectOf<'runTask'>): void {
+    const newest = this.#newest.get(agent)?.get(node)?.get(epoch);
+    if (newest !== undefined) within(this.#earliestSteps, agent).set(task, [epoch, newest + 1]);
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
@@ -149,7 +156,9 @@ export class AcknowledgedByMajority implements Checker {
     }
     // A holder that catches up by `resultsMax` steps or more gets the effect of the task without its result.
     const newest = within(this.#newest, agent);
-    for (const [since, sequence] of stepsIn(kept)) {
+    // So does the host's own disk, if a merge has added that many steps before the next write.
+    const earliest = this.#earliestSteps.get(agent)?.get(task);
+    for (const [since, sequence] of kept.size === 0 && earliest !== undefined ? [earliest] : stepsIn(kept)) {
       for (const epoch of stepsIn(newest).keys()) {
         const has = (holder: NodeId) =>
           kept.get(holder)?.has(epoch) || (newest.get(holder)?.get(epoch) ?? 0) - sequence >= this.#resultsMax;

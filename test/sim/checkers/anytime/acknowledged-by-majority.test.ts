@@ -72,6 +72,21 @@ test('a holder without the result counts only if it is so many steps ahead that 
   answer();
 });
 
+test('a result on no disk is excused only if a majority is a whole window beyond the begin of its task', () => {
+  const checker = watching();
+  const answer = (): void => checker.answered('n9', 'q1', task, done);
+  const skipTo = (sequence: number): void => {
+    for (const node of ['n1', 'n2'])
+      checker.durable(node, [putResult('a', 'other', sequence), putHolder('a', 3, 3, sequence)]);
+  };
+  skipTo(10);
+  checker.decided('n1', { type: 'runTask', agent: 'a', task: 't', epoch: 3, payload: bytes('{}'), deadlineMs: 1 });
+  skipTo(10 + taskLimits.resultsMax);
+  expect(answer).toThrow('on no disk');
+  skipTo(11 + taskLimits.resultsMax);
+  answer();
+});
+
 test('a dead-lettered task counts as stored on holders with the whole state since its cancellation only', () => {
   const checker = watching();
   const aside = { task: 't', sequence: 1, ok: false, value: bytes(''), valueDropped: false };
