@@ -6,10 +6,10 @@ import { type Client, type Derived, operationOf, type SentTask } from '../agents
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
-import { ForgottenResults } from '../oracle/forgotten-results.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { Asked, World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
+import { excusingRepeats } from './repeats.ts';
 import { retried } from './retried.ts';
 
 export interface WorkloadSettings {
@@ -121,18 +121,7 @@ export class Workload {
     this.#log = log;
     this.#limits = limits;
     this.#sharing = this.#random.fork('shared ids');
-    if (limits.isLowered('resultsMax')) this.#watchRepeats();
-  }
-
-  /** Only the tasks of clients may take effect again: messages and timers do not depend on `resultsMax`. */
-  #watchRepeats(): void {
-    const forgotten = new ForgottenResults(this.agents, this.#limits.values.resultsMax);
-    forgotten.onRepeated = (agent, task) => {
-      const [, serial] = /^task-(\d+)$/.exec(task) ?? [];
-      if (serial === undefined) return;
-      for (const owner of this.#oracle.repeated(agent, Number(serial))) this.#log?.leaveOut(owner);
-    };
-    this.#world.watch(forgotten);
+    if (limits.isLowered('resultsMax')) world.watch(excusingRepeats(this.agents, limits, oracle, log));
   }
 
   get agents(): string[] {

@@ -3,11 +3,13 @@ import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
+import { excusingRepeats } from '../clients/repeats.ts';
 import { retried } from '../clients/retried.ts';
 import type { ClientLog } from '../clients/workload.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
+import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { envoyAt, roamers } from './operators.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
@@ -38,11 +40,15 @@ export class Callers {
   #openCount = 0;
   #isStopped = false;
 
-  constructor(all: SitesWorld, log: ClientLog) {
+  constructor(all: SitesWorld, log: ClientLog, limits: LoweredLimits) {
     this.#all = all;
     this.#log = log;
     this.#random = all.home.world.random.fork('callers');
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
+    if (!limits.isLowered('resultsMax')) return;
+    // An agent takes its results along when it moves, so one observer follows it through all clusters.
+    const repeats = excusingRepeats(this.agents, limits, this.oracle, log);
+    for (const { world } of all.clusters) world.watch(repeats);
   }
 
   get isIdle(): boolean {

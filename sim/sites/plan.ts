@@ -1,3 +1,4 @@
+import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/fault.ts';
@@ -15,6 +16,9 @@ const clusterFaults: readonly (FaultKind | AmbientKind)[] = [
 /** Long enough for a line to be cut, noticed and back several times. */
 const minutesDefault = 0.4;
 
+/** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
+const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
+
 /** Draws a run of home and two sites. Each strike of a single cluster hits one of the three. */
 export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('remote sites');
@@ -31,6 +35,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     taskEveryMs: random.pick([200, 600]),
     strikes: drawStrikes(random, faultsMs, wanted),
   };
+  // An agent then moves with a deduplication window that has long since dropped its first results.
+  const limits = wishes.faults === undefined && random.fork('task limits').chance(0.3) ? shortWindow : {};
   return calmPlan(seed, {
     nodes: wishes.nodes ?? 3,
     faultsMs,
@@ -39,7 +45,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     network,
     disk,
     clockDriftMax,
-    ...(settings && { settings }),
+    settings: { ...settings, ...limits },
     ...(gatherMsMax !== undefined && { gatherMsMax }),
     workload: { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000 },
     remoteSites,

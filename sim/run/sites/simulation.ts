@@ -52,7 +52,7 @@ export class SitesSimulation {
     const all = createClusters({ ...plan, strikes: [] }, [plan.nodes, ...settings.nodes]);
     this.all = all;
     this.world = all.home.world;
-    this.callers = new Callers(all, this.#linearizable.clients);
+    this.callers = new Callers(all, this.#linearizable.clients, all.home.limits);
     this.#operators = new SitesOperators(all, settings);
     this.#moments = new SitesMoments(all);
     const ledgers = new Map(all.clusters.map(({ name, ledger }) => [name, ledger]));
