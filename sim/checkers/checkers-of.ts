@@ -48,6 +48,7 @@ import { Startable } from './anytime/startable.ts';
 import { TaskInTime } from './anytime/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
 import { ReadableLog } from './anytime/upgrade/readable-log.ts';
+import { Spread } from './eventually-spread.ts';
 
 interface Judged {
   world: World;
@@ -74,6 +75,7 @@ export function checkersOf(judged: Judged): Checker[] {
   );
   world.watch(proposals);
   const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
+  const asInvited = new AsInvited();
   return [
     leaders,
     new OneCluster(),
@@ -93,7 +95,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new MatchedReply(),
     new EnoughVoters(),
     new AnsweringVoters(clockMs),
-    new AsInvited(),
+    asInvited,
     new ShutOut(),
     new DurableBeforeSaid(read),
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
@@ -127,9 +129,16 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
+    ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
   ];
 }
+
+const spread = (world: World, ledger: Ledger, asInvited: AsInvited): Checker =>
+  new Spread(ledger, (node) => {
+    const { profile } = world.host(node);
+    return { ...profile, site: asInvited.siteOf(node) ?? profile.site };
+  });
 
 const justlyDead = (world: World, proposals: ProposalTimes): Checker =>
   new JustlyDead({

@@ -7,6 +7,7 @@ import { type BackupSettings, drawBackups } from '../clients/backup/backup-opera
 import type { DeskSettings } from '../clients/desks.ts';
 import { drawFlood } from '../clients/flood.ts';
 import type { GuestSettings } from '../clients/guests.ts';
+import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
@@ -138,6 +139,10 @@ export interface Plan {
   backups?: BackupSettings;
   /** An operator who upgrades the nodes and takes them back; all run the newest program when omitted. */
   upgrades?: UpgradeSettings;
+  /** An operator who reads views and applies plans; none when omitted. */
+  inspector?: InspectorSettings;
+  /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
+  spreadAgents?: number;
   strikes: Strike[];
 }
 
@@ -239,12 +244,10 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   // After an accepted loss or a forgotten result the checkers identify tasks by their ids.
   const needsUniqueIds = isOn('holdersLost') || new LoweredLimits(limits).isLowered('resultsMax');
   const workload = { ...drawWorkloadFor(random, plot, needsUniqueIds), ...wishes.workload };
-  const admissions = wishes.faults === undefined && drawAdmissions(random.fork('admissions'));
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
-  const keyChanges = wishes.faults === undefined && drawKeyChanges(random.fork('key changes'));
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -277,18 +280,26 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(processor && { processor, joins: nodes }),
     workload,
     ...(wishes.guests && { guests: wishes.guests }),
-    ...(admissions && { admissions }),
     tallies: wishes.faults === undefined ? { ...tallies, flood: drawFlood(random.fork('flood'), faultsMs) } : tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
-    ...(keyChanges && { keyChanges }),
+    ...(wishes.faults === undefined && drawOperators(random)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
+    ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,
       plot,
     }),
   };
+}
+
+/** Draws the operators who act during all the faults, each in a part of the runs. */
+function drawOperators(random: Random): Partial<Plan> {
+  const admissions = drawAdmissions(random.fork('admissions'));
+  const keyChanges = drawKeyChanges(random.fork('key changes'));
+  const inspector = drawInspector(random.fork('inspector'));
+  return { ...(admissions && { admissions }), ...(keyChanges && { keyChanges }), ...(inspector && { inspector }) };
 }
 
 /**
@@ -300,6 +311,10 @@ function drawUpkeep(random: Random, { guests }: Wishes, registrants?: Registrant
   const upgrades = registrants === undefined ? drawUpgrades(random.fork('upgrades')) : undefined;
   return backups ?? (upgrades === undefined ? {} : { upgrades });
 }
+
+/** Draws agents for the end of some runs: more than one for each node, so that a node is chosen again. */
+const drawSpread = (random: Random, nodes: number): Pick<Plan, 'spreadAgents'> =>
+  random.chance(0.4) ? { spreadAgents: Math.min(nodes + 2, smallMax) } : {};
 
 /** Numbers of nodes with which a run that focuses on this kind makes sense. */
 function sizesFor(plot: FaultKind | undefined): readonly number[] {

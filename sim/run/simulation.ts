@@ -18,6 +18,7 @@ import { Notified } from '../checkers/eventually-notified.ts';
 import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
+import { spreadType } from '../checkers/eventually-spread.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
@@ -25,11 +26,13 @@ import { KeyChanges } from '../clients/access/key-changes.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
+import { Inspector } from '../clients/inspector.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
+import { deploySpreadAgents } from '../clients/spread-agents.ts';
 import { Tallies } from '../clients/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { WebhookSenders } from '../clients/webhook-senders.ts';
@@ -92,6 +95,7 @@ export class Simulation {
   readonly admissions: Admissions | undefined;
   readonly upgrades: RollingUpgrades | undefined;
   readonly notes: Notes;
+  readonly #inspector: Inspector | undefined;
   readonly restored = new Restored();
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
@@ -134,6 +138,7 @@ export class Simulation {
         'plain-tally': plainTally,
         desk,
         booth: desk,
+        [spreadType]: plainTally,
         ...programs,
       },
       createNode: (init) => this.#createNode({ ...init, ...(plan.settings && { settings: plan.settings }) }),
@@ -155,6 +160,7 @@ export class Simulation {
     this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
     this.notes = new Notes(world);
+    this.#inspector = plan.inspector && new Inspector(world, ledger, plan.inspector);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
       this.workload.poke([agent], entryNode);
       this.tallies?.poke(agent, entryNode);
@@ -234,6 +240,7 @@ export class Simulation {
     this.upgrades?.begin(world.nowMs + plan.faultsMs);
     flows?.disturbUntil(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
+    this.#inspector?.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
     if (plan.backups) this.#beginBackups(plan.backups);
@@ -618,6 +625,8 @@ export class Simulation {
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
     this.#settleAll();
+    this.#inspector?.judge(settleWithinMs);
+    if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
     world.act('phase', 'world', 'every promise held');
   }

@@ -22,6 +22,11 @@ export class AsInvited implements Checker {
   /** The hosts that have tried an invitation, and those of them that showed its secret. */
   readonly #candidates = new Map<NodeId, { invitation: Followed | undefined; hasSecret: boolean }>();
 
+  /** The site that an invitation gave to a newcomer, in place of its own. */
+  siteOf(node: NodeId): string | undefined {
+    return this.#candidates.get(node)?.invitation?.invitation.site;
+  }
+
   asked(_node: NodeId, _request: string, operation: Operation): void {
     if (operation.type === 'invite')
       this.#invitations.set(operation.invitation.id, { ...operation, admitted: new Set() });

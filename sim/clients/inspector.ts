@@ -1,0 +1,142 @@
+import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
+import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { Plan, PlanAsked } from '../../node/core/model/plan.ts';
+import { rebalanceWishes } from '../../node/core/model/rebalance.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { Ledger } from '../oracle/ledger.ts';
+import type { World } from '../world/world.ts';
+import { deploymentOf } from './deployment.ts';
+import { PatientClient, ttlMs } from './patient-client.ts';
+import { retried } from './retried.ts';
+
+export interface InspectorSettings {
+  /** Mean time between two requests, ms. */
+  everyMs: number;
+  /** Probability that a plan is applied. */
+  applyChance: number;
+}
+
+/** Draws the inspector; undefined in most runs. */
+export const drawInspector = (random: Random): InspectorSettings | undefined =>
+  random.chance(0.3) ? { everyMs: random.pick([40, 200]), applyChance: random.pick([0, 0.2, 0.6]) } : undefined;
+
+const name = 'eventually-as-planned';
+const askAgainMs = 1_000;
+/** Errors that no request of the inspector deserves, whatever fails. */
+const defects: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['internal', 'bodyMalformed']);
+const atLeader = { consistency: 'leader' } as const;
+
+/**
+ * An operator who reads the views of the cluster, asks for plans, and applies some of them. Views meet states that exist
+ * only during faults, and a plan is tried out on the leader's own index of nodes, where it must leave no trace.
+ */
+export class Inspector {
+  readonly #world: World;
+  readonly #ledger: Ledger;
+  readonly #settings: InspectorSettings;
+  readonly #random: Random;
+  #untilMs = 0;
+
+  constructor(world: World, ledger: Ledger, settings: InspectorSettings) {
+    this.#world = world;
+    this.#ledger = ledger;
+    this.#settings = settings;
+    this.#random = world.random.fork('inspector');
+  }
+
+  /** Sends requests until `untilMs`. */
+  begin(untilMs: number): void {
+    this.#untilMs = untilMs;
+    this.#next();
+  }
+
+  #next(): void {
+    const random = this.#random;
+    if (this.#world.nowMs >= this.#untilMs) return;
+    if (random.chance(0.25)) this.#plan(random.pick(this.#questions()));
+    else if (random.chance(0.02)) this.#ask({ type: 'orderRebalance', wish: random.pick(rebalanceWishes) });
+    else this.#ask(random.pick(this.#views()));
+    this.#world.timeline.after(random.between(0, 2 * this.#settings.everyMs), () => this.#next());
+  }
+
+  #views(): Operation[] {
+    const { agents, members, groups } = this.#ledger;
+    const agent = this.#random.pick([...agents.keys(), 'nobody']);
+    return [
+      ...(['status', 'counts', 'nodes', 'agents', 'agentTypes', 'groups'] as const).map((type) => ({ type })),
+      ...(['nodes', 'agents', 'rebalance', 'timeouts', 'keys'] as const).map((type) => ({ type, ...atLeader })),
+      ...(['agent', 'explain'] as const).map((type) => ({ type, agent, ...atLeader })),
+      ...(['tasks', 'history', 'output', 'mailbox'] as const).map((type) => ({ type, agent, ttlMs })),
+      { type: 'agent', agent },
+      { type: 'agentType', agentType: agents.get(agent)?.type ?? 'nothing' },
+      { type: 'group', group: this.#random.pick([...groups.keys(), 'none']) },
+      { type: 'settling', node: this.#random.pick([...members.keys(), ...this.#world.nodes]), ...atLeader },
+      { type: 'audit', filter: {}, limit: 10 },
+    ];
+  }
+
+  #questions(): PlanAsked[] {
+    const random = this.#random;
+    const nodes = random.shuffle(this.#world.nodes).slice(0, 1 + random.below(3));
+    const [node = ''] = nodes;
+    const { type: _type, request: _request, ...deploy } = deploymentOf('planned', random.pick([1, 4, 30]), 3);
+    return [
+      { kind: 'rebalance' },
+      { kind: 'drain', node },
+      { kind: 'lose', nodes, sites: random.chance(0.3) ? [this.#world.host(node).profile.site] : [] },
+      { kind: 'deploy', deploy: { ...deploy, priority: 9, preempts: random.chance(0.5) } },
+    ];
+  }
+
+  #plan(asked: PlanAsked): void {
+    this.#ask({ type: 'plan', asked, ...atLeader }, (outcome) => {
+      if (!outcome.ok || asked.kind === 'deploy' || asked.kind === 'lose') return;
+      if (this.#world.nowMs >= this.#untilMs || !this.#random.chance(this.#settings.applyChance)) return;
+      const { version, moves } = outcome.result as Plan;
+      this.#world.act('fault', 'world', `an operator applies the plan of a ${asked.kind}, with ${moves.length} moves`);
+      const targets = moves.map(({ agent, to }) => ({ agent, to }));
+      this.#ask({ type: 'applyPlan', version, moves: targets, ...(asked.kind === 'drain' && { drain: asked.node }) });
+      if (asked.kind !== 'drain') return;
+      this.#world.timeline.after(this.#random.between(50, 3_000), () => {
+        if (this.#world.nowMs < this.#untilMs) this.#ask({ type: 'undrain', node: asked.node });
+      });
+    });
+  }
+
+  #ask(operation: Operation, done?: (outcome: Outcome) => void): void {
+    const { running } = this.#world;
+    if (running.length === 0) return;
+    this.#world.request(this.#random.pick(running), operation, ({ node, outcome }) => {
+      if (outcome?.ok === false && defects.has(outcome.error.code))
+        throw new Violation(name, `${node} answers ${operation.type} with: ${outcome.error.message}`);
+      if (outcome !== undefined) done?.(outcome);
+    });
+  }
+
+  /** Waits until a plan counts the agents of each node as the log does. Moves under way count on two nodes. */
+  judge(withinMs: number): void {
+    const world = this.#world;
+    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const untilMs = world.nowMs + withinMs;
+    let isEqual = false;
+    const compare = (outcome: Outcome): void => {
+      if (!outcome.ok) throw new Violation(name, `a plan is refused: ${outcome.error.message}`);
+      const logged = (node: string): number => this.#ledger.othersOn(node, '').length;
+      const wrong = (outcome.result as Results['plan']).nodes.find(
+        ({ node, before }) => before.agents !== logged(node),
+      );
+      isEqual = wrong === undefined;
+      if (wrong === undefined) return;
+      if (world.nowMs < untilMs) return void world.timeline.after(askAgainMs, ask);
+      const { node, before } = wrong;
+      throw new Violation(
+        name,
+        `the leader counts ${before.agents} agents on ${node}, and the log has ${logged(node)}`,
+      );
+    };
+    const ask = (): void => client.ask({ type: 'plan', asked: { kind: 'rebalance' }, ...atLeader }, compare);
+    ask();
+    world.runUntil(() => isEqual, 2 * withinMs, 'a plan', name);
+  }
+}
