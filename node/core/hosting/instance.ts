@@ -274,12 +274,13 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     runningState: (() => RunningState) | undefined,
     onFound: StateRecoveryInit['onFound'],
   ): void {
-    const { epoch, sealing, givenUpHolders, loss } = this.assignment;
+    const { epoch, created, branch, sealing, givenUpHolders, loss } = this.assignment;
     const recovery = new StateRecovery({
       context: this.#context,
       holder: this.#holder,
       agent: this.name,
       epoch,
+      created: branch === undefined ? created : undefined,
       previousHolders,
       givenUpHolders,
       loss,

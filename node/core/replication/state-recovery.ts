@@ -28,6 +28,11 @@ export interface StateRecoveryInit {
   holder: Holder;
   agent: string;
   epoch: number;
+  /**
+   * Log index of the agent's creation; undefined for a branch. A node that missed a deletion may still have a step from
+   * before, which belongs to another agent of the same name.
+   */
+  created?: number | undefined;
   /** Holders of the last active epoch. */
   previousHolders: readonly NodeId[];
   /** Holders that an operator gave up. They are asked what they have, but do not count as sealed. */
@@ -72,9 +77,13 @@ export class StateRecovery {
 
   constructor(init: StateRecoveryInit) {
     this.#init = init;
-    const kept = init.holder.kept(init.agent);
+    const kept = this.#ofThisAgent(init.holder.kept(init.agent));
     const isHolder = init.previousHolders.includes(init.context.self);
     this.#ownStep = kept !== undefined && !isHolder && isLeftover(init.loss, kept) ? undefined : kept;
+  }
+
+  #ofThisAgent<S extends { epoch: number }>(step: S | undefined): S | undefined {
+    return step !== undefined && step.epoch >= (this.#init.created ?? 0) ? step : undefined;
   }
 
   /** Whether the recovery still waits for holders or for their state. */
@@ -114,10 +123,11 @@ export class StateRecovery {
     }
   }
 
-  onSealed(from: NodeId, { epoch, granted, checkpoint, kept }: MessageOf<'sealed'>): void {
+  onSealed(from: NodeId, { epoch, granted, checkpoint: offered, kept }: MessageOf<'sealed'>): void {
     const { previousHolders, givenUpHolders, onDeposed, onFound } = this.#init;
     if (this.#isOver || epoch !== this.#init.epoch) return;
-    const step = { epoch: 0, sequence: 0, ...kept, atMs: this.#init.context.nowMs };
+    const checkpoint = this.#ofThisAgent(offered);
+    const step = { epoch: 0, sequence: 0, ...this.#ofThisAgent(kept), atMs: this.#init.context.nowMs };
     if (!previousHolders.includes(from)) {
       if (granted && givenUpHolders?.includes(from)) this.#givenUp.set(from, step);
       return;

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Outcome } from '../../../../node/core/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 test('a node that learns late of a deletion gives a task to the agent that has the name now', () => {
@@ -62,4 +63,46 @@ test('a host that learns from a snapshot of a new agent with the same name gives
   expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
   const read = cluster.ask(leader, { type: 'state', agent: 'asker', ttlMs: 5_000 }) as Outcome<'state'>;
   expect(read.ok && fromBytes(read.result.state)).toBe('null');
+});
+
+const guest = 'guest';
+const compacting = { compactEntries: 2, keptEntries: 0 };
+const count = (task: string) =>
+  ({ type: 'task', agent: guest, task, payload: toBytes('{"serial":1}'), ttlMs: 10_000 }) as const;
+
+/** Deploys a counter. `replace` deletes it and deploys another one of its name, while a node hears nothing. */
+function withGuest(plan: Partial<Plan> = {}) {
+  const cluster = new Cluster('reused name', plan, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  function result<T extends Operation['type']>(operation: Operation & { type: T }): Results[T] {
+    const outcome = cluster.ask(leader, operation) as Outcome<T>;
+    if (!outcome.ok) throw world.failure(outcome.error.message);
+    return outcome.result;
+  }
+  function replace(deaf: string, next = deployment(guest)): void {
+    world.drop(
+      world.nodes.map((node) => [node, deaf] as const),
+      `${deaf} hears nothing`,
+    );
+    result({ type: 'delete', agent: guest });
+    world.request(leader, next);
+    world.runFor(100);
+  }
+  result(deployment(guest));
+  world.runFor(1_000);
+  const view = () => result({ type: 'agent', agent: guest });
+  return { world, leader, host: cluster.hostOf(guest), result, replace, view };
+}
+
+test('a holder that missed a deletion does not offer the old state when the new agent loses its other holders', () => {
+  const { world, host, result, replace, view } = withGuest({ nodes: 7, settings: compacting });
+  result(count('old'));
+  const [stale = '', other = ''] = view().holders.filter((node) => node !== host);
+  replace(stale);
+  expect(view()).toMatchObject({ status: 'active', holders: [host, stale, other] });
+  for (const node of [host, other]) world.crash(node);
+  world.heal();
+  world.runFor(15_000);
+  expect(world.reports.get(stale)?.map(({ kind }) => kind)).toContain('logPassedOver');
+  expect(view()).toMatchObject({ status: 'recovering', stuck: { survivors: [] } });
 });
