@@ -127,10 +127,25 @@ export class AgentTasks {
     }
     const queued = { ...task, payload: payload ?? noBytes };
     this.#answers.ask(queued);
-    if (isDone) this.#answers.await(queued, known, this.#results.stepToAwait(known));
+    if (isDone) this.#answerAgain(queued, known);
     else this.#queue.push(queued);
     this.#recall(false);
     this.pump();
+  }
+
+  /**
+   * Answers a task with its remembered result. This agent may have been deleted or replaced by now, and a client may use
+   * the id again for the next agent of that name. So the holders confirm the host first, unless they still have to
+   * confirm the step. No client can choose an id with `~`.
+   */
+  #answerAgain(task: QueuedTask, known: TaskResult): void {
+    const sequence = this.#results.stepToAwait(known);
+    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())
+      return this.#answers.await(task, known, sequence);
+    this.#instance.confirm(
+      () => this.#answers.answer(task, known),
+      () => this.#answers.giveBack(task),
+    );
   }
 
   /** Whether this retry is under way for another node. Its record looks like that of a retry that has failed. */

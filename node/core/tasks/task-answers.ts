@@ -114,7 +114,7 @@ export class TaskAnswers {
   }
 
   await(task: QueuedTask, result: TaskResult, sequence = result.sequence): void {
-    this.#waitingAnswers.push({ sequence, done: () => this.#answer(task, result), task });
+    this.#waitingAnswers.push({ sequence, done: () => this.answer(task, result), task });
   }
 
   /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
@@ -134,6 +134,12 @@ export class TaskAnswers {
 
   refuse(task: QueuedTask, refusal: string): void {
     this.#send(task, { task: task.task, agent: this.#agent, ok: false, value: noBytes, refusal });
+  }
+
+  /** Refuses a task that was accepted and cannot be answered now; it can be sent again. */
+  giveBack(task: QueuedTask): void {
+    this.#remove(task, interrupted);
+    this.refuse(task, 'agentNotReady');
   }
 
   /** Refuses a task for which there is no room now; it can be sent again. */
@@ -160,7 +166,8 @@ export class TaskAnswers {
     return waiting.flatMap(({ task }) => task ?? []);
   }
 
-  #answer(task: QueuedTask, { ok, value, valueDropped, cancelled, aside, contentHash }: TaskResult): void {
+  /** Answers at once. The caller knows that the step is durable and that this host may acknowledge it. */
+  answer(task: QueuedTask, { ok, value, valueDropped, cancelled, aside, contentHash }: TaskResult): void {
     let refusal = valueDropped ? 'resultDropped' : '';
     if (cancelled === true) refusal = 'taskCancelled';
     if (aside !== undefined) refusal = 'taskSetAside';

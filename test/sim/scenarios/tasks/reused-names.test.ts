@@ -106,3 +106,16 @@ test('a holder that missed a deletion does not offer the old state when the new 
   expect(world.reports.get(stale)?.map(({ kind }) => kind)).toContain('logPassedOver');
   expect(view()).toMatchObject({ status: 'recovering', stuck: { survivors: [] } });
 });
+
+test('a host that missed a deletion does not answer a task of the new agent with a result of the old one', () => {
+  const { world, host, result, replace } = withGuest();
+  result(count('first'));
+  replace(host);
+  const asked = world.request(host, count('first'));
+  world.runFor(100);
+  world.heal();
+  world.runUntil(() => asked.state !== 'waiting', 15_000, 'the answer');
+  // The node cannot tell which of the two agents has run the task, so the client may have to ask again.
+  if (!asked.outcome?.ok) result(count('first'));
+  expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
+});
