@@ -94,8 +94,12 @@ export class Hosting {
   onDecided(id: string): void {
     const agent = this.#state.agents.get(id);
     const before = this.#instances.get(id);
-    // A snapshot can skip the deletion between two agents of one name. The second must not get the replies of the first.
-    if (before !== undefined && before.assignment.created !== agent?.created) this.#end(before);
+    // A snapshot can skip the deletion between two agents of one name. The second must get neither the replies nor the
+    // output of the first.
+    if (before !== undefined && before.assignment.created !== agent?.created) {
+      this.#end(before);
+      this.output.delete(id);
+    }
     const instance = this.#instances.get(id);
     const epoch = this.#epochHere(agent);
     this.#preparations.onDecided(id);

@@ -119,3 +119,19 @@ test('a host that missed a deletion does not answer a task of the new agent with
   if (!asked.outcome?.ok) result(count('first'));
   expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
 });
+
+test('a host that learns from a snapshot of a new agent with the same name shows no output of the old one', () => {
+  const { world, leader, host, result, replace } = withGuest({ settings: compacting });
+  const lines = () => result({ type: 'output', agent: guest, ttlMs: 5_000 }).lines;
+  world.host(host).receive({ type: 'agentPrinted', agent: guest, atMs: 0, line: 'of the old agent' });
+  expect(lines()).toHaveLength(1);
+  const constraints = { affinities: [{ kind: 'node' as const, to: host, weight: 100, required: true }] };
+  replace(host, deployment(guest, { constraints }));
+  // Further entries move the placement into the snapshot.
+  for (const name of ['one', 'two']) world.request(leader, deployment(name));
+  world.runFor(100);
+  world.heal();
+  world.runFor(2_000);
+  expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
+  expect(lines()).toEqual([]);
+});
