@@ -705,8 +705,8 @@ export class Node {
     report: (body) => this.#sendToLeader({ type: 'holdersReport', body }),
     ready: (host, body) => this.#sendToHost(host, body),
     lastIndex: () => this.#decisions.raft.lastIndex,
-    answer: ({ origin }, body) => {
-      this.#sendTo(origin, { type: 'taskAnswer', body });
+    answer: ({ origin, request }, body) => {
+      this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } });
       this.#hub.stepWaits.look(body.agent);
     },
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),

@@ -79,6 +79,8 @@ interface Asker {
 /** An operation without an outcome, and the requests that wait for it. */
 interface PendingOperation {
   id: string;
+  /** Tells this operation from earlier ones of this node for a task of the same id. */
+  number: number;
   operation: Operation;
   /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
   trace: TraceContext | undefined;
@@ -153,6 +155,7 @@ export class Requests {
   #nextOperations: PendingOperation[] = [];
   #serial = 0;
   #count = 0;
+  #enteredCount = 0;
 
   constructor(init: RequestsInit) {
     this.#context = init.context;
@@ -264,6 +267,7 @@ export class Requests {
     const sentBeforeMs = operation.type === 'task' ? operation.sentBeforeMs : undefined;
     const pending: PendingOperation = {
       id: asker.isRelayed ? this.#newId() : request,
+      number: ++this.#enteredCount,
       operation,
       trace: asker.trace,
       requester: asker.requester,
@@ -392,7 +396,7 @@ export class Requests {
       progress,
       ...(settledBelow !== undefined && { settledBelow }),
       ...(answerTo !== undefined && { answerTo }),
-      ...(contentHash !== undefined && { contentHash }),
+      ...(contentHash !== undefined && { contentHash, request: pending.number }),
       ...traceField(pending.trace),
       ttlMs: Math.max(1, Math.floor(deadlineMs - nowMs)),
       ...(firstSentMs !== undefined && { sentBeforeMs: Math.ceil(nowMs - firstSentMs) }),
@@ -592,6 +596,8 @@ export class Requests {
     const { agent, task, refusal: code } = answer;
     const pending = this.#tasks.get(`${agent}/${task}`);
     if (pending === undefined) return;
+    // An answer to an earlier request may come from a deleted agent of the same name.
+    if (answer.request !== undefined && answer.request !== pending.number) return;
     // That an earlier try has failed says nothing about this retry.
     if (answer.retry !== undefined && answer.retry !== ((pending.operation as TaskOperation).retry ?? '')) return;
     const over = outcomeOf(answer);

@@ -71,6 +71,7 @@ export class TaskAnswers {
     // A different task with the same id is ignored until the first has its result: the node that asked sends it again,
     // and is answered then.
     if (isOtherContent(before.contentHash, task.contentHash)) return true;
+    before.request = task.request;
     before.progress ||= task.progress;
     before.firstSentMs ??= task.firstSentMs;
     // A message is sent again and again, with a short deadline each time: one that waits must not expire before its

@@ -37,6 +37,8 @@ export interface QueuedTask {
   progress: boolean;
   /** Hash of the payload, if the user chose the id. */
   contentHash?: number | undefined;
+  /** The number of the request at the node that asked, which the answer repeats. */
+  request?: number | undefined;
   /**
    * When the task was first sent, by this node's clock, if it is sent again: it may have been done and forgotten since.
    */

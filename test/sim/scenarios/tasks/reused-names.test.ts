@@ -135,3 +135,24 @@ test('a host that learns from a snapshot of a new agent with the same name shows
   expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
   expect(lines()).toEqual([]);
 });
+
+test('a late answer of a deleted agent does not end a task of the new agent that has the same id', () => {
+  const { world, leader, host, result, view } = withGuest();
+  const entry = world.nodes.find((node) => node !== leader && !view().holders.includes(node)) ?? '';
+  const task = { ...count('first'), contentHash: 1 };
+  // The frames are held, and arrive when the cut heals.
+  world.network.cut([[host, entry]], true);
+  world.request(entry, { ...task, ttlMs: 50 });
+  world.runFor(100);
+  result({ type: 'delete', agent: guest });
+  const constraints = { affinities: [{ kind: 'node' as const, to: leader, weight: 100, required: true }] };
+  result(deployment(guest, { constraints }));
+  world.runFor(50);
+  world.drop([[entry, leader]], 'the first attempt is lost');
+  const asked = world.request(entry, task);
+  world.runFor(20);
+  world.heal();
+  world.runUntil(() => asked.state !== 'waiting', 15_000, 'the answer');
+  expect(asked.outcome?.ok).toBe(true);
+  expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
+});
