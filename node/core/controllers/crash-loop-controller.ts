@@ -41,6 +41,8 @@ export class CrashLoopController {
       }
       return;
     }
+    // A restore replaces an agent in one entry, so no tick may have seen that the agent of this streak is gone.
+    if ((this.#streaks.get(id)?.epoch ?? epoch) < agent.created) this.#streaks.delete(id);
     const streak = streakAfter(this.#streaks.get(id) ?? streakIn(crashLoop), epoch, failures);
     this.#streaks.set(id, streak);
     const total = streak.earlier + failures;

@@ -547,6 +547,8 @@ export class Manager {
     const holders = this.#holderNeeds.steps.next(agent, host, pass.stateCounts);
     for (const node of holders) pass.addedStates.set(node, (pass.addedStates.get(node) ?? 0) + 1);
     pass.inFlight += 1;
+    // Failures from before the first placement are those of a deleted agent of the same name.
+    if (agent.placement === undefined) this.#backoff.forget(agent.id);
     this.#placer.expect(agent, host, registrant);
     const draft: Draft = {
       kind: 'agentPlace',

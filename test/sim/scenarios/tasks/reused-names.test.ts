@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -155,4 +159,53 @@ test('a late answer of a deleted agent does not end a task of the new agent that
   world.runUntil(() => asked.state !== 'waiting', 15_000, 'the answer');
   expect(asked.outcome?.ok).toBe(true);
   expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
+});
+
+test('a new agent whose first start fails does not wait as long as a deleted one that kept failing', () => {
+  let failuresLeft = Number.POSITIVE_INFINITY;
+  const fragile: Program = {
+    start(context, state) {
+      if (failuresLeft-- > 0) throw new Error('it cannot start');
+      return asker.start(context, state);
+    },
+  };
+  const cluster = new Cluster('reused name', { nodes: 3 }, { agents: 1, clients: 0 }, { fragile }).begin();
+  const { world, leader } = cluster;
+  const deploy = deployment(guest, { agentType: 'fragile', source: 'simulated' });
+  cluster.ask(leader, deploy);
+  world.runFor(10_000);
+  expect(cluster.ask(leader, { type: 'delete', agent: guest }).ok).toBe(true);
+  failuresLeft = 1;
+  cluster.ask(leader, deploy);
+  world.runFor(1_000);
+  expect(cluster.ask(leader, { type: 'agent', agent: guest })).toMatchObject({ result: { status: 'active' } });
+});
+
+test('the first failure of an agent that replaces one in a crash loop is no crash loop', () => {
+  const { world, result, view } = withGuest();
+  const fail = (): void => {
+    for (const { node, agent, epoch } of world.instances())
+      if (agent === guest) world.host(node).failAgent(agent, epoch, 'it crashed');
+    world.runFor(500);
+  };
+  for (let i = 0; i < 3; i++) fail();
+  expect(view().status).toBe('crash_looping');
+  const step = { epoch: 1, sequence: 0 };
+  const state = joined([toBytes('{"counts":{},"total":0}'), encodeMailbox(emptyMailbox, 1)]);
+  new Restorer(world, world.random.fork('restorer')).agents(
+    {
+      type: 'restoreAgents',
+      id: 'backup',
+      above: 0,
+      replaces: result({ type: 'restoreStatus', name: guest, consistency: 'linearizable' }).agent?.created,
+      code: { type: 'counter', version: 1, source: '' },
+      agents: [{ name: guest, strategy: 'least_loaded', capabilities: [], holders: 3, step, formerly: [] }],
+    },
+    () => Checkpoint.encode({ ...step, state, results: [] }),
+    () => {},
+  );
+  world.runFor(1_000);
+  expect(view().status).toBe('active');
+  fail();
+  expect(view().status).toBe('active');
 });
