@@ -315,15 +315,16 @@ export class Holder {
    * deleted.
    */
   #refusedBelow(agent: string, epoch: number): number {
-    return this.#isOver(agent, epoch) ? epoch + 1 : (this.#replicas.get(agent)?.sealedEpoch ?? 0);
+    // The number of a branch is no log index, and a restore raises the index above such numbers.
+    return !isBranch(agent) && this.#isOver(agent, epoch) ? epoch + 1 : (this.#replicas.get(agent)?.sealedEpoch ?? 0);
   }
 
   /**
    * Removes agents that a snapshot of the log up to `index` no longer has: this node does not see the commands that
-   * deleted them.
+   * deleted them. The log has no record under the name of a branch, so branches are left to `BranchStore`.
    */
   onSnapshotInstalled(index: number, isThere: (agent: string) => boolean): void {
-    for (const agent of [...this.#replicas.keys()]) if (!isThere(agent)) this.onGone(agent, index);
+    for (const agent of [...this.#replicas.keys()]) if (!isBranch(agent) && !isThere(agent)) this.onGone(agent, index);
   }
 
   /** Removes the agent that was deleted at that log index. Records of a later agent of the same name stay. */

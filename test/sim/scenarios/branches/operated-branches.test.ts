@@ -1,0 +1,93 @@
+import { expect, test } from 'vitest';
+import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { joined } from '../../../../node/core/primitives/bytes.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { readTally } from '../../../../sim/agents/tally.ts';
+import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Cluster } from '../../cluster.ts';
+
+const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
+const tallies = { merging: 1, plain: 1, clients: 0, holders: 3, thinkMsMax: 1_000 };
+
+/** An autonomous agent whose holders the test disconnects, one at a time. */
+class Scene {
+  readonly cluster: Cluster;
+  readonly agent: string;
+
+  constructor(seed: string, agent = 'tally', plan: Partial<Plan> = {}) {
+    this.cluster = new Cluster(seed, { nodes: 3, tallies, ...plan }, { agents: 1, clients: 0 }).begin();
+    this.agent = agent;
+  }
+
+  get world() {
+    return this.cluster.world;
+  }
+
+  result<T extends Operation['type']>(operation: Operation & { type: T }): Results[T] {
+    const outcome = this.cluster.ask(this.cluster.leader, operation) as Outcome<T>;
+    if (!outcome.ok) throw this.world.failure(outcome.error.message);
+    return outcome.result;
+  }
+
+  view(): Results['agent'] {
+    return this.result({ type: 'agent', agent: this.agent, consistency: 'leader' });
+  }
+
+  /** The holders that are neither the agent's host nor the leader. */
+  bystanders(): string[] {
+    const { holders, host } = this.view();
+    return holders.filter((node) => node !== host && node !== this.cluster.leader);
+  }
+
+  /** Disconnects a holder until a branch runs there, and returns the holder. */
+  cut(node = this.bystanders()[0] ?? ''): string {
+    const { world } = this;
+    world.partition([[node], world.nodes.filter((other) => other !== node)]);
+    world.runFor(5_000);
+    return node;
+  }
+
+  heal(): void {
+    this.world.heal();
+    this.world.runFor(5_000);
+  }
+
+  give(id: string, node = this.cluster.leader, more: object = {}): Outcome {
+    const payload = bytes({ id, ...more });
+    return this.cluster.ask(node, { type: 'task', agent: this.agent, task: id, payload, ttlMs: 10_000 });
+  }
+
+  counts(): Record<string, number> {
+    return readTally(this.result({ type: 'state', agent: this.agent, ttlMs: 10_000 }).state).counts;
+  }
+}
+
+test('a branch runs and is merged after a restore has raised the index of the log', () => {
+  const scene = new Scene('raised', 'tally', { settings: { compactEntries: 4, keptEntries: 0 } });
+  const { world } = scene;
+  const step = { epoch: 7, sequence: 0 };
+  const state = joined([bytes({ counts: {}, total: 0 }), encodeMailbox(emptyMailbox)]);
+  const ends: unknown[] = [];
+  new Restorer(world, world.random.fork('restorer')).agents(
+    {
+      type: 'restoreAgents',
+      id: 'first',
+      above: 170_000_000_000_000,
+      code: { type: 'counter', version: 1, source: '' },
+      agents: [{ name: 'guest', strategy: 'least_loaded', capabilities: [], holders: 3, step, formerly: [] }],
+    },
+    () => Checkpoint.encode({ ...step, state, results: [] }),
+    (error) => ends.push(error),
+  );
+  world.runFor(3_000);
+  expect(ends).toEqual([undefined]);
+  const node = scene.cut();
+  expect(scene.give('theirs', node)).toMatchObject({ result: { provisional: true } });
+  for (let i = 0; i < 20; i++) scene.result({ type: 'kvPut', key: 'key', value: bytes(i) });
+  scene.heal();
+  expect(world.reports.get(node)?.map(({ kind }) => kind)).toContain('logPassedOver');
+  expect(scene.counts()).toEqual({ theirs: 1 });
+});
