@@ -158,6 +158,10 @@ export function whyNoAncestor(lineage: readonly EpochParent[], base: StepName, s
   if (next.from === undefined || (base.epoch < oldest && next.epoch === oldest && next.from.epoch !== base.epoch)) {
     return `the history of epoch ${base.epoch} is no longer known`;
   }
-  if (base.sequence <= next.from.sequence) return undefined;
-  return `the majority left epoch ${base.epoch} at step ${next.from.sequence}, before step ${base.sequence}`;
+  if (base.sequence > next.from.sequence) {
+    return `the majority left epoch ${base.epoch} at step ${next.from.sequence}, before step ${base.sequence}`;
+  }
+  // After an accepted loss, a later epoch may have continued from an earlier step than the next one did.
+  const back = lineage.find(({ epoch, from }) => epoch > next.epoch && (from?.sequence ?? 0) < base.sequence);
+  return back && `the majority went back to before step ${base.sequence} in epoch ${back.epoch}`;
 }

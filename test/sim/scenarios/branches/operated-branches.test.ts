@@ -91,3 +91,30 @@ test('a branch runs and is merged after a restore has raised the index of the lo
   expect(world.reports.get(node)?.map(({ kind }) => kind)).toContain('logPassedOver');
   expect(scene.counts()).toEqual({ theirs: 1 });
 });
+
+test('a branch from a step that an operator gave up becomes a fork, also if an epoch lies between', () => {
+  const scene = new Scene('given up', 'tally', { nodes: 9, tallies: { ...tallies, plain: 0, holders: 5 } });
+  const { world, agent } = scene;
+  const learners = scene.result({ type: 'status' }).nodes.flatMap(({ id, voter }) => (voter ? [] : [id]));
+  const [host = ''] = learners;
+  scene.result({ type: 'migrate', agent, target: host });
+  world.runFor(2_000);
+  const [behind = '', apart = ''] = scene.bystanders();
+  world.drop([[host, behind]], 'a holder gets no steps');
+  for (const id of ['lost-1', 'lost-2', 'lost-3', 'lost-4']) scene.give(id);
+  scene.cut(apart);
+  world.runFor(5_000);
+  expect(scene.give('both', apart)).toMatchObject({ result: { provisional: true } });
+  // The holder that is apart was replaced in a new epoch, of which the one that is behind has no step either.
+  const lost = [host, ...scene.bystanders().filter((node) => node !== behind)];
+  expect(lost).not.toContain(apart);
+  for (const node of lost) world.crash(node);
+  world.runFor(10_000);
+  const { epoch = 0, sequence = 0 } = scene.view().stuck?.survivors.find(({ node }) => node === behind) ?? {};
+  scene.result({ type: 'recoverAgent', agent, from: behind, epoch, sequence });
+  world.runFor(10_000);
+  scene.give('both');
+  scene.heal();
+  expect(scene.counts()).toEqual({ both: 1 });
+  expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked' } }]);
+});
