@@ -84,7 +84,7 @@ export class AgentHistory implements Source {
     this.state.apply(this.#sequence, changes);
     this.#note();
     const { results } = this.#remembered;
-    const result = results.marked({ ...step, sequence: this.#sequence, valueDropped: false });
+    const result = results.marked({ ...step, sequence: this.#sequence, valueDropped: step.valueDropped ?? false });
     results.add(result);
     this.#trail?.add({ sequence: this.#sequence, state: this.state.all }, durableSequence);
     return result;

@@ -166,11 +166,12 @@ export class BranchMerges {
 
   #takeOver(copy: BranchCopy): void {
     this.#isTakingOver = true;
-    for (const { task, ok, value, cancelled, contentHash } of toTakeOver(copy, this.#tasks.results)) {
+    for (const { task, ok, value, valueDropped, cancelled, contentHash } of toTakeOver(copy, this.#tasks.results)) {
       this.#instance.record({
         task,
         ok,
         value,
+        valueDropped,
         ...(cancelled !== undefined && { cancelled }),
         ...(contentHash !== undefined && { contentHash }),
       });

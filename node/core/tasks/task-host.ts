@@ -5,7 +5,7 @@ import type { MessageOf, TaskResult } from '../wire/message.ts';
 import type { QueuedTask } from './task-queue.ts';
 
 /** A step of the replicated state before it has its sequence number. */
-export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'>;
+export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'> & { valueDropped?: boolean };
 
 /** The instance of the agent, as its tasks see it. */
 export interface TaskHost {

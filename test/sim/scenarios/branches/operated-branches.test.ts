@@ -118,3 +118,15 @@ test('a branch from a step that an operator gave up becomes a fork, also if an e
   expect(scene.counts()).toEqual({ both: 1 });
   expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked' } }]);
 });
+
+test('a task whose result the branch has dropped gets the same answer after the merge', () => {
+  const scene = new Scene('dropped');
+  const large = { paddingBytes: 60_000 };
+  const node = scene.cut();
+  for (let i = 0; i < 20; i++) scene.give(`task-${i}`, node, large);
+  const dropped = { error: { code: 'resultDropped' } };
+  expect(scene.give('task-0', node, large)).toMatchObject(dropped);
+  scene.heal();
+  expect(scene.give('task-0', scene.cluster.leader, large)).toMatchObject(dropped);
+  expect(scene.counts()).toMatchObject({ 'task-0': 1 });
+});
