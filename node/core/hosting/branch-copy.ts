@@ -45,9 +45,17 @@ function endedIn(ours: Pick<ResultTable, 'get'>, task: string): TaskResult | und
 export const doneByBoth = (copy: BranchCopy, ours: Pick<ResultTable, 'get'>): TaskResult[] =>
   doneOn(copy).filter(({ task }) => (endedIn(ours, task)?.sequence ?? 0) > copy.base.sequence);
 
-/** Results of tasks that have not ended in the majority's history. The merge adopts them as the tasks' answers. */
-export const toTakeOver = (copy: BranchCopy, ours: Pick<ResultTable, 'get'>): TaskResult[] =>
-  doneOn(copy).filter(({ task }) => endedIn(ours, task) === undefined);
+/**
+ * Results of tasks that have not ended in the majority's history. The merge adopts them as the tasks' answers. Tasks
+ * that only the branch has dead-lettered come first, so that the tasks that ended are the last steps before the merge.
+ */
+export function toTakeOver(copy: BranchCopy, ours: Pick<ResultTable, 'get'>): TaskResult[] {
+  const deadLettered = copy.results.filter(
+    ({ task, sequence, aside }) =>
+      aside !== undefined && sequence > copy.base.sequence && ours.get(task)?.aside === undefined,
+  );
+  return [...deadLettered, ...doneOn(copy)].filter(({ task }) => endedIn(ours, task) === undefined);
+}
 
 /** The agent's own part of a complete state, without the mailbox. */
 export const ownPart = (state: Uint8Array): Uint8Array => state.subarray(0, decodeMailbox(state).length);

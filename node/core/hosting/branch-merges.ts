@@ -81,7 +81,7 @@ export class BranchMerges {
     return (results.after(sequence) ?? results.all()).filter(isOver).length;
   }
 
-  /** Whether the results of all tasks that ended on the branch are already known here. */
+  /** Whether the results of all tasks that ended or were dead-lettered on the branch are already known here. */
   knowsAllOf(copy: BranchCopy): boolean {
     return toTakeOver(copy, this.#tasks.results).length === 0;
   }
@@ -166,7 +166,11 @@ export class BranchMerges {
 
   #takeOver(copy: BranchCopy): void {
     this.#isTakingOver = true;
-    for (const { task, ok, value, valueDropped, cancelled, contentHash } of toTakeOver(copy, this.#tasks.results)) {
+    for (const { task, ok, value, valueDropped, cancelled, aside, contentHash } of toTakeOver(
+      copy,
+      this.#tasks.results,
+    )) {
+      const before = aside === undefined ? [] : this.#tasks.results.aside();
       this.#instance.record({
         task,
         ok,
@@ -174,7 +178,9 @@ export class BranchMerges {
         valueDropped,
         ...(cancelled !== undefined && { cancelled }),
         ...(contentHash !== undefined && { contentHash }),
+        ...(aside !== undefined && { aside }),
       });
+      if (aside !== undefined) this.#tasks.reportSetAside(task, aside.tries, aside.reason, before);
     }
     this.#isTakingOver = false;
   }

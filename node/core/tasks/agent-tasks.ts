@@ -396,11 +396,11 @@ export class AgentTasks {
     const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
     const result = this.#record(step, answered);
     if (result === undefined) return;
-    this.#reportSetAside(task.task, tries, shortReason, before);
+    this.reportSetAside(task.task, tries, shortReason, before);
   }
 
   /** Reports that a task was dead-lettered, and which of those `before` were cancelled to make room for it. */
-  #reportSetAside(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
+  reportSetAside(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
     const agent = this.#agent;
     const text = `task ${task} of ${agent} was dead-lettered after ${tries} tries: ${reason}`;
     reportLocally(this.#context, 'taskSetAside', text, { agent, task, tries, reason });

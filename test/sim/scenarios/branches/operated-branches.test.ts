@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
 import { joined } from '../../../../node/core/primitives/bytes.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
-import { readTally } from '../../../../sim/agents/tally.ts';
+import { readTally, tally } from '../../../../sim/agents/tally.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
-import { Cluster } from '../../cluster.ts';
+import { Cluster, deployment } from '../../cluster.ts';
 
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 const tallies = { merging: 1, plain: 1, clients: 0, holders: 3, thinkMsMax: 1_000 };
@@ -130,3 +130,38 @@ test('a task whose result the branch has dropped gets the same answer after the 
   expect(scene.give('task-0', scene.cluster.leader, large)).toMatchObject(dropped);
   expect(scene.counts()).toMatchObject({ 'task-0': 1 });
 });
+
+test.each(['fastForwarded', 'merged'])(
+  'a task that a branch dead-lettered can be retried once that is %s',
+  (outcome) => {
+    const agent = 'fragile';
+    const scene = new Scene('dead letter', agent);
+    const { world, cluster } = scene;
+    let isBroken = true;
+    world.install(agent, {
+      start(context, state) {
+        const running = tally.start(context, state);
+        const handle = running.handle.bind(running);
+        running.handle = (payload) => {
+          if (isBroken && fromBytes(payload).includes('poison')) throw new Error('poisoned');
+          return handle(payload);
+        };
+        return running;
+      },
+    });
+    scene.result(deployment(agent, { agentType: agent, source: 'simulated', partition: 'autonomous' }));
+    world.runFor(2_000);
+    const node = scene.cut();
+    expect(scene.give('poison', node)).toMatchObject({
+      error: { code: 'taskSetAside', details: { provisional: true } },
+    });
+    if (outcome === 'merged') scene.give('ours');
+    scene.heal();
+    expect(scene.view().branches).toMatchObject([{ end: { outcome } }]);
+    expect(scene.result({ type: 'tasks', agent, ttlMs: 5_000 }).setAside).toMatchObject([{ task: 'poison', tries: 3 }]);
+    isBroken = false;
+    const retry = { agent, task: 'poison', payload: new Uint8Array(0), retry: 'first', ttlMs: 5_000 };
+    expect(cluster.ask(cluster.leader, { type: 'task', ...retry })).toMatchObject({ ok: true });
+    expect(scene.counts()).toMatchObject({ poison: 1 });
+  },
+);
