@@ -770,6 +770,10 @@ export class Node {
     }
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
     if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
+    if (applied.kind === 'forkDeleted') {
+      const { agent, branch, number } = applied.details;
+      this.#autonomy.reports.onForkDeleted(String(agent), String(branch), Number(number));
+    }
     for (const agent of applied.agents) {
       if (applied.kind === 'agentDeleted') this.#manager.deletions.onDeleted();
       if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));

@@ -47,11 +47,7 @@ export class BranchReports {
     // Every keeper has the acknowledged steps, so there are none if this one has no copy. A copy without steps of its
     // own counts: its host may have answered from the steps with which the branch began.
     const isEmpty = number === 0;
-    if (isDeleted || isEmpty || (end !== undefined && end.outcome !== 'forked')) {
-      this.#reportedMs.delete(key);
-      this.#store.forget(key);
-      return;
-    }
+    if (isDeleted || isEmpty || (end !== undefined && end.outcome !== 'forked')) return this.#forget(key);
     if (end !== undefined || (entry?.keepers.includes(self) && entry.sequence >= sequence)) return;
     if (nowMs - (this.#reportedMs.get(key) ?? Number.NEGATIVE_INFINITY) < reportIntervalMs) return;
     this.#reportedMs.set(key, nowMs);
@@ -60,6 +56,20 @@ export class BranchReports {
     if (leader === self) this.onReport(self, report);
     // Waits until the branch is closed on disk.
     else if (leader !== '') out.send(leader, { type: 'branchTold', body: report });
+  }
+
+  /**
+   * An operator has deleted a fork or an open branch. The log may drop an old one with that very entry, and a copy that
+   * the log does not list would be reported again.
+   */
+  onForkDeleted(agent: string, branch: string, number: number): void {
+    const kept = this.#store.get(agent, branch);
+    if (kept?.closed && kept.number === number) this.#forget(kept.key);
+  }
+
+  #forget(key: string): void {
+    this.#reportedMs.delete(key);
+    this.#store.forget(key);
   }
 
   // ---- on the leader ----

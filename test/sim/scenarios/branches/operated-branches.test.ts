@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { limits } from '../../../../node/core/model/settings.ts';
 import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
@@ -165,3 +166,21 @@ test.each(['fastForwarded', 'merged'])(
     expect(scene.counts()).toMatchObject({ poison: 1 });
   },
 );
+
+test('a deleted fork stays deleted if the log has no room to remember its end', () => {
+  // With the real limit the test would need 64 partitions.
+  const limit = vi.spyOn(limits, 'branchesEndedMax', 'get').mockReturnValue(1 as 64);
+  onTestFinished(() => limit.mockRestore());
+  const scene = new Scene('old fork', 'plain-tally');
+  scene.give('theirs', scene.cut());
+  scene.give('ours');
+  scene.heal();
+  scene.give('later', scene.cut());
+  scene.heal();
+  const { branches = [] } = scene.view();
+  expect(branches.map(({ end }) => end?.outcome)).toEqual(['forked', 'fastForwarded']);
+  const { id = '', number = 0 } = branches[0] ?? {};
+  scene.result({ type: 'forkDelete', agent: scene.agent, fork: id, number });
+  scene.world.runFor(5_000);
+  expect(scene.view().branches).toEqual(branches.slice(1));
+});
