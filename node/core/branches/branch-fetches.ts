@@ -19,6 +19,11 @@ export class BranchFetches {
     this.#out = out;
   }
 
+  /** Number of requests that are remembered. */
+  get size(): number {
+    return this.#takers.size;
+  }
+
   request(node: NodeId, wanted: Fetch, take: Take): void {
     this.#takers.set(keyOf(wanted), take);
     this.#out.sendUrgent(node, { type: 'branchFetch', body: wanted });
@@ -26,6 +31,11 @@ export class BranchFetches {
 
   onCopy(from: NodeId, copy: Copy): void {
     this.#takers.get(keyOf(copy))?.(from, copy);
+  }
+
+  /** Forgets the requests for a branch, and with them all that their receivers refer to. */
+  forget(agent: string, branch: string): void {
+    for (const base of [true, false]) this.#takers.delete(keyOf({ agent, branch, base }));
   }
 
   /** Forgets all requests: the parts that made them have ended, or repeat them. */

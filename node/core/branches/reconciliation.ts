@@ -59,10 +59,18 @@ export class Reconciliation {
       const { agent } = instance.assignment;
       const record = state.agents.get(agent);
       const open = record?.branches?.filter(isOpen) ?? [];
-      if (record === undefined || open.length === 0 || !instance.isActive) this.#works.delete(agent);
+      if (record === undefined || open.length === 0 || !instance.isActive) this.#drop(agent);
       else this.#look(record, instance, open);
     }
-    for (const [agent, { instance }] of this.#works) if (instance.hasEnded) this.#works.delete(agent);
+    for (const [agent, { instance }] of this.#works) if (instance.hasEnded) this.#drop(agent);
+  }
+
+  /** Drops the work on an agent's branch. Its requests would otherwise keep the fetched states in memory. */
+  #drop(agent: string): void {
+    const work = this.#works.get(agent);
+    if (work === undefined) return;
+    this.#works.delete(agent);
+    this.#parts.fetches.forget(agent, work.id);
   }
 
   #look(agent: AgentRecord, instance: Instance, open: readonly BranchEntry[]): void {
@@ -82,12 +90,10 @@ export class Reconciliation {
     // A merge that an earlier host has not reported ends first: other parts are judged by what the log says of it.
     const merged = open.find(({ id, number }) => instance.merges.result(mergeTaskOf(id, number))?.ok);
     const entry = merged ?? (present === undefined || (isWithin && !isBegun) ? next : present);
-    if (entry === undefined) {
-      this.#works.delete(agent.id);
-      return;
-    }
+    if (entry === undefined) return this.#drop(agent.id);
     const { id, number } = entry;
     if (work?.instance !== instance || work.id !== id || work.number !== number) {
+      this.#drop(agent.id);
       work = {
         instance,
         id,

@@ -32,7 +32,7 @@ function stage() {
     state: { isAlive: (node: string) => alive.has(node), agents: new Map([['a', { id: 'a', branches }]]) },
     hosting: { own: () => [instance] },
     store: { get: () => undefined },
-    fetches: { request },
+    fetches: { request, forget: () => {} },
   };
   const reconciliation = new Reconciliation(parts as unknown as BranchParts, reportEnd);
   const runFor = (ms: number): void => {

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { BranchFetches } from '../../../../node/core/branches/branch-fetches.ts';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
@@ -183,4 +184,16 @@ test('a deleted fork stays deleted if the log has no room to remember its end', 
   scene.result({ type: 'forkDelete', agent: scene.agent, fork: id, number });
   scene.world.runFor(5_000);
   expect(scene.view().branches).toEqual(branches.slice(1));
+});
+
+test('the host keeps nothing of a branch that it has fetched and merged', () => {
+  const request = vi.spyOn(BranchFetches.prototype, 'request');
+  onTestFinished(() => request.mockRestore());
+  const scene = new Scene('fetched');
+  scene.give('theirs', scene.cut());
+  scene.heal();
+  expect(scene.counts()).toEqual({ theirs: 1 });
+  const fetchers = request.mock.contexts as BranchFetches[];
+  expect(fetchers.length).toBeGreaterThan(0);
+  expect(fetchers.filter(({ size }) => size > 0)).toEqual([]);
 });
