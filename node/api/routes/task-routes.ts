@@ -7,7 +7,7 @@ import type { AgentView, TaskOperation } from '../../core/interface/operation.ts
 import { type ErrorCode, errors } from '../../core/model/errors.ts';
 import { limits } from '../../core/model/settings.ts';
 import { validate } from '../../core/requests/operation-table.ts';
-import { TaskAnswer, TasksAnswer } from '../json/answers.ts';
+import { provisional, TaskAnswer, TasksAnswer } from '../json/answers.ts';
 import { canonicalNumbers } from '../json/canonical-numbers.ts';
 import { contentHash } from '../json/content-hash.ts';
 import { flag, list, number, text } from '../json/fields.ts';
@@ -110,6 +110,7 @@ const CancelAnswer = Type.Object({
   was: Type.Enum(['waiting', 'running', 'setAside', 'cancelled'], {
     description: '`running`: its code gave it up; `cancelled`: before this request',
   }),
+  ...provisional,
 });
 
 /** Errors of a task that was sent to an agent. */

@@ -353,6 +353,7 @@ export const checkTaskCancel: Check = (f) => (isTask(f.task) ? checkRead(f) : 't
 export function checkWaitingTasks(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
   if (f.task !== '' && !isTask(f.task)) return 'task id';
+  if (f.branch !== undefined && typeof f.branch !== 'string') return 'branch';
   return typeof f.cancelled === 'boolean' && !(f.cancelled && f.task === '') ? undefined : 'cancelled: of one task';
 }
 

@@ -174,9 +174,9 @@ export type Operation =
   /**
    * Between nodes: asks an entry node for its tasks of an agent. With an empty `task`: those that wait there behind
    * others with the same key. With a task id: whether that task is pending there. `cancelled`: the task was cancelled,
-   * and the entry node answers its client so.
+   * and the entry node answers its client so. `branch`: only this branch has cancelled the task.
    */
-  | { type: 'doorTasks'; agent: string; task: string; cancelled: boolean }
+  | { type: 'doorTasks'; agent: string; task: string; cancelled: boolean; branch?: string }
   | { type: 'state'; agent: string; ttlMs: number }
   /** Reads the latest states of an agent, as far as its host remembers them. */
   | { type: 'history'; agent: string; ttlMs: number }
@@ -541,7 +541,13 @@ export interface Results
   tasks: { agent: string } & AgentTasksView;
   doorTasks: { agent: string; waiting: number; first: { task: string; priority: number; key: string }[] };
   /** `was`: status of the task when it was cancelled, perhaps by an earlier attempt of the same request. */
-  taskCancel: { agent: string; task: string; was: 'waiting' | 'running' | 'setAside' | 'cancelled' };
+  taskCancel: {
+    agent: string;
+    task: string;
+    was: 'waiting' | 'running' | 'setAside' | 'cancelled';
+    provisional?: true;
+    branch?: string;
+  };
   /** `state`: the agent's checkpoint, JSON bytes for agents without their own `checkpoint`. */
   state: { agent: string; epoch: number; sequence: number; state: Uint8Array; provisional?: true; branch?: string };
   /** `steps`: newest first, without `state` where it is too large. */

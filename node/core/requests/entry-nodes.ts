@@ -68,15 +68,20 @@ export class EntryNodes {
 
   /**
    * Tells entry nodes that a task is cancelled: these nodes, or all in reach if `entryNodes` is undefined. They answer
-   * the requests that wait for the task. A silent node may still have it.
+   * the requests that wait for the task. A silent node may still have it. `branch`: the branch that cancelled it.
    */
   end(
     agent: string,
     task: string,
     entryNodes: readonly NodeId[] | undefined,
     done: (answers: EntryNodeAnswers) => void,
+    branch?: string,
   ): void {
-    this.#begin({ type: 'doorTasks', agent, task, cancelled: true }, entryNodes, done);
+    this.#begin(
+      { type: 'doorTasks', agent, task, cancelled: true, ...(branch !== undefined && { branch }) },
+      entryNodes,
+      done,
+    );
   }
 
   #begin(question: Question, among: readonly NodeId[] | undefined, done: (answers: EntryNodeAnswers) => void): void {

@@ -22,6 +22,9 @@ interface HostAsksInit {
   decisions: Pick<Decisions, 'state'>;
 }
 
+/** The outcome of a cancellation, and the branch that decided it, if one did. */
+type CancelledBy = Cancelled & { branch?: string | undefined };
+
 /** A sealed copy answers no user: the other copy may have taken steps that this host has not heard of. */
 const unsealed = (instance: Instance | undefined): Instance | undefined =>
   instance?.seal.sealedFor === undefined ? instance : undefined;
@@ -141,29 +144,39 @@ export class HostAsks {
   }
 
   cancelTask({ agent, task }: OperationOf<'taskCancel'>, done: Done<'taskCancel'>): void {
-    const answer = (was: Cancelled): void =>
-      done(was.ok ? { ok: true, result: { agent, task, was: was.was } } : refusal(was.error));
-    const began = this.#instance(agent)?.cancel(task, (was) => {
+    const answer = (was: CancelledBy): void => {
+      // The majority's side may still do a task that a branch has cancelled.
+      const mark = was.branch !== undefined && { provisional: true as const, branch: was.branch };
+      done(was.ok ? { ok: true, result: { agent, task, was: was.was, ...mark } } : refusal(was.error));
+    };
+    const began = this.#cancel(agent, task, (was) => {
       if (!was.ok && was.error.code === 'taskUnknown') this.#cancelAtEntryNodes(agent, task, answer);
       // An earlier attempt may have failed to end the task at the entry nodes, so they are told again.
       else if (was.ok && was.was === 'cancelled') this.#endAtEntryNodes({ agent, task, was }, undefined, answer);
       else answer(was);
     });
-    if (began !== true) done(refusal(errors.agentNotReady({ agent })));
+    if (!began) done(refusal(errors.agentNotReady({ agent })));
+  }
+
+  /** Cancels a task at the instance that answers here. Returns false if none is active. */
+  #cancel(agent: string, task: string, done: (was: CancelledBy) => void, waitsElsewhere = false): boolean {
+    const instance = this.#instance(agent);
+    const branch = instance?.assignment.branch?.id;
+    return instance?.cancel(task, (was) => done({ ...was, branch }), waitsElsewhere) === true;
   }
 
   /** Marks a task as cancelled at this host before it arrives here. */
-  #cancelAtEntryNodes(agent: string, task: string, answer: (was: Cancelled) => void): void {
+  #cancelAtEntryNodes(agent: string, task: string, answer: (was: CancelledBy) => void): void {
     this.#entryNodes.ask(agent, task, ({ tasks, silent }) => {
       const entryNodes = tasks.map(({ node }) => node);
-      const ended = (was: Cancelled): void => {
+      const ended = (was: CancelledBy): void => {
         if (was.ok) this.#endAtEntryNodes({ agent, task, was }, entryNodes, answer);
         else answer(was);
       };
       const notReady = errors.agentNotReady({ agent });
       // The task may wait at a node that did not answer.
       if (tasks.length === 0) answer({ ok: false, error: silent > 0 ? notReady : errors.taskUnknown({ agent, task }) });
-      else if (this.#instance(agent)?.cancel(task, ended, true) !== true) answer({ ok: false, error: notReady });
+      else if (!this.#cancel(agent, task, ended, true)) answer({ ok: false, error: notReady });
     });
   }
 
@@ -172,13 +185,13 @@ export class HostAsks {
    * the agent's host will forget it. Otherwise the user has to repeat the request.
    */
   #endAtEntryNodes(
-    { agent, task, was }: { agent: string; task: string; was: Cancelled },
+    { agent, task, was }: { agent: string; task: string; was: CancelledBy },
     entryNodes: readonly NodeId[] | undefined,
-    answer: (was: Cancelled) => void,
+    answer: (was: CancelledBy) => void,
   ): void {
-    this.#entryNodes.end(agent, task, entryNodes, ({ silent }) =>
-      answer(silent === 0 ? was : { ok: false, error: errors.agentNotReady({ agent }) }),
-    );
+    const ended = ({ silent }: EntryNodeAnswers): void =>
+      answer(silent === 0 ? was : { ok: false, error: errors.agentNotReady({ agent }) });
+    this.#entryNodes.end(agent, task, entryNodes, ended, was.branch);
   }
 
   /** The tasks that wait at the host, followed by those that wait at entry nodes. */

@@ -516,7 +516,7 @@ export class Requests {
    * Lists tasks at this entry node: those that wait behind others of their key or, with a task id, that task if it has
    * no answer here yet. Ends them if they are cancelled.
    */
-  #tasksHere({ agent, task, cancelled }: OperationOf<'doorTasks'>): Results['doorTasks'] {
+  #tasksHere({ agent, task, cancelled, branch }: OperationOf<'doorTasks'>): Results['doorTasks'] {
     if (task === '') {
       const behind = [...this.#keyOrder.behind()].map(({ operation }) => operation as TaskOperation);
       return waitingTasksOf(
@@ -525,7 +525,8 @@ export class Requests {
       );
     }
     const known = this.#tasks.get(`${agent}/${task}`);
-    if (cancelled && known !== undefined) this.#end(known, refusal(errors.taskCancelled({ agent, task })));
+    if (cancelled && known !== undefined)
+      this.#end(known, markedBy(branch, refusal(errors.taskCancelled({ agent, task }))));
     return waitingTasksOf(agent, known === undefined ? [] : [known.operation as TaskOperation]);
   }
 

@@ -165,8 +165,11 @@ function agentTasks(session: Session, agent: string, { retry, cancel, ttlMs }: T
       const answer = await client.post<{ result: unknown }>(path, { ttl_ms: ttlMs }, ttlMs);
       print(console, json, answer, () => JSON.stringify(answer.result, null, 2));
     } else if (cancel !== undefined) {
-      const answer = await client.delete<{ task: string; was: string }>(pathOf(agent, `/tasks/${partOf(cancel)}`));
+      const answer = await client.delete<{ task: string; was: string; branch?: string }>(
+        pathOf(agent, `/tasks/${partOf(cancel)}`),
+      );
       print(console, json, answer, () => cancelledText(answer));
+      printProvisional(session, json, answer);
     } else {
       const answer = await client.get<AgentTasksJson>(pathOf(agent, '/tasks'));
       print(console, json, answer, () => tasksText(answer));

@@ -49,7 +49,7 @@ const pastStep = { epoch: whole, sequence: whole, task: text, atMs: amount, byte
 
 const results: Record<CrossingType, Reader> = {
   task: fields({ value: json, ...provisional }),
-  taskCancel: fields({ was: oneOf(['waiting', 'running', 'setAside', 'cancelled']) }),
+  taskCancel: fields({ was: oneOf(['waiting', 'running', 'setAside', 'cancelled']), ...provisional }),
   tasks: fields({
     running: optional(fields({ task: text, forMs: amount })),
     waiting: whole,

@@ -34,6 +34,24 @@ class Scene {
     return outcome.result;
   }
 
+  /** Deploys the agent as a tally that crashes at the task `poison` while it is broken. */
+  deployFragile(isBroken: () => boolean): void {
+    const { world, agent } = this;
+    world.install(agent, {
+      start(context, state) {
+        const running = tally.start(context, state);
+        const handle = running.handle.bind(running);
+        running.handle = (payload) => {
+          if (isBroken() && fromBytes(payload).includes('poison')) throw new Error('poisoned');
+          return handle(payload);
+        };
+        return running;
+      },
+    });
+    this.result(deployment(agent, { agentType: agent, source: 'simulated', partition: 'autonomous' }));
+    world.runFor(2_000);
+  }
+
   view(): Results['agent'] {
     return this.result({ type: 'agent', agent: this.agent, consistency: 'leader' });
   }
@@ -138,21 +156,9 @@ test.each(['fastForwarded', 'merged'])(
   (outcome) => {
     const agent = 'fragile';
     const scene = new Scene('dead letter', agent);
-    const { world, cluster } = scene;
+    const { cluster } = scene;
     let isBroken = true;
-    world.install(agent, {
-      start(context, state) {
-        const running = tally.start(context, state);
-        const handle = running.handle.bind(running);
-        running.handle = (payload) => {
-          if (isBroken && fromBytes(payload).includes('poison')) throw new Error('poisoned');
-          return handle(payload);
-        };
-        return running;
-      },
-    });
-    scene.result(deployment(agent, { agentType: agent, source: 'simulated', partition: 'autonomous' }));
-    world.runFor(2_000);
+    scene.deployFragile(() => isBroken);
     const node = scene.cut();
     expect(scene.give('poison', node)).toMatchObject({
       error: { code: 'taskSetAside', details: { provisional: true } },
@@ -196,4 +202,19 @@ test('the host keeps nothing of a branch that it has fetched and merged', () => 
   const fetchers = request.mock.contexts as BranchFetches[];
   expect(fetchers.length).toBeGreaterThan(0);
   expect(fetchers.filter(({ size }) => size > 0)).toEqual([]);
+});
+
+test('a cancellation by a branch is provisional, and one by the majority is not', () => {
+  const scene = new Scene('cancelled', 'fragile');
+  const { agent, cluster } = scene;
+  scene.deployFragile(() => true);
+  scene.give('poison');
+  const node = scene.cut();
+  const cancel = { type: 'taskCancel', agent, task: 'poison', ttlMs: 5_000 } as const;
+  const result = { agent, task: 'poison', was: 'setAside' };
+  expect(scene.result(cancel)).toEqual(result);
+  expect(cluster.ask(node, cancel)).toEqual({
+    ok: true,
+    result: { ...result, provisional: true, branch: expect.any(String) },
+  });
 });
