@@ -312,7 +312,9 @@ export class RolloutController {
     }
     // An agent whose preparation failed is tried again before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
-    const next = tried ?? open.find((agent) => this.#isReady(agent)) ?? open.find((agent) => this.#isFailing(agent));
+    // A move may bring a sealed copy during the rollout. It runs no code, so it would settle on any version.
+    const free = open.filter(({ sealedFor }) => sealedFor === undefined);
+    const next = tried ?? free.find((agent) => this.#isReady(agent)) ?? free.find((agent) => this.#isFailing(agent));
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#turnBack(type.type, rollout, next.id, lacking);

@@ -266,3 +266,26 @@ test('the messages of a new agent are not taken for those of a deleted namesake 
   send(3);
   expect(roaming.state('peer').counts).toEqual({ 1: 1, 2: 1, 3: 1 });
 });
+
+test('a rollout at the target does not judge a new version by a copy that is still sealed', () => {
+  const broken: Program = {
+    start(context, state) {
+      if (context.agent === roamer) throw new Error('it cannot read this state');
+      return counter.start(context, state);
+    },
+  };
+  const version = (source: string): Program => (source === 'new' ? broken : counter);
+  const roaming = single('rolled out', { programs: { roamer: { ...counter, version } } });
+  const { home, site, sites } = roaming;
+  roaming.deploy('resident');
+  expect(roaming.move('eu-1', 'resident')).toBe('ok');
+  sites.line().delay(500);
+  begin(roaming, 'eu-1', 'sealing');
+  // The rollout begins just before the copy arrives.
+  const order = { kind: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 100 } as const;
+  roaming.send({ type: 'siteOrder', site: 'eu-1', order });
+  sites.runUntil(() => roaming.phases.includes('done'));
+  sites.poll(() => site.result({ type: 'agentType', agentType: 'roamer' }).rollout === undefined);
+  expect([roaming.view(roamer, site).version, roaming.view('resident', site).version]).toEqual([1, 1]);
+  expect(said(home.ask(task(roamer, 1)))).toBe('ok');
+});
