@@ -51,6 +51,8 @@ export class Hosting {
   readonly reports: HolderReports;
   /** The latest output of the agents. It outlasts their instances, since it often tells why these have ended. */
   readonly output = printedLines();
+  /** For each agent that is here or coming, the log index of its creation: it tells whose output is kept by that name. */
+  readonly #outputCreated = new Map<string, number>();
   readonly #instances = new Map<string, Instance>();
   /**
    * Tasks that arrived before the log entry that places their agent here. Their number, bytes and waiting time are
@@ -94,17 +96,13 @@ export class Hosting {
   onDecided(id: string): void {
     const agent = this.#state.agents.get(id);
     const before = this.#instances.get(id);
-    // A snapshot can skip the deletion between two agents of one name. The second must get neither the replies nor the
-    // output of the first.
-    if (before !== undefined && before.assignment.created !== agent?.created) {
-      this.#end(before);
-      this.output.delete(id);
-    }
+    // A snapshot can skip the deletion between two agents of one name. The second must not get the replies of the first.
+    if (before !== undefined && before.assignment.created !== agent?.created) this.#end(before);
     const instance = this.#instances.get(id);
     const epoch = this.#epochHere(agent);
     this.#preparations.onDecided(id);
     this.#leftovers.onDecided(id, agent);
-    if (!this.#isHereOrComing(agent)) this.output.delete(id);
+    this.#dropStaleOutput(id, agent);
     if (agent === undefined || epoch === undefined) {
       if (instance !== undefined) this.#end(instance);
       return;
@@ -126,7 +124,16 @@ export class Hosting {
     // The target of a move has a reservation.
     const assigned = [agents.idsOn(self), reservations.on(self).agentIds];
     const known = agents.named(...assigned, this.#agents(), this.#holder.agents(), this.output.keys());
-    for (const id of new Set([...known.map((agent) => agent.id), ...this.#agents()])) this.onDecided(id);
+    const ids = [...known.map((agent) => agent.id), ...this.#agents(), ...this.#outputCreated.keys()];
+    for (const id of new Set(ids)) this.onDecided(id);
+  }
+
+  /** Drops the output of an agent that has left or was deleted. A preempted agent has output without an instance. */
+  #dropStaleOutput(id: string, agent: AgentRecord | undefined): void {
+    const created = this.#isHereOrComing(agent) ? agent?.created : undefined;
+    if (created === undefined || created !== this.#outputCreated.get(id)) this.output.delete(id);
+    if (created === undefined) this.#outputCreated.delete(id);
+    else this.#outputCreated.set(id, created);
   }
 
   #isHereOrComing(agent: AgentRecord | undefined): boolean {

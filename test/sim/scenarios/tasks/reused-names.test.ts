@@ -209,3 +209,26 @@ test('the first failure of an agent that replaces one in a crash loop is no cras
   fail();
   expect(view().status).toBe('active');
 });
+
+test('a new agent that a host learns of from a snapshot shows no output of a preempted one of its name', () => {
+  const { world, leader, host, result, replace, view } = withGuest({ settings: compacting });
+  const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
+  const needsPort = { constraints: { affinities, ports: [80] } };
+  const lines = () => result({ type: 'output', agent: guest, ttlMs: 5_000 }).lines;
+  result({ type: 'delete', agent: guest });
+  result(deployment(guest, { ...needsPort, priority: 1 }));
+  world.runFor(500);
+  world.host(host).receive({ type: 'agentPrinted', agent: guest, atMs: 0, line: 'of the old agent' });
+  expect(lines()).toHaveLength(1);
+  result(deployment('urgent', { ...needsPort, priority: 9, preempts: true }));
+  world.runFor(500);
+  expect(view().status).toBe('pending');
+  replace(host, deployment(guest, { constraints: { affinities } }));
+  // Further entries move the placement into the snapshot.
+  for (const name of ['one', 'two']) world.request(leader, deployment(name));
+  world.runFor(100);
+  world.heal();
+  world.runFor(2_000);
+  expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
+  expect(lines()).toEqual([]);
+});
