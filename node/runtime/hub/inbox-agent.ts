@@ -29,9 +29,11 @@ function onPost(step: Step, { from, task, priority, expiresMs, topic, reply }: P
   else receive(step, task as Message, asker);
 }
 
-/** The timer for the next message that expires or is to be forgotten. */
-function sweepTimer(state: InboxState): TimerSetting {
-  const atMs = Math.min(nextForgettingMs(state), ...state.waiting.map(({ message }) => message.expiresMs));
+/** When the next message expires or is to be forgotten, ms since 1970; infinite if there is none. */
+const nextSweepMs = (state: InboxState): number =>
+  Math.min(nextForgettingMs(state), ...state.waiting.map(({ message }) => message.expiresMs));
+
+function sweepTimer(atMs: number): TimerSetting {
   if (atMs === Number.POSITIVE_INFINITY) return { name: 'sweep', cancel: true };
   return { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null };
 }
@@ -50,12 +52,16 @@ export default defineAgent<InboxState, unknown, InboxStatus>({
   restore: (bytes) => JSON.parse(fromBytes(bytes)) as InboxState,
   handle(state, task, { agent, taskId }) {
     const step: Step = { agent, state, nowMs: Date.now(), send: [] };
+    const isSweep = taskId.startsWith('~t:');
+    const beforeMs = nextSweepMs(state);
     let result: InboxStatus = 'done';
     if (isCommandTask(taskId)) result = obey(step, task as InboxCommand);
     else if (isReplyTask(taskId) || answeredLateBy(taskId) !== undefined) onReply(step, task as Reply);
-    else if (taskId.startsWith('~t:')) expire(step);
+    else if (isSweep) expire(step);
     else onPost(step, task as Post, taskId);
     forget(step);
-    return { state, result, send: step.send, timers: [sweepTimer(state)] };
+    // Setting a timer again drops its task from the queue, so a busy inbox would never get to it.
+    const atMs = nextSweepMs(state);
+    return { state, result, send: step.send, timers: isSweep || atMs !== beforeMs ? [sweepTimer(atMs)] : [] };
   },
 });

@@ -210,3 +210,24 @@ test('a call to a node is served at most once, although messages are lost or dou
     if (answer.ok) expect(fromBytes(answer.result.body)).toBe(`${number}`);
   expect(new Set(answers.map(({ ok }) => ok))).toEqual(new Set([true, false]));
 });
+
+test('a message expires in time while its inbox always has tasks waiting', () => {
+  const hub = new Hub('hub busy', { nodes: 1 });
+  const { world } = hub.cluster;
+  const [node = ''] = world.nodes;
+  const anna = hub.register('anna');
+  hub.read(anna);
+  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  const payload = toBytes(JSON.stringify({ send: [{ to: { container: 'anna' }, task: 1, reply: 1, ttlMs: 100 }] }));
+  hub.ask({ type: 'task', agent: 'asker', task: 'ask', payload, ttlMs: 5_000 });
+  let count = 0;
+  const command = toBytes(JSON.stringify({ kind: 'answer', receipt: 0, content: { payload: 0 } }));
+  const keepBusy = (): void => {
+    const task = { agent: inboxOf(anna), task: commandTaskId(`busy-${count++}`), payload: command, ttlMs: 5_000 };
+    world.request(node, { type: 'task', ...task }, () => world.timeline.after(0, keepBusy));
+  };
+  for (let client = 0; client < 200; client++) keepBusy();
+  world.runFor(500);
+  const { state } = hub.ask({ type: 'state', agent: 'asker', ttlMs: 5_000 });
+  expect(JSON.parse(fromBytes(state))).toMatchObject([{ reply: 1, error: { code: 'deadlineExceeded' } }]);
+});
