@@ -12,6 +12,7 @@ import { ReentrancyGuard } from './reentrancy-guard.ts';
 import type { ResultAges } from './result-ages.ts';
 import { isAnswered, isOver, ResultTable } from './result-table.ts';
 import { RunningTasks } from './running-tasks.ts';
+import { SharedConfirmation } from './shared-confirmation.ts';
 import { TaskAnswers } from './task-answers.ts';
 import type { CancelDone, Cancelled, RunningTask, StepDraft, TaskClients, TaskHost, TaskRunner } from './task-host.ts';
 import { type QueuedTask, TaskQueue } from './task-queue.ts';
@@ -47,6 +48,7 @@ export class AgentTasks {
   readonly #runner: TaskRunner;
   #queue = new TaskQueue();
   readonly #answers: TaskAnswers;
+  readonly #confirmation: SharedConfirmation;
   /** Requests to cancel tasks that were behind another one and have come back without having started. */
   #returnedCancels: { task: string; done: CancelDone }[] = [];
   #results: ResultTable;
@@ -65,6 +67,7 @@ export class AgentTasks {
     this.#instance = instance;
     this.#runner = runner;
     this.#answers = new TaskAnswers(context, agent, clients);
+    this.#confirmation = new SharedConfirmation(instance);
     this.#ages = ages;
     this.#results = new ResultTable([], context.settings);
     this.#recent = new RecentSteps(context);
@@ -142,9 +145,8 @@ export class AgentTasks {
     const sequence = this.#results.stepToAwait(known);
     if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())
       return this.#answers.await(task, known, sequence);
-    this.#instance.confirm(
-      () => this.#answers.answer(task, known),
-      () => this.#answers.giveBack(task),
+    this.#confirmation.await((isConfirmed) =>
+      isConfirmed ? this.#answers.answer(task, known) : this.#answers.giveBack(task),
     );
   }
 
