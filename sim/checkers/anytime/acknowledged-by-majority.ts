@@ -101,7 +101,7 @@ export class AcknowledgedByMajority implements Checker {
 
   /** Judges the answer that a client gets, from the host itself or from the node that passed the task on. */
   answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (operation.type === 'taskCancel' && outcome.ok)
+    if (operation.type === 'taskCancel' && outcome.ok && !(outcome.result as Results['taskCancel']).provisional)
       this.#judge(node, operation.agent, operation.task, 'cancelled', this.others);
     if (operation.type !== 'task') return;
     if (outcome.ok ? (outcome.result as Results['task']).provisional : outcome.error.details['provisional']) return;
