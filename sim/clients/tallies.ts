@@ -35,6 +35,8 @@ export interface TallySettings {
   sendChance?: number;
   /** No agent is flooded when omitted. */
   flood?: FloodSettings;
+  /** Whether a holder is cut off once more after the faults, and must go on alone. */
+  isCutOffAtEnd?: boolean;
 }
 
 interface Task {
@@ -42,6 +44,9 @@ interface Task {
   /** Undefined while the task is not acknowledged. `branch`: the branch that acknowledged it provisionally. */
   answered: { branch: string | undefined } | undefined;
 }
+
+/** Gets the branch that acknowledged a task provisionally, if one did. */
+type Done = (branch: string | undefined) => void;
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable', 'forkOutOfReach'] as const);
 
@@ -128,8 +133,8 @@ export class Tallies {
   }
 
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
-  poke(agent: string, entryNode: NodeId): void {
-    if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, () => {}, entryNode);
+  poke(agent: string, entryNode: NodeId, done: Done = () => {}): void {
+    if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, done, entryNode);
   }
 
   #next(random: Random): void {
@@ -138,7 +143,7 @@ export class Tallies {
     });
   }
 
-  #send(random: Random, agent: string, done: () => void, entryNode?: NodeId): void {
+  #send(random: Random, agent: string, done: Done, entryNode?: NodeId): void {
     const id = `tally-${++this.#count}`;
     const task: Task = { agent, answered: undefined };
     this.#tasks.set(id, task);
@@ -153,7 +158,7 @@ export class Tallies {
       else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
         throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
-      done();
+      done(task.answered?.branch);
     };
     this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, onOutcome, entryNode);
   }

@@ -280,7 +280,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(processor && { processor, joins: nodes }),
     workload,
     ...(wishes.guests && { guests: wishes.guests }),
-    tallies: wishes.faults === undefined ? { ...tallies, flood: drawFlood(random.fork('flood'), faultsMs) } : tallies,
+    tallies: wishes.faults === undefined ? { ...tallies, ...drawTrials(random, faultsMs) } : tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...(wishes.faults === undefined && drawOperators(random)),
@@ -389,6 +389,12 @@ function drawTallies(random: Random): TallySettings {
     sendChance: random.pick([0, 0.2, 0.5]),
   };
 }
+
+/** Draws what autonomous agents have to stand beside the faults. */
+const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> => ({
+  flood: drawFlood(random.fork('flood'), faultsMs),
+  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
+});
 
 /** Draws whether nodes have room to spare. Remote agents need that, as only a few nodes may reach their registrants. */
 const isRoomy = (random: Random, registrants: RegistrantSettings | undefined): boolean =>

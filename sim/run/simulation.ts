@@ -13,6 +13,7 @@ import { SoundBackup } from '../checkers/anytime/backup/sound-backup.ts';
 import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
+import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
 import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
@@ -486,6 +487,10 @@ export class Simulation {
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
     if (this.#healing.awaitRestarts()) this.#settleAll();
+    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
+      expectAutonomy(world, losses, this.tallies, settleWithinMs);
+      this.#settleAll();
+    }
     this.#prompt.begin();
   }
 
