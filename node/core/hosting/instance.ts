@@ -250,8 +250,9 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     // Answers that are still on their way to the old epoch are ignored.
     this.recovery?.end();
     this.replication.end();
-    this.#epoch.reads.end();
+    // The phase changes first, since the end of a read may begin another one, which this epoch would never answer.
     this.#phase = 'sealing';
+    this.#epoch.reads.end();
     this.#epoch = this.#epochOf(next);
     this.begin();
     return true;
