@@ -7,8 +7,11 @@ import type { Consistency } from './consistency.ts';
 export interface NodeCodeType {
   type: string;
   source: string;
-  /** `created`: log index. `host`: undefined unless the agent answers. */
-  agents: { id: string; created: number; host: NodeId | undefined }[];
+  /**
+   * `created`: log index. `host`: undefined unless the agent answers. `firstCreated`: only for an agent that was restored,
+   * the log index of its first creation, or 0 if that is no longer known.
+   */
+  agents: { id: string; created: number; firstCreated?: number; host: NodeId | undefined }[];
 }
 
 export type FlowOperation =

@@ -42,6 +42,15 @@ export function findFlow(types: readonly FlowType[], name: string): FoundFlow | 
 }
 
 /**
+ * Whether an agent may have taken runs before the preferred one existed. A restore creates agents anew, so the age of a
+ * restored agent says nothing: only agents that were first created together are known to be of the same age.
+ */
+export function mayBeOlder({ created, firstCreated }: FlowAgentEntry, preferred: FlowAgentEntry): boolean {
+  if (created < preferred.created) return true;
+  return firstCreated !== undefined && (firstCreated === 0 || firstCreated !== preferred.firstCreated);
+}
+
+/**
  * The agents in the order in which they are preferred for a run's id. With rendezvous hashing, a new agent changes the
  * order of no others.
  */

@@ -4,7 +4,7 @@ import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import { Directory, type FlowType, type FoundFlow, findFlow, rankedFor } from '../model/directory.ts';
+import { Directory, type FlowType, type FoundFlow, findFlow, mayBeOlder, rankedFor } from '../model/directory.ts';
 import { flowLimits } from '../model/limits.ts';
 import {
   type Answers,
@@ -91,10 +91,9 @@ export class FlowService {
   async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
     const { flow, agents } = await this.find(name);
     const run = id ?? this.#init.unique();
-    const ranked = rankedFor(run, agents);
-    const [first] = ranked;
+    const [first, ...others] = rankedFor(run, agents);
     // An id that a user chose may have gone to an older agent, before the preferred one existed.
-    const older = id === undefined ? [] : ranked.filter(({ created }) => created < (first?.created ?? 0));
+    const older = id === undefined || first === undefined ? [] : others.filter((other) => mayBeOlder(other, first));
     const agent = (await this.#firstWith(run, older))?.agent ?? first?.id ?? '';
     const value = await this.#valueOf(input);
     return this.#command(agent, { kind: 'start', run, flow: flow.name, input: value, ...options });

@@ -1,10 +1,15 @@
 import type { NodeCodeType } from '../../interface/flow-operations.ts';
 import { type Check, checkConsistency } from '../../interface/operation-check.ts';
+import { type Origin, restoreLimits } from '../../model/backup/restore.ts';
 import { type NodeCode, nodeCodeOf, nodeCodes } from '../../model/flows/node-code.ts';
 import { isAnswering } from '../../state-machine/agent-silence.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 
 export const checkNodeCodeTypes: Check = (f) => (nodeCodes.includes(f.code as NodeCode) ? checkConsistency(f) : 'code');
+
+/** A full list of earlier incarnations may have lost its first entries. */
+const firstCreatedOf = ({ formerly }: Origin): number =>
+  formerly.length < restoreLimits.formerlyMax ? (formerly[0] ?? 0) : 0;
 
 /** The types that run this part of the node's program. All nodes list the agents of a type in the same order. */
 export function nodeCodeTypes(state: ClusterState, code: NodeCode): NodeCodeType[] {
@@ -17,6 +22,7 @@ export function nodeCodeTypes(state: ClusterState, code: NodeCode): NodeCodeType
       .map((agent) => ({
         id: agent.id,
         created: agent.created,
+        ...(agent.origin && { firstCreated: firstCreatedOf(agent.origin) }),
         host: isAnswering(state, agent) ? agent.placement?.host : undefined,
       }))
       .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),
