@@ -84,7 +84,8 @@ export class Inboxes {
     this.#sweptMs = nowMs;
     const { state } = this.#decisions;
     const inboxes = this.#decisions.mayLead() ? state.agents.ofType(inboxType) : [];
-    const orphans = inboxes.map(({ id }) => id).filter((id) => isOrphan(state, id));
+    // An inbox that is being restored cannot send its pending messages yet, so its time begins when the restore ends.
+    const orphans = inboxes.filter(({ id, arrival }) => !arrival && isOrphan(state, id)).map(({ id }) => id);
     this.#orphans = new Map(orphans.map((agent) => [agent, this.#orphans.get(agent) ?? nowMs]));
     for (const [agent, sinceMs] of this.#orphans) {
       if (nowMs - sinceMs < orphanKeptMs) continue;

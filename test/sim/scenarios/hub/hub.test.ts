@@ -5,8 +5,13 @@ import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-s
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
+import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
+import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
+import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
@@ -184,6 +189,43 @@ test('an inbox outlives its container by the longest TTL, and none is made for a
   expect(inboxes()).toEqual([inboxOf(bert)]);
   const outcome = hub.cluster.ask(world.nodes[0] ?? '', { type: 'state', agent: inboxOf(anna), ttlMs: 10_000 });
   expect(outcome).toMatchObject({ error: { code: 'agentUnknown' } });
+});
+
+test('an inbox is kept while its restore is not finished, and for the full time afterwards', () => {
+  const old = new Hub('hub backup', { nodes: 1 });
+  const [anna, bert] = [old.register('anna'), old.register('bert')];
+  old.send(anna, bert, 1);
+  old.cluster.world.runFor(2_000);
+  const taken: Taken[] = [];
+  takeBackup(old.cluster.world, 'n1', (one) => taken.push(one));
+  old.cluster.world.runUntil(() => taken.length > 0, 30_000, 'the backup');
+  if (!taken[0]?.ok) throw new Error(JSON.stringify(taken));
+  const backup = backupOf(taken[0].backup);
+  const { id } = backup.source;
+
+  const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
+  const cluster = new Cluster('hub restore', { nodes: 1, settings: { inboxSource } }, {}, programs);
+  const { world } = cluster;
+  awaitSettled(world, [], settleWithinMs);
+  // The checkpoints arrive, and the end of the restore comes much later.
+  cluster.ask('n1', { type: 'restoreBegin', source: backup.source });
+  const restorer = new Restorer(world, world.random.fork('restorer'));
+  for (const declaration of declarationsOf(backup)) {
+    const ends: unknown[] = [];
+    const checkpointOf = (agent: string) => Checkpoint.encode(backup.checkpoints.get(agent) as Checkpoint);
+    restorer.agents(declaration, checkpointOf, (error) => ends.push(error));
+    world.runUntil(() => ends.length > 0, 30_000, 'the checkpoints');
+    expect(ends).toEqual([undefined]);
+  }
+  world.runFor(orphanKeptMs + 62_000);
+  expect(cluster.ask('n1', { type: 'restoreEnd', id, keys: { verifying: [], retired: [] } }).ok).toBe(true);
+  const inboxes = () => cluster.ask('n1', { type: 'inboxes' });
+  const both = { result: { inboxes: [{ agent: inboxOf(anna) }, { agent: inboxOf(bert) }] } };
+  expect(inboxes()).toMatchObject(both);
+  world.runFor(orphanKeptMs - 1_000);
+  expect(inboxes()).toMatchObject(both);
+  world.runFor(62_000);
+  expect(inboxes()).toMatchObject({ result: { inboxes: [] } });
 });
 
 test('a call to a node is served at most once, although messages are lost or doubled and the node restarts', () => {
