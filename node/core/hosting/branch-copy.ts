@@ -41,9 +41,12 @@ function endedIn(ours: Pick<ResultTable, 'get'>, task: string): TaskResult | und
   return known !== undefined && isOver(known) ? known : undefined;
 }
 
-/** Results of the branch's tasks that also ended in the majority's history since the branch began. */
+/**
+ * Results of tasks that succeeded on the branch and also ended in the majority's history since the branch began. A merge
+ * leaves out their effect on the branch, and a task that failed or was cancelled there has none to leave out.
+ */
 export const doneByBoth = (copy: BranchCopy, ours: Pick<ResultTable, 'get'>): TaskResult[] =>
-  doneOn(copy).filter(({ task }) => (endedIn(ours, task)?.sequence ?? 0) > copy.base.sequence);
+  doneOn(copy).filter(({ task, ok }) => ok && (endedIn(ours, task)?.sequence ?? 0) > copy.base.sequence);
 
 /**
  * Results of tasks that have not ended in the majority's history. The merge adopts them as the tasks' answers. Tasks

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BranchFetches } from '../../../../node/core/branches/branch-fetches.ts';
+import { decodeMerge } from '../../../../node/core/hosting/merge-payload.ts';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
@@ -8,6 +9,7 @@ import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { readTally, tally } from '../../../../sim/agents/tally.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
+import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
@@ -217,4 +219,47 @@ test('a cancellation by a branch is provisional, and one by the majority is not'
     ok: true,
     result: { ...result, provisional: true, branch: expect.any(String) },
   });
+});
+
+/** Counts its tasks, and crashes while it is broken. Its merge takes a task that both sides did out of the sum once. */
+const adder = (isBroken: () => boolean): Program => ({
+  start(_context, state = bytes(0)) {
+    const read = (of: Uint8Array): number => Number(fromBytes(of));
+    let sum = read(state);
+    const add = (more: number) => {
+      sum += more;
+      return { ok: true, value: bytes(null), state: bytes(sum) };
+    };
+    return {
+      state,
+      handle() {
+        if (isBroken()) throw new Error('broken');
+        return add(1);
+      },
+      merge(payload) {
+        const { base, theirs, both } = decodeMerge(payload);
+        return add(read(theirs) - read(base) - both.length);
+      },
+    };
+  },
+});
+
+test('a task that the majority did and the branch cancelled keeps its effect in the merge', () => {
+  const agent = 'adder';
+  const scene = new Scene('cancelled there', agent);
+  const { cluster, world } = scene;
+  let isBroken = true;
+  world.install(
+    agent,
+    adder(() => isBroken),
+  );
+  scene.result(deployment(agent, { agentType: agent, source: 'simulated', partition: 'autonomous' }));
+  scene.give('poison');
+  isBroken = false;
+  const task = { agent, task: 'poison', ttlMs: 5_000 };
+  expect(cluster.ask(scene.cut(), { type: 'taskCancel', ...task })).toMatchObject({ result: { provisional: true } });
+  scene.result({ type: 'task', ...task, payload: new Uint8Array(0), retry: 'first' });
+  scene.heal();
+  expect(scene.view().branches).toMatchObject([{ end: { outcome: 'merged' } }]);
+  expect(fromBytes(scene.result({ type: 'state', agent, ttlMs: 5_000 }).state)).toBe('1');
 });
