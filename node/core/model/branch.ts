@@ -162,6 +162,19 @@ export function whyNoAncestor(lineage: readonly EpochParent[], base: StepName, s
     return `the majority left epoch ${base.epoch} at step ${next.from.sequence}, before step ${base.sequence}`;
   }
   // After an accepted loss, a later epoch may have continued from an earlier step than the next one did.
-  const back = lineage.find(({ epoch, from }) => epoch > next.epoch && (from?.sequence ?? 0) < base.sequence);
+  const back = lineage.find(
+    ({ epoch, from }) => epoch > base.epoch && lastSharedStep(lineage, from, base) < base.sequence,
+  );
   return back && `the majority went back to before step ${base.sequence} in epoch ${back.epoch}`;
+}
+
+/**
+ * The newest step up to `from` that can be in the history of `base`. A copy of an older epoch may have steps beyond the
+ * one at which the majority left that epoch: they have the numbers of later steps, but other tasks.
+ */
+function lastSharedStep(lineage: readonly EpochParent[], from: StepName | undefined, base: StepName): number {
+  if (from === undefined) return 0;
+  if (from.epoch >= base.epoch) return from.sequence;
+  const left = lineage.find(({ epoch }) => epoch > from.epoch);
+  return Math.min(from.sequence, left?.from?.sequence ?? 0);
 }

@@ -263,3 +263,38 @@ test('a task that the majority did and the branch cancelled keeps its effect in 
   expect(scene.view().branches).toMatchObject([{ end: { outcome: 'merged' } }]);
   expect(fromBytes(scene.result({ type: 'state', agent, ttlMs: 5_000 }).state)).toBe('1');
 });
+
+test('a branch becomes a fork if an operator went back to other steps with the numbers of its base', () => {
+  const scene = new Scene('other steps', 'tally', { nodes: 9, tallies: { ...tallies, plain: 0, holders: 5 } });
+  const { world, agent } = scene;
+  const learners = scene.result({ type: 'status' }).nodes.flatMap(({ id, voter }) => (voter ? [] : [id]));
+  const [first = ''] = learners;
+  scene.result({ type: 'migrate', agent, target: first });
+  world.runFor(2_000);
+  const { holders } = scene.view();
+  const [astray = ''] = scene.bystanders();
+  // One holder gets steps that are never acknowledged, and the next hosts hear nothing of it.
+  const { leader } = scene.cluster;
+  const unreached = holders.filter((node) => node !== first && node !== astray).map((node) => [first, node] as const);
+  const unheard = world.nodes.filter((node) => !holders.includes(node)).map((node) => [node, astray] as const);
+  world.drop([...unreached, ...unheard], 'one holder alone gets steps');
+  for (const id of ['both', 'astray-1', 'astray-2', 'astray-3'])
+    world.request(first, { type: 'task', agent, task: id, payload: bytes({ id }), ttlMs: 1_000 });
+  world.runFor(100);
+  world.crash(first);
+  world.runFor(3_000);
+  scene.give('lost');
+  const [apart = ''] = scene.bystanders().filter((node) => node !== astray);
+  const lost = scene.view().holders.filter((node) => ![astray, apart, leader].includes(node));
+  world.heal();
+  world.partition([[apart], world.nodes.filter((node) => node !== apart)]);
+  for (const node of lost) world.crash(node);
+  world.runFor(10_000);
+  expect(scene.give('both', apart)).toMatchObject({ result: { provisional: true } });
+  const { epoch = 0, sequence = 0 } = scene.view().stuck?.survivors.find(({ node }) => node === astray) ?? {};
+  scene.result({ type: 'recoverAgent', agent, from: astray, epoch, sequence });
+  world.runFor(10_000);
+  scene.heal();
+  expect(scene.counts()).toMatchObject({ both: 1, 'astray-3': 1 });
+  expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked' } }]);
+});
