@@ -53,7 +53,8 @@ export interface MergeContext extends AgentContext {
   readonly branch: string;
   /**
    * Ids of the tasks that both sides have done, among the last 4,096 of each. Their effect is in `ours` and in
-   * `theirs`, and must count only once.
+   * `theirs`, and must count only once. If such a task failed or was cancelled in `ours`, that outcome stands: its effect
+   * is only in `theirs`, and must not count.
    */
   readonly both: readonly string[];
 }
