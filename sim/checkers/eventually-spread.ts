@@ -10,7 +10,7 @@ type Place = Pick<Profile, 'site' | 'machine' | 'agentsMax'>;
 
 /**
  * In a healthy cluster `least_loaded` places an agent on the node with the fewest agents of its type, then on the machine
- * and at the site with the fewest. So a leader that still avoids a node long after a fault is found, too.
+ * and at the site with the fewest. A leader may avoid only the nodes that it has reported as degraded.
  */
 export class Spread implements Checker {
   readonly name = 'eventually-spread';
@@ -26,6 +26,10 @@ export class Spread implements Checker {
   constructor(ledger: Ledger, placeOf: (node: NodeId) => Place) {
     this.#ledger = ledger;
     this.#placeOf = placeOf;
+  }
+
+  started(node: NodeId): void {
+    this.#degradedNodes.delete(node);
   }
 
   reported(reporter: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {

@@ -1,4 +1,4 @@
-import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { Plan, PlanAsked } from '../../node/core/model/plan.ts';
 import { rebalanceWishes } from '../../node/core/model/rebalance.ts';
@@ -122,21 +122,24 @@ export class Inspector {
     let isEqual = false;
     const compare = (outcome: Outcome): void => {
       if (!outcome.ok) throw new Violation(name, `a plan is refused: ${outcome.error.message}`);
-      const logged = (node: string): number => this.#ledger.othersOn(node, '').length;
-      const wrong = (outcome.result as Results['plan']).nodes.find(
-        ({ node, before }) => before.agents !== logged(node),
-      );
-      isEqual = wrong === undefined;
-      if (wrong === undefined) return;
-      if (world.nowMs < untilMs) return void world.timeline.after(askAgainMs, ask);
-      const { node, before } = wrong;
-      throw new Violation(
-        name,
-        `the leader counts ${before.agents} agents on ${node}, and the log has ${logged(node)}`,
-      );
+      const wrong = this.#whatIsMiscounted(outcome.result as Plan);
+      if (wrong === undefined) isEqual = true;
+      else if (world.nowMs < untilMs) world.timeline.after(askAgainMs, ask);
+      else throw new Violation(name, wrong);
     };
     const ask = (): void => client.ask({ type: 'plan', asked: { kind: 'rebalance' }, ...atLeader }, compare);
     ask();
     world.runUntil(() => isEqual, 2 * withinMs, 'a plan', name);
+  }
+
+  #whatIsMiscounted({ nodes }: Plan): string | undefined {
+    for (const [node, { membership }] of this.#ledger.members) {
+      if (membership !== 'alive') continue;
+      const counted = nodes.find((planned) => planned.node === node)?.before.agents;
+      if (counted === undefined) return `the leader's plan lacks the living node ${node}`;
+      const logged = this.#ledger.othersOn(node, '').length;
+      if (counted !== logged) return `the leader counts ${counted} agents on ${node}, and the log has ${logged}`;
+    }
+    return undefined;
   }
 }

@@ -12,7 +12,8 @@ import { retried } from './retried.ts';
 export function deploySpreadAgents(world: World, ledger: Ledger, count: number, withinMs: number): void {
   const random = world.random.fork(spreadType);
   const client = new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
-  const hasRoom = (node: string): boolean => ledger.othersOn(node, '').length < world.host(node).profile.agentsMax;
+  const hasRoom = (node: string): boolean =>
+    !ledger.members.get(node)?.draining && ledger.othersOn(node, '').length < world.host(node).profile.agentsMax;
   world.act('phase', 'world', `an operator deploys ${count} agents of a new type, one by one`);
   for (let number = 1; number <= count && world.nodes.some(hasRoom); number++) {
     const name = `${spreadType}-${number}`;

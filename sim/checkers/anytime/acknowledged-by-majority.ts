@@ -156,7 +156,7 @@ export class AcknowledgedByMajority implements Checker {
     }
     // A holder that catches up by `resultsMax` steps or more gets the effect of the task without its result.
     const newest = within(this.#newest, agent);
-    // So does the host's own disk, if a merge has added that many steps before the next write.
+    // So does the host's own disk, if that many steps came before its next write, as in a merge.
     const earliest = this.#earliestSteps.get(agent)?.get(task);
     for (const [since, sequence] of kept.size === 0 && earliest !== undefined ? [earliest] : stepsIn(kept)) {
       for (const epoch of stepsIn(newest).keys()) {
