@@ -1,10 +1,8 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { NodeId, Profile } from '../../node/core/wire/message.ts';
+import { spreadType } from '../clients/spread-agents.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';
-
-/** The type of the agents that an operator deploys one by one in the healthy cluster, at the end of a run. */
-export const spreadType = 'spread';
 
 type Place = Pick<Profile, 'site' | 'machine' | 'agentsMax'>;
 

@@ -1,9 +1,11 @@
-import { spreadType } from '../checkers/eventually-spread.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { PatientClient } from './patient-client.ts';
 import { retried } from './retried.ts';
+
+/** The type of the agents that an operator deploys one by one in the healthy cluster, at the end of a run. */
+export const spreadType = 'spread';
 
 /**
  * Deploys the agents whose placements `eventually-spread` judges, until no node has room. Each agent is active before the

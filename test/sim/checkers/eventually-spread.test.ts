@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Report } from '../../../node/core/interface/report.ts';
-import { Spread, spreadType } from '../../../sim/checkers/eventually-spread.ts';
+import { Spread } from '../../../sim/checkers/eventually-spread.ts';
+import { spreadType } from '../../../sim/clients/spread-agents.ts';
 import { activated, joined, ledgerOf, placed, report } from './planted.ts';
 
 /** n1 and n2 share a machine, n3 is at their site, and n4 at another one. */
