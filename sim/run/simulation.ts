@@ -486,7 +486,8 @@ export class Simulation {
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
     if (this.#healing.awaitRestarts()) this.#settleAll();
-    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
+    // A branch sends no messages, so a small mailbox may be full and refuse every task.
+    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd && !this.limits.isLowered('messagesMax')) {
       expectAutonomy(world, losses, this.tallies, settleWithinMs);
       this.#settleAll();
     }
