@@ -10,7 +10,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'A branch acknowledges a task when one keeper has its step, not all: a continuation from another keeper loses it.',
     file: 'node/core/hosting/assignment.ts',
     edits: [{ from: 'quorum: all, sendsMessages: false', to: 'quorum: () => all(1), sendsMessages: false' }],
-    foundAfter: 5,
+    foundAfter: 1,
   },
   {
     name: 'tasks-of-both-sides-merged-twice',
@@ -26,7 +26,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'Keepers delete a branch as soon as the log lists its end, even if it became a fork.',
     file: 'node/core/branches/branch-reports.ts',
     edits: [{ from: "(end !== undefined && end.outcome !== 'forked')", to: '(end !== undefined && end.index > 0)' }],
-    foundAfter: 6,
+    foundAfter: 7,
   },
   {
     name: 'diverged-part-merged-twice',
@@ -40,6 +40,6 @@ export const autonomy: readonly Mutant[] = [
         to: 'if (entry.number < 0 && !known.every(',
       },
     ],
-    foundAfter: 145,
+    foundAfter: 169,
   },
 ];

@@ -91,7 +91,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/leadership.ts',
     edits: [{ from: 'return this.#state.commitIndex >= this.#firstIndex;', to: 'return this.#firstIndex > 0;' }],
     alone: true,
-    foundAfter: 6,
+    foundAfter: 4,
   },
   {
     name: 'conflicting-entries-kept-after-a-snapshot',
@@ -164,6 +164,6 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 10,
+    foundAfter: 11,
   },
 ];

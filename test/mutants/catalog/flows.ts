@@ -51,7 +51,7 @@ export const flows: readonly Mutant[] = [
       journal.write(run, { t: 'round', round: note.round });`,
       },
     ],
-    foundAfter: 4,
+    foundAfter: 1,
   },
   {
     name: 'answer-of-a-call-comes-twice',
@@ -66,7 +66,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 2,
+    foundAfter: 5,
   },
   {
     name: 'old-failure-counts-after-a-retry',
@@ -111,7 +111,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
-    foundAfter: 16,
+    foundAfter: 6,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -127,7 +127,7 @@ export const flows: readonly Mutant[] = [
     what: 'The steps of a called run need no permit from the budget of its caller.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'isBudgeted: run.isBudgeted }', to: 'isBudgeted: false }' }],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'every-agent-fires-the-schedule',

@@ -41,7 +41,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 58,
+    foundAfter: 24,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -62,7 +62,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
-    foundAfter: 19,
+    foundAfter: 37,
   },
   {
     name: 'old-key-retired-without-the-absent',
@@ -75,7 +75,7 @@ export const membership: readonly Mutant[] = [
         to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
       },
     ],
-    foundAfter: 4,
+    foundAfter: 1,
   },
   {
     name: 'removal-keeps-the-network-key',
@@ -91,7 +91,7 @@ export const membership: readonly Mutant[] = [
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
     file: 'node/core/state-machine/access/invitation-apply.ts',
     edits: [{ from: 'const error = whyNotRedeem(state, command, atMs);', to: 'const error = undefined;' }],
-    foundAfter: 1,
+    foundAfter: 13,
   },
   {
     name: 'join-addresses-redialled',
@@ -147,7 +147,7 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 1,
+    foundAfter: 32,
   },
   {
     name: 'log-version-follows-the-leader',
@@ -163,6 +163,6 @@ export const membership: readonly Mutant[] = [
     what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
     file: 'node/core/requests/tokens.ts',
     edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
-    foundAfter: 18,
+    foundAfter: 19,
   },
 ];

@@ -23,7 +23,7 @@ export const messaging: readonly Mutant[] = [
         to: 'if (known !== undefined && task.retry) {',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'indefinite-error-reported-as-failure',
@@ -36,7 +36,7 @@ export const messaging: readonly Mutant[] = [
         to: 'this.#end(pending, refusal(errors.taskFailed({ agent, task, reason: code })));\n    }\n  }\n\n  onTaskProgress',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'unsettled-messages-reported-as-settled',

@@ -23,7 +23,7 @@ export const placement: readonly Mutant[] = [
         to: 'state.changeAgent(agent, { placement, active: agent.active && agent.placement, ...needs,',
       },
     ],
-    foundAfter: 3,
+    foundAfter: 4,
   },
   {
     name: 'late-report-activates-a-newer-epoch',
@@ -36,7 +36,7 @@ export const placement: readonly Mutant[] = [
         to: "if (agent?.placement === undefined) return refuse('the agent was placed again in the meantime');",
       },
     ],
-    foundAfter: 77,
+    foundAfter: 32,
   },
   {
     name: 'deploy-takes-effect-twice',
@@ -49,7 +49,7 @@ export const placement: readonly Mutant[] = [
         to: 'if (before !== undefined && before.agents.length === 0) return accepted(',
       },
     ],
-    foundAfter: 6,
+    foundAfter: 4,
   },
   {
     name: 'host-calls-a-closed-registrant',
@@ -57,7 +57,7 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
-    foundAfter: 11,
+    foundAfter: 56,
   },
   {
     name: 'placed-in-an-inactive-registrant',
@@ -65,6 +65,6 @@ export const placement: readonly Mutant[] = [
     what: 'The log takes a placement without looking at its registrant, which may have ended since the leader chose it.',
     file: 'node/core/state-machine/apply.ts',
     edits: [{ from: 'return whyNotRegistrant(state, agent, wanted.remote, command);', to: 'return undefined;' }],
-    foundAfter: 48,
+    foundAfter: 10,
   },
 ];

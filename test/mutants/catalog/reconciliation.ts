@@ -41,7 +41,6 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (held === undefined || index < 0) return;',
       },
     ],
-    foundAfter: 1,
   },
   {
     name: 'no-delay-after-an-accepted-loss',
@@ -51,7 +50,7 @@ export const reconciliation: readonly Mutant[] = [
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
-    foundAfter: 68,
+    foundAfter: 57,
   },
   {
     name: 'rollback-without-state-conversion',

@@ -32,7 +32,7 @@ export const sites: readonly Mutant[] = [
       { from: '    this.#instance.suspend();\n', to: '' },
       { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
     ],
-    foundAfter: 133,
+    foundAfter: 249,
   },
   {
     name: 'results-stay-behind-in-a-move',
