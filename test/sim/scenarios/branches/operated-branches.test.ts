@@ -157,7 +157,7 @@ test.each(['fastForwarded', 'merged'])(
   'a task that a branch dead-lettered can be retried once that is %s',
   (outcome) => {
     const agent = 'fragile';
-    const scene = new Scene('dead letter', agent);
+    const scene = new Scene('dead-lettered task', agent);
     const { cluster } = scene;
     let isBroken = true;
     scene.deployFragile(() => isBroken);
