@@ -74,7 +74,7 @@ export class Spread implements Checker {
     const { membership, draining } = members.get(node) ?? {};
     if (membership !== 'alive' || draining || this.#degradedNodes.get(leader)?.has(node)) return false;
     const there = this.#ledger.othersOn(node, '').map((agent) => agents.get(agent));
-    // A node that has just returned, or is on trial, may be passed over while an agent starts there.
+    // A node that has just rejoined, or whose circuit breaker is half open, may be passed over while an agent starts there.
     const isStarting = there.some((record) => record?.active !== record?.placement);
     return !isStarting && there.length < this.#placeOf(node).agentsMax;
   }

@@ -61,7 +61,7 @@ export function aim(scene: Scene, moment: Moment, passed: number, blows = blowsA
   });
 }
 
-/** Strikes at up to three moments in a row, so that the recovery from one blow meets the next. */
+/** Strikes at up to three moments in a row, so that the next fault hits the recovery from the last one. */
 export function aimInSeries(scene: Scene, moment: Moment, passedMax: number): void {
   const { random } = scene;
   const strike = (left: number): void => {

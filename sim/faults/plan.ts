@@ -390,7 +390,7 @@ function drawTallies(random: Random): TallySettings {
   };
 }
 
-/** Draws what autonomous agents have to stand beside the faults. */
+/** Draws a flood of tasks for the autonomous agents, and whether one of their holders is partitioned at the end. */
 const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> => ({
   flood: drawFlood(random.fork('flood'), faultsMs),
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),

@@ -33,7 +33,7 @@ export class BranchFetches {
     this.#takers.get(keyOf(copy))?.(from, copy);
   }
 
-  /** Forgets the requests for a branch, and with them all that their receivers refer to. */
+  /** Forgets the requests for a branch, so that the states which their callbacks hold can be freed. */
   forget(agent: string, branch: string): void {
     for (const base of [true, false]) this.#takers.delete(keyOf({ agent, branch, base }));
   }

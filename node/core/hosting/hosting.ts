@@ -51,7 +51,7 @@ export class Hosting {
   readonly reports: HolderReports;
   /** The latest output of the agents. It outlasts their instances, since it often tells why these have ended. */
   readonly output = printedLines();
-  /** For each agent that is here or coming, the log index of its creation: it tells whose output is kept by that name. */
+  /** By name, the creation index of the agent whose output is kept. A later agent of that name has another index. */
   readonly #outputCreated = new Map<string, number>();
   readonly #instances = new Map<string, Instance>();
   /**
