@@ -26,6 +26,8 @@ import { FencingToken } from './anytime/fencing-token.ts';
 import { HandedOver } from './anytime/handed-over.ts';
 import { HeardAlive } from './anytime/heard-alive.ts';
 import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
+import { DurableRead } from './anytime/holders/durable-read.ts';
+import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
 import { SameState } from './anytime/holders/same-state.ts';
 import { SealedHolder } from './anytime/holders/sealed-holder.ts';
 import { WholeState } from './anytime/holders/whole-state.ts';
@@ -103,6 +105,8 @@ export function checkersOf(judged: Judged): Checker[] {
     new SealedHolder(ledger, isOlder),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
+    new EpochLineage(ledger),
+    new DurableRead(ledger),
     new SameState(),
     new WholeState(),
     new Startable(world, settings),

@@ -14,12 +14,12 @@ const activeMax = 256;
 /**
  * The promises of a holder only grow: it accepts no epoch below its seal, and its copy of the state never goes back.
  * It releases the copy only after an epoch became active that took over this state, does not name the node as a
- * holder, and is covered by the node's seal.
+ * holder, and is covered by the node's seal. It forgets its seal only after the agent was deleted.
  */
 export class SealedHolder implements Checker {
   readonly name = 'anytime-sealed-holder';
   readonly #heldSteps = new Map<string, Held>();
-  readonly #ledger: Pick<Ledger, 'placement'>;
+  readonly #ledger: Pick<Ledger, 'placement' | 'agents'>;
   readonly #isOlder: (node: NodeId) => boolean;
   /** For each agent, the latest epochs that the log called active. */
   readonly #active = new Map<string, number[]>();
@@ -30,7 +30,7 @@ export class SealedHolder implements Checker {
   #letGo: (() => void)[] = [];
 
   /** `isOlder`: whether an older copy has replaced the node's disk. */
-  constructor(ledger: Pick<Ledger, 'placement'>, isOlder: (node: NodeId) => boolean) {
+  constructor(ledger: Pick<Ledger, 'placement' | 'agents'>, isOlder: (node: NodeId) => boolean) {
     this.#ledger = ledger;
     this.#isOlder = isOlder;
   }
@@ -51,6 +51,7 @@ export class SealedHolder implements Checker {
       const before = this.#heldSteps.get(place);
       if (record === undefined) {
         this.#heldSteps.delete(place);
+        if (before !== undefined) this.#letGo.push(() => this.#judgeRemoval(node, agent, before));
         continue;
       }
       if (before !== undefined) this.#compare(node, agent, before, record);
@@ -80,6 +81,13 @@ export class SealedHolder implements Checker {
     if (now.epoch < before.sealedEpoch) fail('it took an epoch below its seal');
     const isBack = now.epoch < before.epoch || (now.epoch === before.epoch && now.sequence < before.sequence);
     if (isBack) fail('it went back');
+  }
+
+  #judgeRemoval(node: NodeId, agent: string, before: Held): void {
+    const createdAt = this.#ledger.agents.get(agent)?.createdAt;
+    // The holders of a replaced agent are sealed at the index that creates its successor.
+    if (createdAt === undefined || createdAt >= before.sealedEpoch) return;
+    throw new Violation(this.name, `${node} forgot ${show(before)}, though ${agent} was not deleted since`);
   }
 
   #isTakenOver(node: NodeId, agent: string, before: Held, now: Held): boolean {

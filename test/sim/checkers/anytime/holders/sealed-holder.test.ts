@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { keys } from '../../../../../node/core/log/records.ts';
 import { SealedHolder } from '../../../../../sim/checkers/anytime/holders/sealed-holder.ts';
-import { putHolder } from '../../planted.ts';
+import { created, ledgerOf, putHolder } from '../../planted.ts';
 
 /** By the log n1 is a holder of a in epoch 3 and in no later one; epoch 5 is active. */
-function sealedHolder(isOlder = false): SealedHolder {
+function sealedHolder(isOlder = false, { agents } = ledgerOf()): SealedHolder {
   const holders = (epoch: number): string[] => (epoch <= 3 ? ['n1', 'n2'] : ['n2', 'n3']);
   const placement = (_agent: string, epoch: number) => ({ epoch, host: 'n2', holders: holders(epoch) });
-  const checker = new SealedHolder({ placement }, () => isOlder);
+  const checker = new SealedHolder({ placement, agents }, () => isOlder);
   for (const epoch of [3, 5]) {
     checker.reported('n2', { index: 9, kind: 'agentActive', details: { agent: 'a', epoch } } as never);
   }
@@ -34,6 +34,18 @@ test('a holder that forgot the agent may begin anew', () => {
   const checker = holder();
   checker.durable('n1', [{ key: keys.holder('a'), value: undefined }]);
   checker.durable('n1', [putHolder('a', 1, 1, 0)]);
+});
+
+test('a holder forgets only an agent that was deleted', () => {
+  const forget = (createdAt: number): void => {
+    const checker = sealedHolder(false, ledgerOf(created(createdAt, 'a')));
+    checker.durable('n1', [putHolder('a', 4, 3, 7)]);
+    checker.durable('n1', [{ key: keys.holder('a'), value: undefined }]);
+    checker.finish();
+  };
+  forget(5);
+  forget(4);
+  expect(() => forget(2)).toThrow('n1 forgot step 7 of epoch 3, sealed at 4, though a was not deleted since');
 });
 
 test('a node whose disk was replaced by an older copy is not held to the seals that it has forgotten', () => {

@@ -1,0 +1,44 @@
+import type { Write } from '../../../../node/core/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import type { Ledger } from '../../../oracle/ledger.ts';
+import { holderWritesIn } from '../../../oracle/written.ts';
+
+/**
+ * A read returns only a step that a majority of the holders has on disk. The clients' history shows a dirty read only
+ * in the rare run that loses the step right afterwards.
+ */
+export class DurableRead implements Checker {
+  readonly name = 'anytime-durable-read';
+  readonly #ledger: Pick<Ledger, 'placement'>;
+  /** The newest step that was on each disk, by agent and epoch. */
+  readonly #sequences = new Map<string, Map<NodeId, number>>();
+
+  constructor(ledger: Pick<Ledger, 'placement'>) {
+    this.#ledger = ledger;
+  }
+
+  durable(node: NodeId, writes: readonly Write[]): void {
+    for (const { agent, record } of holderWritesIn(writes)) {
+      if (record === undefined) continue;
+      const key = `${agent}#${record.epoch}`;
+      const known = this.#sequences.get(key);
+      if (known === undefined) this.#sequences.set(key, new Map([[node, record.sequence]]));
+      else known.set(node, Math.max(record.sequence, known.get(node) ?? 0));
+    }
+  }
+
+  answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
+    if (operation.type !== 'state' || !outcome.ok) return;
+    const { agent, epoch, sequence, provisional } = outcome.result as Results['state'];
+    // An epoch that this log does not have is one of another cluster, to which the read was passed on.
+    const holders = provisional ? undefined : this.#ledger.placement(agent, epoch)?.holders;
+    if (holders === undefined) return;
+    const sequences = this.#sequences.get(`${agent}#${epoch}`);
+    const having = holders.filter((holder) => (sequences?.get(holder) ?? -1) >= sequence).length;
+    if (2 * having > holders.length) return;
+    const step = `step ${sequence} of epoch ${epoch} of ${agent}`;
+    throw new Violation(this.name, `${node} returned ${step}, which is on ${having} of ${holders.length} holders`);
+  }
+}

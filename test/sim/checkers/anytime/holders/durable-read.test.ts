@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { DurableRead } from '../../../../../sim/checkers/anytime/holders/durable-read.ts';
+import { bytes, created, ledgerOf, placed, putHolder } from '../../planted.ts';
+
+/** In epoch 2 the holders of a are n1, n2 and n3. Step 8 is on n1, step 7 on n2, and n4 is no holder. */
+function read(step: { epoch: number; sequence: number; provisional?: true }): void {
+  const checker = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])));
+  checker.durable('n1', [putHolder('a', 2, 2, 8)]);
+  checker.durable('n2', [putHolder('a', 2, 2, 7)]);
+  checker.durable('n3', [putHolder('a', 2, 1, 9)]);
+  checker.durable('n4', [putHolder('a', 2, 2, 8)]);
+  const result = { agent: 'a', state: bytes('{}'), ...step };
+  checker.answered('n5', 'q1', { type: 'state', agent: 'a', ttlMs: 1_000 }, { ok: true, result });
+}
+
+test('a read may return a step that a majority has or has passed', () => {
+  read({ epoch: 2, sequence: 7 });
+  read({ epoch: 2, sequence: 3 });
+});
+
+test('a read of a step that only one holder has in its epoch is a violation', () => {
+  expect(() => read({ epoch: 2, sequence: 8 })).toThrow('n5 returned step 8 of epoch 2 of a, which is on 1 of 3');
+});
+
+test('a read of a branch needs no majority', () => {
+  read({ epoch: 2, sequence: 8, provisional: true });
+});
