@@ -40,12 +40,15 @@ function comeBack(scene: Scene, { agent, host, heal }: Plot): void {
   const active = () => losses.ledger.agents.get(agent)?.active;
   const now = active()?.host ?? host;
   scene.poke(agent, now);
-  isolate(scene, [now], [host], lastsMs);
+  // The old host cannot join without the leader. A new host that leads must therefore fail right after the join.
+  const isLeader = now === losses.ledger.leader;
+  if (!isLeader) isolate(scene, [now], [host], lastsMs);
   heal();
-  const isHolder = (): boolean => active()?.holders.includes(host) === true;
+  const isBack = (): boolean =>
+    isLeader ? losses.ledger.members.get(host)?.membership === 'alive' : active()?.holders.includes(host) === true;
   soon(
     scene,
-    () => isHolder() && active()?.host === now,
+    () => isBack() && active()?.host === now,
     () => {
       world.act('fault', now, `it fails before ${host} has its state of ${agent}`);
       crashFor(scene, now, lastsMs);
