@@ -11,6 +11,11 @@ export const patienceMs = 17_000;
 
 type Done = (outcome: Outcome, tries: number) => void;
 
+interface Asker {
+  done: Done;
+  isWanted?: () => boolean;
+}
+
 interface PatientClientInit {
   world: World;
   random: Random;
@@ -29,22 +34,29 @@ export class PatientClient {
 
   /** `done` also gets the number of tries. The first try goes to `firstNode`, if that is given and runs. */
   ask(operation: Operation, done: Done, firstNode?: NodeId): void {
-    this.#try(operation, done, 1, firstNode);
+    this.#try(operation, { done }, 1, firstNode);
   }
 
-  #try(operation: Operation, done: Done, tries: number, wanted?: NodeId): void {
+  /** Like `ask`, but once `isWanted` is false nothing more is sent, and `done` is not called. */
+  askWhile(isWanted: () => boolean, operation: Operation, done: Done): void {
+    this.#try(operation, { done, isWanted }, 1);
+  }
+
+  #try(operation: Operation, asker: Asker, tries: number, wanted?: NodeId): void {
+    const { done, isWanted = () => true } = asker;
+    if (!isWanted()) return;
     const { world, random, askedAgain, entryNodes } = this.#init;
     let over = false;
     const again = (more: object = {}): void => {
       if (over) return;
       over = true;
       const request = { ...operation, ...more };
-      world.timeline.after(random.between(30, 250), () => this.#try(request, done, tries + 1));
+      world.timeline.after(random.between(30, 250), () => this.#try(request, asker, tries + 1));
     };
     const there = (entryNodes() ?? world.nodes).filter((node) => world.host(node).state !== 'off');
     if (there.length === 0) return again();
     world.request(there.find((node) => node === wanted) ?? random.pick(there), operation, ({ outcome }) => {
-      if (over) return;
+      if (over || !isWanted()) return;
       if (outcome === undefined || (!outcome.ok && askedAgain.has(outcome.error.code))) return again();
       // Other faults ended the instances that ran the task, so a retry can succeed.
       if (!outcome.ok && outcome.error.code === 'taskSetAside') return again({ retry: `wish-${tries}` });

@@ -8,6 +8,7 @@ import type { DeskSettings } from '../clients/desks.ts';
 import { drawFlood } from '../clients/flood.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
+import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
@@ -141,6 +142,8 @@ export interface Plan {
   upgrades?: UpgradeSettings;
   /** An operator who reads views and applies plans; none when omitted. */
   inspector?: InspectorSettings;
+  /** An operator who uses one name for agent after agent; none when omitted. */
+  namesakes?: NamesakeSettings;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
   strikes: Strike[];
@@ -247,7 +250,9 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
-  const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + (desks ? desks.desks + desks.booths : 0);
+  const operators = wishes.faults === undefined ? drawOperators(random, plot) : {};
+  const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
+  const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
@@ -283,7 +288,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     tallies: wishes.faults === undefined ? { ...tallies, ...drawTrials(random, faultsMs) } : tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
-    ...(wishes.faults === undefined && drawOperators(random)),
+    ...operators,
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
@@ -295,11 +300,19 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 }
 
 /** Draws the operators who act during all the faults, each in a part of the runs. */
-function drawOperators(random: Random): Partial<Plan> {
-  const admissions = drawAdmissions(random.fork('admissions'));
+function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Plan> {
+  // An operator who removes the nodes that are cut off would end most plots early.
+  const mayRemove = plot === undefined || random.fork('admissions beside a plot').chance(2 * besidePlot);
+  const admissions = mayRemove ? drawAdmissions(random.fork('admissions')) : undefined;
   const keyChanges = drawKeyChanges(random.fork('key changes'));
   const inspector = drawInspector(random.fork('inspector'));
-  return { ...(admissions && { admissions }), ...(keyChanges && { keyChanges }), ...(inspector && { inspector }) };
+  const namesakes = drawNamesakes(random.fork('namesakes'));
+  return {
+    ...(admissions && { admissions }),
+    ...(keyChanges && { keyChanges }),
+    ...(inspector && { inspector }),
+    ...(namesakes && { namesakes }),
+  };
 }
 
 /**

@@ -103,6 +103,7 @@ const simpler: readonly Candidate[] = [
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   ({ admissions, ...plan }) => admissions && plan,
+  ({ namesakes, ...plan }) => namesakes && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),

@@ -27,6 +27,7 @@ import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
 import { Inspector } from '../clients/inspector.ts';
+import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
@@ -96,6 +97,7 @@ export class Simulation {
   readonly upgrades: RollingUpgrades | undefined;
   readonly notes: Notes;
   readonly #inspector: Inspector | undefined;
+  readonly #namesakes: Namesakes | undefined;
   readonly restored = new Restored();
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
@@ -139,6 +141,8 @@ export class Simulation {
         desk,
         booth: desk,
         [spreadType]: plainTally,
+        [namesake]: tally,
+        [partner]: tally,
         ...programs,
       },
       createNode: (init) => this.#createNode({ ...init, ...(plan.settings && { settings: plan.settings }) }),
@@ -161,6 +165,7 @@ export class Simulation {
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
     this.notes = new Notes(world);
     this.#inspector = plan.inspector && new Inspector(world, ledger, plan.inspector);
+    this.#namesakes = plan.namesakes && new Namesakes(world, plan.namesakes, limits);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
       this.workload.poke([agent], entryNode);
       this.tallies?.poke(agent, entryNode);
@@ -241,6 +246,7 @@ export class Simulation {
     flows?.disturbUntil(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.#inspector?.begin(world.nowMs + plan.faultsMs);
+    this.#namesakes?.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
     if (plan.backups) this.#beginBackups(plan.backups);
@@ -367,6 +373,7 @@ export class Simulation {
       ...lost(),
       ...this.#crew(),
       ...copies,
+      ...(this.#namesakes ? [namesake, partner] : []),
       ...this.foreignAgents(),
     ];
     // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
@@ -378,7 +385,7 @@ export class Simulation {
   #speakTo(entryNodes: readonly NodeId[] | undefined): void {
     const programs = this.registrants?.programs ?? [];
     for (const each of [this.workload, this.operators, ...this.#invited, ...programs]) each.entryNodes = entryNodes;
-    if (this.#backups !== undefined) this.#backups.operator.entryNodes = entryNodes;
+    for (const each of [this.#backups?.operator, this.#namesakes]) if (each !== undefined) each.entryNodes = entryNodes;
   }
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
@@ -482,6 +489,7 @@ export class Simulation {
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
+    this.#namesakes?.judge(settleWithinMs, (agent) => this.#isLost(agent));
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
