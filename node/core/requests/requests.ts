@@ -14,6 +14,7 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
+import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
@@ -155,13 +156,15 @@ export class Requests {
   #nextOperations: PendingOperation[] = [];
   #serial = 0;
   #count = 0;
-  #enteredCount = 0;
+  /** Begins at a hash of the start, since a host may still answer a task of this node's earlier process. */
+  #lastNumber: number;
 
   constructor(init: RequestsInit) {
     this.#context = init.context;
     this.#decisions = init.decisions;
     this.#peers = init.peers;
     this.#events = init.events;
+    this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax);
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
@@ -267,7 +270,7 @@ export class Requests {
     const sentBeforeMs = operation.type === 'task' ? operation.sentBeforeMs : undefined;
     const pending: PendingOperation = {
       id: asker.isRelayed ? this.#newId() : request,
-      number: ++this.#enteredCount,
+      number: ++this.#lastNumber,
       operation,
       trace: asker.trace,
       requester: asker.requester,

@@ -14,7 +14,7 @@ const within = (_span: unknown, work: () => void): void => work();
 
 /** An entry node that leads, is a member, and gets these refusals, one for each try. */
 function entryNodeThatMeets(refusals: ConclaveError[]) {
-  const context = { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out: {} };
+  const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: {} };
   const serials: number[] = [];
   const parts = {
     context,
@@ -56,7 +56,7 @@ test('a command that found no room on a later try may have taken effect by an ea
 test('thousands of tasks with one key behind a slow one do not block other requests', () => {
   const depth = { now: 0, most: 0 };
   const parts = {
-    context: { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out: {} },
+    context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: {} },
     decisions: {
       mayLead: () => true,
       within,
@@ -108,7 +108,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
   };
   const refused: Outcome = { ok: false, error: toErrorBody(full) };
   const parts = {
-    context: { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out },
+    context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out },
     decisions: {
       mayLead: () => true,
       within,
@@ -150,7 +150,7 @@ test('two starts of a node with the same number use different ids for forwarded 
 
 test('a leader reports an unknown agent only after a majority has confirmed its leadership', () => {
   const reads: ((leads: boolean) => void)[] = [];
-  const context = { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out: { cluster: 'c.1' } };
+  const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { cluster: 'c.1' } };
   const parts = {
     context,
     decisions: {
@@ -182,7 +182,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
 test('a command whose message to the leader was lost is sent again within two seconds, then ever more rarely', () => {
   const sentMs: number[] = [];
   const out = { sendUrgent: () => void sentMs.push(context.nowMs) };
-  const context = { self: 'n1', boot: 1, nowMs: 0, settings: defaultSettings, out };
+  const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out };
   const parts = {
     context,
     decisions: { mayLead: () => false, leader: 'n2', state: { sites: new SiteTable(), sessionOf: () => '7' } },

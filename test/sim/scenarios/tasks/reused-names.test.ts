@@ -232,3 +232,39 @@ test('a new agent that a host learns of from a snapshot shows no output of a pre
   expect(world.reports.get(host)?.map(({ kind }) => kind)).toContain('logPassedOver');
   expect(lines()).toEqual([]);
 });
+
+test('a late answer to a request from before a restart does not end a task of a new agent with the same id', () => {
+  const { world, leader, host, result, view } = withGuest();
+  const entry = world.nodes.find((node) => node !== leader && !view().holders.includes(node)) ?? '';
+  const task = { ...count('first'), contentHash: 1 };
+  const restart = (): void => {
+    world.crash(entry);
+    world.restart(entry);
+    world.runFor(150);
+    world.network.dial(entry, host);
+    world.runUntil(() => world.network.isConnected(host, entry), 5_000, 'the new connection');
+  };
+  // Each of the two tasks is the first request of its process.
+  restart();
+  world.runFor(1_000);
+  // The host cannot answer until one of the other holders has the step.
+  const toHolders = view().holders.flatMap((node) => (node === host ? [] : [[host, node] as const]));
+  const slow = world.network.cut(toHolders, true);
+  world.request(entry, task);
+  world.runFor(10);
+  restart();
+  world.network.cut([[host, entry]], true);
+  world.mend(slow);
+  world.runFor(50);
+  result({ type: 'delete', agent: guest });
+  const constraints = { affinities: [{ kind: 'node' as const, to: leader, weight: 100, required: true }] };
+  result(deployment(guest, { constraints }));
+  world.runFor(50);
+  world.drop([[entry, leader]], 'the first attempt is lost');
+  const asked = world.request(entry, task);
+  world.runFor(20);
+  world.heal();
+  world.runUntil(() => asked.state !== 'waiting', 15_000, 'the answer');
+  expect(asked.outcome?.ok).toBe(true);
+  expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
+});
