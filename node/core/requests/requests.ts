@@ -108,6 +108,8 @@ interface PendingOperation {
   tries: number;
   /** Those before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
+  /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
+  roomMs?: number | undefined;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
   isToHost: boolean;
   /** The site to which the last attempt went, through `sentTo`. */
@@ -362,6 +364,7 @@ export class Requests {
     pending.sentTo = node;
     pending.sentMs = nowMs;
     pending.firstSentMs ??= nowMs;
+    pending.roomMs = undefined;
     pending.tries += 1;
   }
 
@@ -617,7 +620,7 @@ export class Requests {
     const mayBeDone = pending.tries > 1 || (pending.firstSentMs ?? 0) < pending.sentMs;
     if (code === 'backlogFull') {
       // A host that has no room now says nothing about the earlier attempt. The task is sent again later.
-      if (mayBeDone) return;
+      if (mayBeDone) return this.#awaitRoom(pending, answer.retryAfterMs);
       const { agentQueueMax } = this.#context.settings;
       const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = agentQueueMax } = answer;
       const full = { what, max, ...(retryAfterMs !== undefined && { retryAfterMs }) };
@@ -713,9 +716,19 @@ export class Requests {
     return site?.name !== before || (site !== undefined && sentTo !== undefined && sentTo !== site.link?.node);
   }
 
+  /** Plans the next attempt by the host's estimate. That is too low if the agent hangs, so the shortest pause doubles. */
+  #awaitRoom(pending: PendingOperation, retryAfterMs: number | undefined): void {
+    if (retryAfterMs === undefined) return;
+    const { nowMs, settings } = this.#context;
+    const repetitions = pending.tries - pending.triesBefore - 1;
+    const leastMs = delayAfter(repetitions, { msMin: settings.retryIntervalMs, msMax: Number.POSITIVE_INFINITY });
+    pending.roomMs = nowMs + Math.max(retryAfterMs, leastMs);
+  }
+
   /** Whether the operation has to be sent again. */
   #isDue(pending: PendingOperation): boolean {
-    const { operation, sentTo, sentMs, isToHost } = pending;
+    const { operation, sentTo, sentMs, roomMs, isToHost } = pending;
+    if (roomMs !== undefined && this.#context.nowMs >= roomMs) return true;
     const sinceMs = this.#context.nowMs - sentMs;
     if (sinceMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
     if (!isToHost) return sentTo === undefined && sinceMs >= this.#context.settings.retryIntervalMs / 4;

@@ -146,6 +146,27 @@ test('the payloads of pending tasks count once against the limit of their agent'
   expect(entry.outcomes.has('next')).toBe(false);
 });
 
+test('a repeated task that finds no room is sent again when the host expects room, with growing pauses', () => {
+  const entry = new EntryNode();
+  const { taskRetryMs, retryIntervalMs, tickMs } = defaultSettings;
+  const pauseAfterRefusal = (retryAfterMs: number): number => {
+    const refusedMs = entry.context.nowMs;
+    entry.take();
+    entry.answer('t', { ok: false, refusal: 'backlogFull', retryAfterMs });
+    while (entry.sent.length === 0 && entry.outcomes.size === 0) entry.pass(tickMs);
+    return entry.context.nowMs - refusedMs;
+  };
+  entry.ask('t');
+  entry.pass(taskRetryMs);
+  expect([1_000, 100, 100, 60_000].map(pauseAfterRefusal)).toEqual([
+    1_000,
+    2 * retryIntervalMs,
+    4 * retryIntervalMs,
+    4 * taskRetryMs,
+  ]);
+  expect([...entry.outcomes]).toEqual([]);
+});
+
 test('a task whose host cannot be reached goes to the leader', () => {
   const entry = new EntryNode();
   entry.away.add('host');
