@@ -47,7 +47,7 @@ export const GroupAnswer = Type.Object(
     agents: list(text(), 'names; the last ones are deleted first'),
     active: number('agents that answer'),
     outdated: number('agents that are not yet where the present requirements are met'),
-    reason: orNull(text(), 'why an agent has no node'),
+    reason: orNull(text(), 'why an agent has no node, or why the group is not changed as declared'),
     leaving: flag('the group is being deleted'),
   },
   { title: 'Group' },

@@ -3,6 +3,7 @@ import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { Peers } from '../membership/peers.ts';
 import { backupLimits } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, refusal } from '../model/errors.ts';
+import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt.ts';
 import { cutTimes } from './cut-times.ts';
 import { Pins, type PinsInit } from './pins.ts';
@@ -76,7 +77,8 @@ export class Backups {
     const { context, state, peers } = this.#init;
     if (!this.#init.hearsQuorum() || state.sessionOf(context.self, context.start) === undefined)
       return `${context.profile.name} is no member that hears a leader with a majority`;
-    if (state.restore?.isDone === false) return 'the cluster is being restored';
+    const restoring = unfinishedRestore(state);
+    if (restoring !== undefined) return restoring;
     const away = state.alive().find(({ node }) => node !== context.self && !peers.canReach(node));
     return away && `${context.profile.name} cannot reach ${away.profile.name}`;
   }

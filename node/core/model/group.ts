@@ -60,7 +60,7 @@ export interface GroupView extends GroupSpec {
    * were not checked yet.
    */
   outdated: number;
-  /** Why some agents have no node. */
+  /** Why some agents have no node, or why the group is not changed as declared. */
   reason: string | undefined;
   isLeaving: boolean;
 }

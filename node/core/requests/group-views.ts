@@ -1,6 +1,7 @@
 import type { OperationOf, Results } from '../interface/operation.ts';
 import type { GroupRecord, GroupView } from '../model/group.ts';
 import { isSameCode, runtimeOf } from '../model/type-capability.ts';
+import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { versionOf, versionWith } from '../state-machine/type-version.ts';
 
@@ -12,8 +13,13 @@ type ReasonOf = (agent: AgentRecord) => string;
  */
 const loggedReason: ReasonOf = ({ reason }) => reason;
 
-export const groupView = (state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView =>
-  viewOf(group, state.agents.ofGroup(group.group), reasonOf);
+export function groupView(state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView {
+  const view = viewOf(group, state.agents.ofGroup(group.group), reasonOf);
+  const needsChange = view.agents.length !== view.replicas || view.outdated > 0;
+  // The leader changes no group during a restore.
+  const restoring = needsChange ? unfinishedRestore(state) : undefined;
+  return restoring === undefined ? view : { ...view, reason: restoring };
+}
 
 function viewOf(
   { since, isLeaving = false, ...spec }: GroupRecord,

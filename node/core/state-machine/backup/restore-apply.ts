@@ -20,6 +20,12 @@ const namesToldMax = 8;
 export const isHeld = ({ restore }: ClusterState, id: string | undefined): boolean =>
   restore?.isDone === false && restore.id === id;
 
+/** The restore of a whole cluster that is not finished, in words that say how to finish it; undefined if there is none. */
+export const unfinishedRestore = ({ restore }: ClusterState): string | undefined =>
+  restore?.isDone === false
+    ? `the restore of ${restore.id} is not finished (if it was interrupted, run "conclave restore" with its file again)`
+    : undefined;
+
 /**
  * Whether the agent's checkpoint is needed. The holders of an agent that waits for the end of a restore may have been
  * lost meanwhile.

@@ -117,6 +117,20 @@ describe('the restore of a whole cluster', () => {
     awaitSettled(cluster.world, ['counter', 'team-1', 'team-2'], 30_000);
   });
 
+  test('tells a backup and a group that it holds up how to finish it', () => {
+    const cluster = newCluster('abandoned');
+    result(cluster, { type: 'restoreBegin', source: backup.source });
+    const { type: _, name: __, count: ___, ...spec } = deployment('any');
+    result(cluster, { type: 'setGroup', ...spec, source: '', group: 'own', replicas: 1 });
+    const wayOut = expect.stringMatching(new RegExp(`restore of ${id} .*"conclave restore"`));
+    const refused = cluster.ask('n1', { type: 'backupBegin', partial: false, ttlMs: 2_000 });
+    expect.soft(refused).toMatchObject({ error: { code: 'backupFailed', message: wayOut } });
+    expect.soft(result(cluster, { type: 'group', group: 'own' })).toMatchObject({ agents: [], reason: wayOut });
+    expect(restore(cluster)).toBeUndefined();
+    awaitSettled(cluster.world, ['counter', 'team-1', 'team-2', 'own-1'], 30_000);
+    expect(result(cluster, { type: 'group', group: 'own' }).reason).toBeUndefined();
+  });
+
   test('leaves out an agent whose state the backup lacks, and its group does not make an empty one', () => {
     const cluster = newCluster('partial');
     const steps = new Map([...backup.steps].filter(([agent]) => agent !== 'team-1'));
