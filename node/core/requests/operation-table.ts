@@ -29,6 +29,7 @@ import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
+import { isCreatedOnUse } from '../state-machine/agent-silence.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
@@ -209,6 +210,8 @@ const ifThere =
   (operation, at, info, done) => {
     const { agent } = operation as unknown as { agent: string };
     if (isThere(agent, at)) return handle(operation, at, info, done);
+    // The backup may have an agent of that name, which could then not be restored.
+    if (isCreatedOnUse(agent) && at.restores.isUnderWay) return done(refusal(errors.agentNotReady({ agent })));
     const notYet = at.hub.inboxes.create(agent) ?? createShard(operation, at);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);

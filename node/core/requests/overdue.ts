@@ -32,10 +32,11 @@ export function whyOverdue(
   { cluster, leader, isMember }: Knowing,
 ): ConclaveError {
   const { operation, ttlMs, tries, isToHost, isBehind } = overdue;
-  if (operation.type === 'task' && isToHost) {
+  if (operation.type === 'task') {
     const why = whySilent(state, operation.agent);
     const what = `Task "${operation.task}" of agent "${operation.agent}"`;
-    return errors.deadlineExceeded({ what, ttlMs, ...(why !== undefined && { why }) });
+    const awaitsCreation = tries > 0 && why !== undefined && !state.agents.has(operation.agent);
+    if (isToHost || awaitsCreation) return errors.deadlineExceeded({ what, ttlMs, ...(why !== undefined && { why }) });
   }
   // A node that knows no cluster has never sent anything to a leader.
   if (tries === 0 && cluster === '') return errors.notMember({});

@@ -1,4 +1,7 @@
+import { isInbox } from '../hub/inbox-name.ts';
+import { isOfBlobs } from '../model/flows/blob-shards.ts';
 import { limits } from '../model/settings.ts';
+import { unfinishedRestore } from './backup/restore-apply.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 import { nameOf } from './member-name.ts';
 import { hasRecoveryQuorum } from './sealing.ts';
@@ -11,6 +14,9 @@ const isActive = (state: ClusterState, { placement, active }: AgentRecord): bool
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.crashLoop === undefined && agent.sealedFor === undefined && isActive(state, agent);
 
+/** Whether the leader creates the agent of that name at its first use. */
+export const isCreatedOnUse = (id: string): boolean => isInbox(id) || isOfBlobs(id);
+
 /**
  * Why an agent answers no tasks now, according to the log; undefined when it should answer. The text has no full stop
  * and at most `limits.reasonLengthMax` characters.
@@ -21,7 +27,7 @@ export function whySilent(state: ClusterState, id: string): string | undefined {
 
 function reasonOf(state: ClusterState, id: string): string | undefined {
   const agent = state.agents.get(id);
-  if (agent === undefined) return undefined;
+  if (agent === undefined) return isCreatedOnUse(id) ? unfinishedRestore(state) : undefined;
   const { placement, active, crashLoop, reason, gaveWay } = agent;
   if (!isActive(state, agent) && active !== undefined && !hasRecoveryQuorum(agent, (node) => state.isAlive(node))) {
     const missing = active.holders.filter((node) => !state.isAlive(node));

@@ -25,12 +25,19 @@ export class Restores {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #manager: Pick<Manager, 'logUpgrade'>;
+  /** Number of `restoreBegin` commands on their way to the log. */
+  #beginning = 0;
 
   constructor(context: Context, decisions: Decisions, manager: Manager, holder: Holder) {
     this.#context = context;
     this.#decisions = decisions;
     this.#manager = manager;
     this.uploads = new Uploads(context, decisions, holder, (...choice) => manager.holdersFor(...choice));
+  }
+
+  /** Whether a command that this leader proposes now may be applied during the restore of a whole cluster. */
+  get isUnderWay(): boolean {
+    return this.#beginning > 0 || this.#decisions.state.restore?.isDone === false;
   }
 
   /** Creates the records of agents. `by` is undefined if the leader itself asks. */
@@ -61,7 +68,12 @@ export class Restores {
     const refused = isNew ? whyNotBegin(state) : undefined;
     if (refused !== undefined) return this.#refuse(refused, by, this.#withStatus(done));
     const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
-    if (this.#prepare(above, done)) this.#propose({ kind: 'restoreBegin', source, by }, done);
+    if (!this.#prepare(above, done)) return;
+    this.#beginning += 1;
+    this.#propose({ kind: 'restoreBegin', source, by }, (outcome) => {
+      this.#beginning -= 1;
+      done(outcome);
+    });
   }
 
   addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
