@@ -3,6 +3,7 @@ import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rol
 import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
+import { isOrphaned } from '../state-machine/sites/move-apply.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 
 const listedMax = 1_000;
@@ -22,7 +23,7 @@ export function typeView(state: ClusterState, type: TypeRecord, waitsFor: WaitsF
       version,
       agents: agents.filter((agent) => versionOf(agent) === version).length,
     })),
-    rollout: type.rollout && rolloutView(type.rollout, agents, waitsFor),
+    rollout: type.rollout && rolloutView(state, type.rollout, agents, waitsFor),
     rolloutEnd: type.rolloutEnd,
   };
 }
@@ -32,7 +33,12 @@ export function typeViews(state: ClusterState, waitsFor: WaitsFor): TypeView[] {
   return views.sort((a, b) => (a.type < b.type ? -1 : 1));
 }
 
-function rolloutView(rollout: Rollout, agents: readonly AgentRecord[], waitsFor: WaitsFor): RolloutView {
+function rolloutView(
+  state: ClusterState,
+  rollout: Rollout,
+  agents: readonly AgentRecord[],
+  waitsFor: WaitsFor,
+): RolloutView {
   const { since, sinceMs, from, to, phase, maxFailures, settleMs, reason, failed } = rollout;
   const counts: RolloutView['counts'] = {};
   const views: RolloutView['agents'] = [];
@@ -44,10 +50,18 @@ function rolloutView(rollout: Rollout, agents: readonly AgentRecord[], waitsFor:
     const { upgrade, crashLoop, migrationEnd } = agent;
     const task = progress === 'settling' ? waitsFor(agent) : undefined;
     const waits = task && waitsForTaskText(task);
-    const why = upgrade?.stays ?? upgrade?.left ?? crashLoop?.reason ?? waits ?? migrationEnd?.reason;
+    const sealed = whySealed(state, agent);
+    const why = upgrade?.stays ?? upgrade?.left ?? sealed ?? crashLoop?.reason ?? waits ?? migrationEnd?.reason;
     views.push({ agent: agent.id, version: versionOf(agent), progress, reason: why });
   }
   return { since, sinceMs, from, to, phase, maxFailures, settleMs, reason, failed, counts, agents: views };
+}
+
+/** A rollout waits for a sealed copy. Only an operator can end the wait for an orphaned one. */
+function whySealed(state: ClusterState, agent: AgentRecord): string | undefined {
+  if (agent.sealedFor === undefined) return undefined;
+  if (!isOrphaned(state, agent)) return 'it is sealed until its move between home and a site has ended';
+  return `it is sealed for a move that can no longer end; "conclave agent ${agent.id}" says how to run or drop it`;
 }
 
 function progressOf(agent: AgentRecord, { since, to, phase }: Rollout): AgentProgress {

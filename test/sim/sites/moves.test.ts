@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { counter } from '../../../sim/agents/counter.ts';
@@ -288,4 +289,25 @@ test('a rollout at the target does not judge a new version by a copy that is sti
   sites.poll(() => site.result({ type: 'agentType', agentType: 'roamer' }).rollout === undefined);
   expect([roaming.view(roamer, site).version, roaming.view('resident', site).version]).toEqual([1, 1]);
   expect(said(home.ask(task(roamer, 1)))).toBe('ok');
+});
+
+test('a rollout that waits for an orphaned copy says how to decide about it, and ends after the decision', () => {
+  const roaming = single('orphaned', { programs: { roamer: { ...counter, version: () => counter } } });
+  const { site, sites } = roaming;
+  roaming.deploy('resident');
+  expect(roaming.move('eu-1', 'resident')).toBe('ok');
+  sites.line().delay(500);
+  begin(roaming, 'eu-1', 'sealing');
+  const order = { kind: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 100 } as const;
+  roaming.send({ type: 'siteOrder', site: 'eu-1', order });
+  sites.runUntil(() => site.simulation.ledger.agents.get(roamer)?.active !== undefined);
+  site.result({ type: 'homeLeave' });
+  sites.runFor(2 * defaultSettings.rolloutPatienceMs);
+  const rollout = () => site.result({ type: 'agentType', agentType: 'roamer' }).rollout;
+  expect(roaming.view(roamer, site).sealed).toEqual({ isOrphaned: true });
+  const reason = expect.stringMatching(/sealed for a move that can no longer end.*"conclave agent roamer"/);
+  expect(rollout()?.agents).toEqual([{ agent: roamer, version: 1, progress: 'pending', reason }]);
+  site.result({ type: 'cancelMigration', agent: roamer });
+  sites.poll(() => rollout() === undefined);
+  expect(roaming.view(roamer, site).version).toBe(2);
 });
