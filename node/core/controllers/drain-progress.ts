@@ -58,6 +58,8 @@ interface Left {
   states: AgentRecord[];
   /** Agents that run nowhere for now: other nodes get their acknowledged state only once they run again. */
   failing: AgentRecord[];
+  /** Restored agents that have had no host yet: only a host copies a state to other nodes. */
+  unplaced: AgentRecord[];
   /** Agents whose other holders will be a majority with the whole state, and are none yet. */
   coming: AgentRecord[];
   keptStates: number;
@@ -80,11 +82,19 @@ export function drainsProgress(
   );
 }
 
-const nothingLeft = (): Left => ({ agents: [], moving: [], states: [], failing: [], coming: [], keptStates: 0 });
+const nothingLeft = (): Left => ({
+  agents: [],
+  moving: [],
+  states: [],
+  failing: [],
+  unplaced: [],
+  coming: [],
+  keptStates: 0,
+});
 
 function sortOut(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left>, lacking: Lacking): void {
   const { placement, active } = agent;
-  if (placement === undefined) return;
+  if (placement === undefined) return sortOutUnplaced(state, agent, left);
   const isNowhere = agent.gaveWay !== undefined;
   if (!isNowhere) left.get(placement.host)?.agents.push(agent);
   const isMoving = active !== undefined && active.host !== placement.host && !isHeldUp(agent);
@@ -98,6 +108,19 @@ function sortOut(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left
     } else if (placement.holders.includes(node) && !isOnOthers(state, placement, lacking(agent))) {
       there.coming.push(agent);
     } else if (active !== undefined) there.keptStates += 1;
+  }
+}
+
+/** A restored agent has holders before it has a host. */
+function sortOutUnplaced(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left>): void {
+  const { host, holders = [] } = agent.active ?? {};
+  const isSafe = staying(state, holders) >= majorityOf(holders.length);
+  for (const node of holders) {
+    const there = left.get(node);
+    if (there === undefined) continue;
+    // The log names the first holder as the host, and refuses the end of its drain.
+    if (!isSafe || node === host) there.unplaced.push(agent);
+    else there.keptStates += 1;
   }
 }
 
@@ -141,7 +164,7 @@ function viewOf(
   state: ClusterState,
   seen: DrainFacts,
   node: NodeId,
-  { agents, moving, states, failing, coming, keptStates }: Left,
+  { agents, moving, states, failing, unplaced, coming, keptStates }: Left,
   copies: OnlyCopies,
 ): DrainView {
   const drain = state.members.get(node)?.drain;
@@ -156,6 +179,10 @@ function viewOf(
   if (failing.length > 0) {
     const why = 'they keep failing; other nodes can copy it only when they run, and are no majority without this node';
     waitsFor.push(`the state of ${namesOf(failing)}: ${why}`);
+  }
+  if (unplaced.length > 0) {
+    const why = 'they are restored and have no node yet; other nodes can copy it only when they run';
+    waitsFor.push(`the state of ${namesOf(unplaced)}: ${why}`);
   }
   if (coming.length > 0) waitsFor.push(comingText(state, seen, coming));
   if (keptStates > 0) {
@@ -175,7 +202,7 @@ function viewOf(
     // Since the drain was decided to be done, a branch may have been found, or another holder lost and replaced.
     done: drain?.done === true && copies.waitsFor.length === 0 && coming.length === 0,
     agents: agents.length + moving.length,
-    states: states.length + failing.length + coming.length,
+    states: states.length + failing.length + unplaced.length + coming.length,
     waitsFor,
     kept,
   };

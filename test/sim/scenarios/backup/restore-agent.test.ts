@@ -147,6 +147,28 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.result({ type: 'group', group: 'team' })).toMatchObject({ agents: ['team-1'], outdated: 0 });
   });
 
+  test('holds up the drains of holders that it needs while no node can run it, and they say so', () => {
+    const scene = new Scene('restore-6', { nodes: 6 });
+    const { world, simulation } = scene.cluster;
+    const agents = declaration().agents.map((one) => ({ ...one, capabilities: ['missing'] }));
+    expect(scene.restore(declaration({ agents }))).toBeUndefined();
+    const [first = '', second = '', third = ''] = simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+    const drainOf = (node: string) => scene.result({ type: 'nodes' }).find((one) => one.id === node)?.drain;
+    const drain = (node: string) => {
+      scene.result({ type: 'drain', node });
+      world.runFor(2_000);
+      return drainOf(node);
+    };
+    const waiting = { done: false, waitsFor: [expect.stringContaining('the state of guest: they are restored')] };
+    expect(drain(second)?.done).toBe(true);
+    expect.soft(drain(third)).toMatchObject(waiting);
+    for (const node of [second, third]) scene.result({ type: 'undrain', node });
+    expect.soft(drain(first)).toMatchObject(waiting);
+    scene.result({ type: 'delete', agent });
+    world.runFor(2_000);
+    expect(drainOf(first)?.done).toBe(true);
+  });
+
   test('keeps its own code where the type has other code under the same number', () => {
     const scene = new Scene('restore-5', { nodes: 1 });
     expect(scene.restore(declaration({ code: { type: 'counter', version: 1, source: '{}' } }))).toBeUndefined();
