@@ -127,7 +127,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new FencingToken((node, agent, epoch) => world.host(node).runner?.token(agent, epoch)),
     new TaskInTime(clockMs),
     new RecalledFirst(),
-    new MessagesInOrder(),
+    new MessagesInOrder(ledger),
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     ...(plan.registrants ? [new Leased(times)] : []),

@@ -4,6 +4,7 @@ import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { readOutputs } from '../../../node/core/tasks/agent-outputs.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Ledger } from '../../oracle/ledger.ts';
 
 /** Id of a message between agents: its sender, the sender's step, and the place of the message in that step. */
 const messagePattern = /^~m:(.+)-(\d+)-(\d+)-\d+$/;
@@ -19,27 +20,40 @@ interface Lane {
 /**
  * An agent gets the messages of another one in the order in which they were sent, whatever was refused or sent again on
  * the way. Only messages with different keys may overtake each other. A message may be given again later, after a crash
- * or when an operator retries it.
+ * or when an operator retries it. A message that its sender may have given up has no place in the order.
  */
 export class MessagesInOrder implements Checker {
   readonly name = 'anytime-messages-in-order';
-  /** Keys that agents chose, by the content of the message; undefined for content that was sent with several keys. */
+  /** Keys that agents chose, by the content of the message; undefined for content with several keys, or a deadline. */
   readonly #keys = new Map<string, string | undefined>();
   readonly #lanes = new Map<string, Lane>();
+  /** Messages that ended without an outcome, as when their receiver was deleted. */
+  readonly #dropped = new Set<unknown>();
+  readonly #ledger: Pick<Ledger, 'agents'>;
+
+  constructor(ledger: Pick<Ledger, 'agents'>) {
+    this.#ledger = ledger;
+  }
+
+  reported(_node: NodeId, { kind, details }: EffectOf<'report'>['report']): void {
+    if (kind === 'letterDropped' && details['code'] === 'outcomeUnknown') this.#dropped.add(details['task']);
+  }
 
   happened(_node: NodeId, event: Event): void {
     if (event.type !== 'taskRan' || event.outputs === undefined) return;
     const outputs = readOutputs(event.outputs);
     if (typeof outputs === 'string') return;
-    for (const { task, key = '' } of outputs.send) {
+    for (const { task, key = '', ttlMs } of outputs.send) {
       const content = JSON.stringify(task);
       const isOther = this.#keys.has(content) && this.#keys.get(content) !== key;
-      this.#keys.set(content, isOther ? undefined : key);
+      this.#keys.set(content, isOther || ttlMs !== undefined ? undefined : key);
     }
   }
 
-  decided(node: NodeId, { agent, task, payload }: EffectOf<'runTask'>): void {
-    if (!task.startsWith('~m:')) return;
+  decided(node: NodeId, { agent, epoch, task, payload }: EffectOf<'runTask'>): void {
+    if (!task.startsWith('~m:') || this.#dropped.has(task)) return;
+    // A host that has missed the deletion of its agent is no longer the receiver.
+    if (epoch < (this.#ledger.agents.get(agent)?.createdAt ?? 0)) return;
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
     const key = sender === undefined ? undefined : this.#keys.get(fromBytes(payload));
     if (key === undefined) return;

@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest';
 import { MessagesInOrder } from '../../../../sim/checkers/anytime/messages-in-order.ts';
-import { bytes } from '../planted.ts';
+import { bytes, created, ledgerOf, report } from '../planted.ts';
 
-function watching() {
-  const checker = new MessagesInOrder();
+function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined } = {}) {
+  const checker = new MessagesInOrder(ledger);
   return {
+    drop: (task: string) => checker.reported('n1', report(0, 'letterDropped', { task, code: 'outcomeUnknown' })),
     /** The sender's task ends and sends one message for each key. */
     send: (content: string, ...keys: (string | undefined)[]) => {
-      const send = keys.map((key) => ({ to: 'b', task: content, key }));
+      const send = keys.map((key) => ({ to: 'b', task: content, key, ttlMs }));
       const of = { agent: 'a', epoch: 1, task: 't', ok: true, value: bytes('1'), state: undefined };
       checker.happened('n1', { type: 'taskRan', ...of, outputs: bytes(JSON.stringify({ send, timers: [] })) });
     },
@@ -56,4 +57,16 @@ test('content that was sent with several keys is not judged', () => {
   send('same', 'k', 'l');
   give('same', '~m:a:5-3-0-0');
   give('same', '~m:a:5-2-0-0');
+});
+
+test.each([
+  ['with a deadline', { ttlMs: 100 }, ''],
+  ['that was given up', {}, '~m:a:5-2-0-0'],
+  ['at the host of a deleted agent', { ledger: ledgerOf(created(2, 'b')) }, ''],
+])('a message %s may come after later ones', (_, scene, dropped) => {
+  const { send, give, drop } = watching(scene);
+  for (const content of ['first', 'second']) send(content, 'k');
+  drop(dropped);
+  give('second', '~m:a:5-3-0-0');
+  expect(() => give('first', '~m:a:5-2-0-0')).not.toThrow();
 });
