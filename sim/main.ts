@@ -15,7 +15,7 @@ export { drawConsensusPlan } from './consensus/plan.ts';
  * dist/sim.mjs.
  */
 export { ambientKinds, faultKinds, faultNames, faults } from './faults/catalog.ts';
-export { drawPlan, faultsMinutesDefault, nodesMax } from './faults/plan.ts';
+export { drawPlan, faultsMinutesDefault, kindsOf, nodesMax } from './faults/plan.ts';
 export { drawFlowsPlan } from './flows/plan.ts';
 export { reportPage } from './report/page.ts';
 export * as largeCluster from './run/large-cluster.ts';

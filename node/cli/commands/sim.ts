@@ -152,6 +152,10 @@ class SimCommand {
     else {
       for (const line of story) this.#say(line);
       this.#say(`\n${summaryText(outcome)}`);
+      if (this.#lacksChosenFaults(outcome))
+        this.#say(
+          'This seed drew none of the chosen faults. Try another seed, a longer --minutes, or many with --runs.',
+        );
       if (outcome.guests) this.#say(guestsText(outcome));
       this.#say(marksText(new Map(Object.entries(outcome.marks)), this.#simulator.markSentences(outcome.plan), false));
       if (report) this.#say(`Report: ${report}`);
@@ -159,6 +163,12 @@ class SimCommand {
       else this.#say(colors.green(colors.bold('Every promise held.')));
     }
     return verdict.ok ? exitCodes.ok : exitCodes.failed;
+  }
+
+  /** `--faults` only allows kinds: a seed switches on about half of them. */
+  #lacksChosenFaults({ plan }: Outcome): boolean {
+    const { faults = [] } = this.#options.wishes;
+    return faults.length > 0 && this.#simulator.kindsOf(plan).length === 0;
   }
 
   #sayBroken({ verdict, plan }: Outcome, again: string, found: Kept | undefined): void {

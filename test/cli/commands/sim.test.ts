@@ -31,6 +31,12 @@ describe('one run of the simulator', () => {
     const faults = out.split('\n').filter((line) => line.includes('✗') && Number.parseFloat(line) < 12);
     expect(faults).not.toEqual([]);
     for (const fault of faults) expect(fault).toMatch(/crash/);
+    expect(out).not.toContain('none of the chosen faults');
+  });
+
+  test('a run says so if its seed drew none of the requested faults', async () => {
+    const { out } = await sim('--seed', '7', ...short, '--faults', 'atMerge');
+    expect(out).toContain('This seed drew none of the chosen faults.');
   });
 
   test('a run is repeated by its seed, printed as one object, and written as a self-contained page', async () => {
