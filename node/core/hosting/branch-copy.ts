@@ -82,8 +82,8 @@ export function outputsOfBranch(baseState: Uint8Array, state: Uint8Array): Branc
 /**
  * Our mailbox, together with the messages of the branch's tasks and the timers that they set and cancelled. The
  * messages leave with the step `sequence`. Messages and timers are not added twice when another part of the branch
- * brought them already, or when both sides ran the task that made them. Returns a text with the reason when the mailbox
- * would be too large.
+ * brought them already, or when both sides ran the task that made them. They are left out when that task failed or was
+ * cancelled here. Returns a text with the reason when the mailbox would be too large.
  */
 export function joinMailboxes(
   copy: BranchCopy,
@@ -95,9 +95,8 @@ export function joinMailboxes(
   const theirs = outputsOfBranch(copy.baseState, copy.state);
   const here = new Set(ours.letters.map(({ id }) => id));
   const isOverHere = (id: string): boolean => endedIn(results, id) !== undefined;
-  // The majority's history has the messages and timers of tasks that succeeded in both.
-  const both = doneByBoth(copy, results).filter(({ task }) => results.get(task)?.ok);
-  const again = new Set(both.map((result) => result.sequence));
+  // The majority's outcome of a task stands: it has made the messages and timers already, or the task has no effect.
+  const again = new Set(doneByBoth(copy, results).map((result) => result.sequence));
   // A message whose reply has arrived was already handled with another part of the branch.
   const isOpen = ({ id, sequence: step }: AgentMessage): boolean =>
     !here.has(id) && !again.has(step) && !isOverHere(replyIdOf(id));

@@ -112,7 +112,7 @@ describe('merged mailboxes', () => {
     expect(after.letters.map(({ id }) => id)).toEqual(['m2']);
   });
 
-  test('a merged mailbox omits what the majority sent with the same task, unless it refused that task', () => {
+  test('a merged mailbox omits the messages and timers of a task that the majority did or refused', () => {
     const theirs = {
       letters: [message('m1'), { ...message('m2'), sequence: 5 }],
       timers: [timer('~t:a~b:1.9-4-0', 'one')],
@@ -121,7 +121,7 @@ describe('merged mailboxes', () => {
     const after = (ok: boolean) =>
       joinMailboxes(copy, emptyMailbox, 30, new ResultTable([result('both', 6, { ok })])) as Mailbox;
     expect([after(true).letters.map(({ id }) => id), after(true).timers]).toEqual([['m2'], []]);
-    expect([after(false).letters.map(({ id }) => id), after(false).timers.length]).toEqual([['m1', 'm2'], 1]);
+    expect([after(false).letters.map(({ id }) => id), after(false).timers]).toEqual([['m2'], []]);
   });
 
   test('a merged mailbox keeps a timer that the branch replaced with a task that both sides did', () => {
