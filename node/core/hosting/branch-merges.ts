@@ -11,7 +11,7 @@ import type { StepDraft } from '../tasks/task-host.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
 import type { MessageOf, TaskResult } from '../wire/message.ts';
 import type { AgentHistory } from './agent-history.ts';
-import { type BranchCopy, doneByBoth, joinMailboxes, ownPart, toTakeOver } from './branch-copy.ts';
+import { type BranchCopy, doneByBoth, doneOn, joinMailboxes, ownPart, toTakeOver } from './branch-copy.ts';
 import { encodeMerge } from './merge-payload.ts';
 
 /** The instance of the agent, as merges see it. */
@@ -130,6 +130,7 @@ export class BranchMerges {
       payload: new Uint8Array(0),
       origin: self,
       merge: {
+        hasDone: (id) => doneOn(copy).some((result) => result.task === id && result.ok),
         payload: () => this.#payloadOf(copy),
         mailbox: () => this.#join(copy, task),
         takeOver: () => this.#takeOver(copy),

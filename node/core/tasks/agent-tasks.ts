@@ -462,6 +462,8 @@ export class AgentTasks {
       const over: Cancelled = { ok: false, error: errors.taskOver({ agent: this.#agent, task: id }) };
       return this.#answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
     }
+    // The code that merges a branch was not told to leave this task out, so its effect may be about to count.
+    if (this.#runningTasks.first?.task.merge?.hasDone(id)) return this.#refuseCancels([done]);
     const running = this.#runningTasks.get(id);
     if (running === undefined) this.#cancelWaiting(id, known?.aside !== undefined, done, waitsElsewhere);
     else this.#cancelRunning(running, done);

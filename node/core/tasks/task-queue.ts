@@ -7,6 +7,8 @@ const expiredMs = 1_000;
 
 /** A task of the agent's code that merges a branch into the agent's state. */
 export interface BranchMerge {
+  /** Whether a task succeeded on the branch. */
+  hasDone(task: string): boolean;
   /** The branch, as the code gets it in place of the task's payload. */
   payload(): Uint8Array;
   /** The mailbox after the merge. A text says why it would be too large. */
