@@ -9,12 +9,14 @@ import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { ForgottenResults } from '../oracle/forgotten-results.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
+import { RecordedOutcomes } from '../oracle/recorded-outcomes.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 import { TallyMessages } from './tally-messages.ts';
+import { type TallyTimerSettings, TallyTimers } from './tally-timers.ts';
 
 /** Knowledge about the disks that keep branches. */
 export interface KeptBranches {
@@ -37,6 +39,8 @@ export interface TallySettings {
   flood?: FloodSettings;
   /** Whether a holder is cut off once more after the faults, and must go on alone. */
   isCutOffAtEnd?: boolean;
+  /** No task sets a timer when omitted. */
+  timers?: TallyTimerSettings | undefined;
 }
 
 interface Task {
@@ -58,6 +62,7 @@ const encoder = new TextEncoder();
  * acknowledged, provisionally or not. At the end every acknowledged task must be in the agent's state exactly once or,
  * if a branch did it, in one of the forks. Messages between the agents must have arrived where they are part of the
  * history, and nowhere else. A task may count more than once only if its result was forgotten (`ForgottenResults`).
+ * A task that a branch did may be missing if it failed or was cancelled in the majority's history.
  */
 export class Tallies {
   readonly #world: World;
@@ -69,6 +74,8 @@ export class Tallies {
   readonly #forgotten: ForgottenResults;
   readonly #limits: LoweredLimits;
   readonly #flood: Flood | undefined;
+  readonly #outcomes: RecordedOutcomes;
+  readonly #timers: TallyTimers | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
   entryNodes: readonly NodeId[] | undefined;
@@ -90,6 +97,9 @@ export class Tallies {
     this.#forgotten = new ForgottenResults(this.agents, limits.values.resultsMax);
     world.watch(this.#forgotten);
     this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten, limits);
+    this.#outcomes = new RecordedOutcomes(this.agents, limits.values.resultsMax);
+    world.watch(this.#outcomes);
+    this.#timers = settings.timers && new TallyTimers(this.#random.fork('timers'), settings.timers, this.#messages);
   }
 
   get agents(): string[] {
@@ -151,16 +161,23 @@ export class Tallies {
     const { sendChance = 0 } = this.#settings;
     const isSent = sendChance > 0 && random.chance(sendChance);
     const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
-    const payload = encoder.encode(JSON.stringify({ id, send }));
+    const timer = this.#timers?.draw(agent, id);
+    const payload = encoder.encode(JSON.stringify({ id, send, timer }));
+    const operation = { type: 'task', agent, task: id, payload, ttlMs } as const;
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
       // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
-      else if (!this.#flood?.hasDisplaced(agent, outcome) && !this.#limits.explains(outcome.error))
+      else if (!this.#mayBeRefused(agent, id, outcome))
         throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
       done(task.answered?.branch);
     };
-    this.#client.ask({ type: 'task', agent, task: id, payload, ttlMs }, onOutcome, entryNode);
+    this.#client.ask(operation, onOutcome, entryNode);
+  }
+
+  #mayBeRefused(agent: string, id: string, outcome: Outcome & { ok: false }): boolean {
+    if (this.#timers?.explains(id, outcome.error)) return true;
+    return this.#flood?.hasDisplaced(agent, outcome) || this.#limits.explains(outcome.error);
   }
 
   // ---- end of the run ----
@@ -255,7 +272,7 @@ export class Tallies {
       const { branch } = answered;
       if (branch === undefined) throw new Violation(name, `${agent} lost ${id}, which a majority had acknowledged`);
       const isInFork = forks.some(({ [id]: count = 0 }) => count > 0 && count <= this.#forgotten.effectsMax(id));
-      if (isInFork || this.#branches.mayBeLost(agent, branch)) continue;
+      if (isInFork || this.#outcomes.isRefused(id) || this.#branches.mayBeLost(agent, branch)) continue;
       throw new Violation(name, `${agent} lost ${id}, which its branch ${branch} had acknowledged`);
     }
   }

@@ -11,13 +11,15 @@ interface Sent {
 
 const name = 'eventually-reconciled';
 const prefix = 'letter-';
+const timerPrefix = 'timer-';
 /** Number of keys that the messages are spread over. */
 const lanes = 3;
 
 /**
  * Messages between the autonomous agents of a run. A message arrives exactly once when the task that sends it is part
  * of the sender's history, whether one side did that task or both. It must not arrive when the task is only in a fork,
- * or nowhere. A task that took effect again after its result was forgotten may send its message again.
+ * or nowhere. A task that took effect again after its result was forgotten may send its message again. A timer
+ * counts as a message of an agent to itself.
  */
 export class TallyMessages {
   readonly #sentMessages = new Map<string, Sent>();
@@ -40,8 +42,15 @@ export class TallyMessages {
     return { to, id, key: `lane-${this.#sentMessages.size % lanes}` };
   }
 
+  /** Returns the id under which the agent counts the timer that the task `by` sets. */
+  addTimer(by: string, agent: string): string {
+    const id = `${timerPrefix}${by}`;
+    this.#sentMessages.set(id, { by, from: agent, to: agent });
+    return id;
+  }
+
   has(id: string): boolean {
-    return id.startsWith(prefix);
+    return id.startsWith(prefix) || id.startsWith(timerPrefix);
   }
 
   /** Records the counts in an agent's state at the end. */

@@ -12,6 +12,7 @@ import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
+import { drawTallyTimers } from '../clients/tally-timers.ts';
 import { drawUpgrades, type UpgradeSettings } from '../clients/upgrade/rolling-upgrades.ts';
 import type { WorkloadSettings } from '../clients/workload.ts';
 import type { DiskSettings } from '../engine/disk.ts';
@@ -403,10 +404,11 @@ function drawTallies(random: Random): TallySettings {
   };
 }
 
-/** Draws a flood of tasks for the autonomous agents, and whether one of their holders is partitioned at the end. */
+/** Draws what the autonomous agents meet besides plain tasks, each in a part of the runs. */
 const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> => ({
   flood: drawFlood(random.fork('flood'), faultsMs),
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
+  timers: drawTallyTimers(random.fork('tally timers')),
 });
 
 /** Draws whether nodes have room to spare. Remote agents need that, as only a few nodes may reach their registrants. */

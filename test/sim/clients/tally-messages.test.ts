@@ -41,6 +41,18 @@ describe('messages between autonomous agents', () => {
     expect(messages({ t: 2 }, {}).all.missing()).toBeDefined();
   });
 
+  test('a timer fires once if the task that set it is in the history, and never otherwise', () => {
+    const withTimer = (counts: Record<string, number>) => {
+      const { all } = messages(counts, {});
+      all.addTimer('u', 'tally-1');
+      return all;
+    };
+    withTimer({ u: 1, 'timer-u': 1 }).check();
+    expect(withTimer({ u: 1 }).missing()).toBe('tally-1 did not get timer-u of tally-1');
+    expect(() => withTimer({ u: 1, 'timer-u': 2 }).check()).toThrow('2 times');
+    expect(() => withTimer({ 'timer-u': 1 }).check()).toThrow('never did u');
+  });
+
   test('a message arrives once, even if both sides did the task', () => {
     expect(() => messages({ t: 1 }, { 'letter-t': 2 }).all.check()).toThrow('2 times');
     expect(() => messages({ t: 1 }, { 'letter-u': 1 }).all.check()).toThrow('not its');
