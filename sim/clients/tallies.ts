@@ -13,6 +13,7 @@ import { RecordedOutcomes } from '../oracle/recorded-outcomes.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
+import { ForkOperator, type ForkOperatorSettings } from './fork-operator.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 import { TallyMessages } from './tally-messages.ts';
@@ -41,6 +42,8 @@ export interface TallySettings {
   isCutOffAtEnd?: boolean;
   /** No task sets a timer when omitted. */
   timers?: TallyTimerSettings | undefined;
+  /** An operator who saves and deletes forks; none when omitted. */
+  forkOperator?: ForkOperatorSettings | undefined;
 }
 
 interface Task {
@@ -76,6 +79,7 @@ export class Tallies {
   readonly #flood: Flood | undefined;
   readonly #outcomes: RecordedOutcomes;
   readonly #timers: TallyTimers | undefined;
+  readonly #forkOperator: ForkOperator | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
   entryNodes: readonly NodeId[] | undefined;
@@ -100,6 +104,9 @@ export class Tallies {
     this.#outcomes = new RecordedOutcomes(this.agents, limits.values.resultsMax);
     world.watch(this.#outcomes);
     this.#timers = settings.timers && new TallyTimers(this.#random.fork('timers'), settings.timers, this.#messages);
+    const mayBeLost = branches.mayBeLost.bind(branches);
+    this.#forkOperator =
+      settings.forkOperator && new ForkOperator(world, settings.forkOperator, this.agents, mayBeLost);
   }
 
   get agents(): string[] {
@@ -140,6 +147,7 @@ export class Tallies {
   stop(): void {
     this.#isStopping = true;
     this.#flood?.stop();
+    this.#forkOperator?.stop();
   }
 
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
@@ -204,7 +212,8 @@ export class Tallies {
       this.#client.ask({ type: 'state', agent, ttlMs }, (read) => {
         if (!read.ok) throw new Violation(name, `the state of ${agent} cannot be read: ${read.error.message}`);
         const { state } = read.result as Results['state'];
-        this.#readForks(agent, forks, [], (states) => {
+        const unsaved = this.#forkOperator?.unsaved(agent, forks) ?? forks;
+        this.#readForks(agent, unsaved, this.#forkOperator?.saved(agent) ?? [], (states) => {
           this.#compare(agent, readTally(state).counts, states);
           this.#messages.learn(agent, readTally(state).counts);
           done();

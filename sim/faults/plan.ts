@@ -6,6 +6,7 @@ import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-ch
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import { drawFlood } from '../clients/flood.ts';
+import { drawForkOperator } from '../clients/fork-operator.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
@@ -409,6 +410,7 @@ const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> =>
   flood: drawFlood(random.fork('flood'), faultsMs),
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
   timers: drawTallyTimers(random.fork('tally timers')),
+  forkOperator: drawForkOperator(random.fork('fork operator')),
 });
 
 /** Draws whether nodes have room to spare. Remote agents need that, as only a few nodes may reach their registrants. */

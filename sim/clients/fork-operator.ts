@@ -1,0 +1,103 @@
+import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
+import type { BranchEntry } from '../../node/core/model/branch.ts';
+import { readTally } from '../agents/tally.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { World } from '../world/world.ts';
+
+type ForkName = Omit<OperationOf<'fork'>, 'type'>;
+/** Whether a disk that kept the branch is lost. */
+type MayBeLost = (agent: string, branch: string) => boolean;
+
+interface Fork extends ForkName {
+  /** The counts that the operator has read. The deletion is requested only after that. */
+  counts: Record<string, number> | undefined;
+  isDeleted: boolean;
+}
+
+export interface ForkOperatorSettings {
+  /** Longest time before each request, ms. */
+  thinkMsMax: number;
+}
+
+/** Draws the operator; undefined in most runs. */
+export const drawForkOperator = (random: Random): ForkOperatorSettings | undefined =>
+  random.chance(0.3) ? { thinkMsMax: random.pick([20, 500, 2_000]) } : undefined;
+
+const name = 'eventually-reconciled';
+const retryMs = 300;
+const keyOf = ({ agent, fork, number }: ForkName): string => `${agent} ${fork} ${number}`;
+
+/**
+ * An operator who learns of each fork of the tallies from its event, saves its state and deletes it. A fork exists
+ * until then, and never again afterwards. The saved states stand in for the forks when the run is judged.
+ */
+export class ForkOperator {
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #settings: ForkOperatorSettings;
+  readonly #mayBeLost: MayBeLost;
+  readonly #forks = new Map<string, Fork>();
+  #isStopped = false;
+
+  constructor(world: World, settings: ForkOperatorSettings, agents: readonly string[], mayBeLost: MayBeLost) {
+    this.#world = world;
+    this.#random = world.random.fork('fork operator');
+    this.#settings = settings;
+    this.#mayBeLost = mayBeLost;
+    world.watch({
+      reported: (_node, { kind, details: { agent, branch, number, outcome } }) => {
+        if (kind !== 'branchEnded' || outcome !== 'forked' || !agents.includes(String(agent))) return;
+        this.#onFork({ agent: String(agent), fork: String(branch), number: Number(number) });
+      },
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** The counts of an agent's forks that the operator has saved. */
+  saved(agent: string): Record<string, number>[] {
+    return [...this.#forks.values()].flatMap(({ agent: owner, counts }) => (owner === agent && counts ? [counts] : []));
+  }
+
+  /**
+   * Returns the listed forks that are still to be read: a deletion without an answer may yet remove the others. Throws
+   * a `Violation` for a listed fork whose deletion was confirmed.
+   */
+  unsaved(agent: string, listed: readonly BranchEntry[]): BranchEntry[] {
+    return listed.filter(({ id, number }) => {
+      const fork = this.#forks.get(keyOf({ agent, fork: id, number }));
+      if (fork?.isDeleted) throw new Violation(name, `${agent} lists the fork ${id}, which an operator deleted`);
+      return fork?.counts === undefined;
+    });
+  }
+
+  #onFork(named: ForkName): void {
+    // Every node reports the event.
+    if (this.#forks.has(keyOf(named))) return;
+    const fork: Fork = { ...named, counts: undefined, isDeleted: false };
+    this.#forks.set(keyOf(named), fork);
+    this.#ask({ type: 'fork', ...named }, (read) => {
+      if (!read.ok) throw new Violation(name, `no operator deleted a fork, and a node answers: ${read.error.message}`);
+      fork.counts = readTally((read.result as Results['fork']).state).counts;
+      this.#world.act('fault', 'world', `an operator has saved the fork ${fork.fork} of ${fork.agent}, and deletes it`);
+      // A repeated deletion is refused if an earlier one took effect.
+      this.#ask({ type: 'forkDelete', ...named }, () => (fork.isDeleted = true));
+    });
+  }
+
+  /** Repeats a request until it succeeds, or until a node says that there is no such fork. */
+  #ask(operation: OperationOf<'fork' | 'forkDelete'>, done: (outcome: Outcome) => void, afterMs = 0): void {
+    const world = this.#world;
+    world.timeline.after(afterMs + this.#random.between(0, this.#settings.thinkMsMax), () => {
+      // Even a healthy cluster cannot answer for a fork whose disk is lost.
+      if (this.#isStopped || this.#mayBeLost(operation.agent, operation.fork)) return;
+      world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => {
+        if (outcome !== undefined && (outcome.ok || outcome.error.code === 'forkUnknown')) done(outcome);
+        else this.#ask(operation, done, retryMs);
+      });
+    });
+  }
+}
