@@ -17,6 +17,7 @@ import { ForkOperator, type ForkOperatorSettings } from './fork-operator.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 import { TallyMessages } from './tally-messages.ts';
+import { type TallyRolloutSettings, TallyRollouts } from './tally-rollouts.ts';
 import { type TallyTimerSettings, TallyTimers } from './tally-timers.ts';
 
 /** Knowledge about the disks that keep branches. */
@@ -44,6 +45,8 @@ export interface TallySettings {
   timers?: TallyTimerSettings | undefined;
   /** An operator who saves and deletes forks; none when omitted. */
   forkOperator?: ForkOperatorSettings | undefined;
+  /** An operator who changes the version of the agents' code; none when omitted. */
+  rollouts?: TallyRolloutSettings | undefined;
 }
 
 interface Task {
@@ -86,6 +89,7 @@ export class Tallies {
   /** Factor by which clients wait longer between their tasks. */
   thinkFactor = 1;
   #deployedAgents = new Set<string>();
+  readonly #deployedTypes: string[] = [];
   #isStopping = false;
   #openCount = 0;
   #count = 0;
@@ -137,11 +141,18 @@ export class Tallies {
       this.#client.ask(operation, (outcome) => {
         if (!outcome.ok) throw new Violation('tallies', `deploy was refused: ${outcome.error.message}`);
         for (const agent of namesOf(type, count)) this.#deployedAgents.add(agent);
+        this.#deployedTypes.push(type);
         if (!this.isDeployed) return;
         for (let i = 1; i <= this.#settings.clients; i++) this.#next(this.#random.fork(`client ${i}`));
         this.#flood?.begin(this.agents);
       });
     }
+  }
+
+  /** Starts the operator who acts only during the faults, which last until `untilMs`. */
+  disturbUntil(untilMs: number): void {
+    const { rollouts } = this.#settings;
+    if (rollouts) new TallyRollouts(this.#world, rollouts, this.#deployedTypes).begin(untilMs);
   }
 
   stop(): void {

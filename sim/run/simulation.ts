@@ -243,6 +243,7 @@ export class Simulation {
     director.begin(plan.strikes);
     this.admissions?.begin(world.nowMs + plan.faultsMs);
     this.upgrades?.begin(world.nowMs + plan.faultsMs);
+    tallies?.disturbUntil(world.nowMs + plan.faultsMs);
     flows?.disturbUntil(world.nowMs + plan.faultsMs);
     this.notes.begin(world.nowMs + plan.faultsMs);
     this.#inspector?.begin(world.nowMs + plan.faultsMs);
