@@ -16,6 +16,7 @@ import { Flood, type FloodSettings, floodId } from './flood.ts';
 import { ForkOperator, type ForkOperatorSettings } from './fork-operator.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
+import { TallyCancellations } from './tally-cancellations.ts';
 import { TallyMessages } from './tally-messages.ts';
 import { type TallyRolloutSettings, TallyRollouts } from './tally-rollouts.ts';
 import { type TallyTimerSettings, TallyTimers } from './tally-timers.ts';
@@ -43,6 +44,8 @@ export interface TallySettings {
   isCutOffAtEnd?: boolean;
   /** No task sets a timer when omitted. */
   timers?: TallyTimerSettings | undefined;
+  /** Probability that a client wants to cancel its task; 0 when omitted. */
+  cancelChance?: number | undefined;
   /** An operator who saves and deletes forks; none when omitted. */
   forkOperator?: ForkOperatorSettings | undefined;
   /** An operator who changes the version of the agents' code; none when omitted. */
@@ -82,6 +85,7 @@ export class Tallies {
   readonly #flood: Flood | undefined;
   readonly #outcomes: RecordedOutcomes;
   readonly #timers: TallyTimers | undefined;
+  readonly #cancellations: TallyCancellations | undefined;
   readonly #forkOperator: ForkOperator | undefined;
   /** Tells whether a branch may be lost with the disk of a node that kept it. */
   readonly #branches: KeptBranches;
@@ -108,6 +112,9 @@ export class Tallies {
     this.#outcomes = new RecordedOutcomes(this.agents, limits.values.resultsMax);
     world.watch(this.#outcomes);
     this.#timers = settings.timers && new TallyTimers(this.#random.fork('timers'), settings.timers, this.#messages);
+    // A cancellation is soon forgotten in a small deduplication window, and then it guarantees nothing.
+    const cancelChance = limits.isLowered('resultsMax') ? 0 : settings.cancelChance;
+    this.#cancellations = cancelChance ? new TallyCancellations(world, cancelChance, this, this.#outcomes) : undefined;
     const mayBeLost = branches.mayBeLost.bind(branches);
     this.#forkOperator =
       settings.forkOperator && new ForkOperator(world, settings.forkOperator, this.agents, mayBeLost);
@@ -158,6 +165,7 @@ export class Tallies {
   stop(): void {
     this.#isStopping = true;
     this.#flood?.stop();
+    this.#cancellations?.stop();
     this.#forkOperator?.stop();
   }
 
@@ -189,12 +197,16 @@ export class Tallies {
       else if (!this.#mayBeRefused(agent, id, outcome))
         throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
+      if (task.answered?.branch !== undefined) this.#cancellations?.onProvisional(operation);
       done(task.answered?.branch);
     };
+    // The tasks that a cancellation sends ahead name their entry node, and must not cause further cancellations.
+    if (entryNode === undefined) this.#cancellations?.onSent(operation);
     this.#client.ask(operation, onOutcome, entryNode);
   }
 
   #mayBeRefused(agent: string, id: string, outcome: Outcome & { ok: false }): boolean {
+    if (this.#cancellations?.explains(id, outcome)) return true;
     if (this.#timers?.explains(id, outcome.error)) return true;
     return this.#flood?.hasDisplaced(agent, outcome) || this.#limits.explains(outcome.error);
   }
@@ -295,6 +307,7 @@ export class Tallies {
       if (isInFork || this.#outcomes.isRefused(id) || this.#branches.mayBeLost(agent, branch)) continue;
       throw new Violation(name, `${agent} lost ${id}, which its branch ${branch} had acknowledged`);
     }
+    this.#cancellations?.check(agent, counts, (branch) => this.#branches.mayBeLost(agent, branch));
   }
 }
 

@@ -13,6 +13,7 @@ import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import type { TallySettings } from '../clients/tallies.ts';
+import { drawCancelChance } from '../clients/tally-cancellations.ts';
 import { drawTallyRollouts } from '../clients/tally-rollouts.ts';
 import { drawTallyTimers } from '../clients/tally-timers.ts';
 import { drawUpgrades, type UpgradeSettings } from '../clients/upgrade/rolling-upgrades.ts';
@@ -411,6 +412,7 @@ const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> =>
   flood: drawFlood(random.fork('flood'), faultsMs),
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
   timers: drawTallyTimers(random.fork('tally timers')),
+  cancelChance: drawCancelChance(random.fork('tally cancellations')),
   forkOperator: drawForkOperator(random.fork('fork operator')),
   rollouts: drawTallyRollouts(random.fork('tally rollouts')),
 });
