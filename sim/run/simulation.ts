@@ -34,7 +34,7 @@ import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
 import { deploySpreadAgents, spreadType } from '../clients/spread-agents.ts';
-import { Tallies } from '../clients/tallies.ts';
+import { Tallies } from '../clients/tallies/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { WebhookSenders } from '../clients/webhook-senders.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';

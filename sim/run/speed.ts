@@ -1,4 +1,4 @@
-import type { TallySettings } from '../clients/tallies.ts';
+import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { drawConsensusPlan } from '../consensus/plan.ts';
 import { runConsensusPlan } from '../consensus/run.ts';
 import { Timeline } from '../engine/timeline.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { expectAutonomy } from '../../../sim/checkers/eventually-autonomous.ts';
-import type { Tallies } from '../../../sim/clients/tallies.ts';
+import type { Tallies } from '../../../sim/clients/tallies/tallies.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 

@@ -1,25 +1,25 @@
-import type { AgentView, Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { instanceName } from '../../node/core/model/branch.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import { HolderRecord } from '../../node/core/wire/messages.ts';
-import { readTally } from '../agents/tally.ts';
-import { Violation } from '../engine/checker.ts';
-import type { Random } from '../engine/random.ts';
-import { ForgottenResults } from '../oracle/forgotten-results.ts';
-import type { LoweredLimits } from '../oracle/lowered-limits.ts';
-import { RecordedOutcomes } from '../oracle/recorded-outcomes.ts';
-import type { World } from '../world/world.ts';
-import { deploymentOf } from './deployment.ts';
+import type { AgentView, Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { keys } from '../../../node/core/log/records.ts';
+import { instanceName } from '../../../node/core/model/branch.ts';
+import type { ErrorCode } from '../../../node/core/model/errors.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { HolderRecord } from '../../../node/core/wire/messages.ts';
+import { readTally } from '../../agents/tally.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import { ForgottenResults } from '../../oracle/forgotten-results.ts';
+import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
+import { RecordedOutcomes } from '../../oracle/recorded-outcomes.ts';
+import type { World } from '../../world/world.ts';
+import { deploymentOf } from '../deployment.ts';
+import { PatientClient, ttlMs } from '../patient-client.ts';
+import { retried } from '../retried.ts';
+import { TallyCancellations } from './cancellations.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
 import { ForkOperator, type ForkOperatorSettings } from './fork-operator.ts';
-import { PatientClient, ttlMs } from './patient-client.ts';
-import { retried } from './retried.ts';
-import { TallyCancellations } from './tally-cancellations.ts';
-import { TallyMessages } from './tally-messages.ts';
-import { type TallyRolloutSettings, TallyRollouts } from './tally-rollouts.ts';
-import { type TallyTimerSettings, TallyTimers } from './tally-timers.ts';
+import { TallyMessages } from './messages.ts';
+import { type TallyRolloutSettings, TallyRollouts } from './rollouts.ts';
+import { type TallyTimerSettings, TallyTimers } from './timers.ts';
 
 /** Knowledge about the disks that keep branches. */
 export interface KeptBranches {

@@ -1,7 +1,7 @@
-import type { ErrorBody } from '../../node/core/model/errors.ts';
-import type { TallyTask } from '../agents/tally.ts';
-import type { Random } from '../engine/random.ts';
-import type { TallyMessages } from './tally-messages.ts';
+import type { ErrorBody } from '../../../node/core/model/errors.ts';
+import type { TallyTask } from '../../agents/tally.ts';
+import type { Random } from '../../engine/random.ts';
+import type { TallyMessages } from './messages.ts';
 
 export interface TallyTimerSettings {
   /** Probability that a task sets a timer. */

@@ -1,6 +1,6 @@
-import type { TallyTask } from '../agents/tally.ts';
-import { Violation } from '../engine/checker.ts';
-import type { World } from '../world/world.ts';
+import type { TallyTask } from '../../agents/tally.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { World } from '../../world/world.ts';
 
 interface Sent {
   /** The task in which an agent sends the message, and that agent. */

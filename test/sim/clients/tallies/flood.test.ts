@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../node/core/log/records.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
-import type { Observer } from '../../../sim/engine/checker.ts';
-import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/run/simulation.ts';
+import { keys } from '../../../../node/core/log/records.ts';
+import { taskLimits } from '../../../../node/core/model/task-limits.ts';
+import type { Observer } from '../../../../sim/engine/checker.ts';
+import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/run/simulation.ts';
 
 const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
 

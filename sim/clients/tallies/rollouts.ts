@@ -1,6 +1,6 @@
-import type { Operation } from '../../node/core/interface/operation.ts';
-import type { Random } from '../engine/random.ts';
-import type { World } from '../world/world.ts';
+import type { Operation } from '../../../node/core/interface/operation.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
 
 export interface TallyRolloutSettings {
   /** Mean time between two requests, ms. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { TallyMessages } from '../../../sim/clients/tally-messages.ts';
-import type { Observer } from '../../../sim/engine/checker.ts';
-import type { World } from '../../../sim/world/world.ts';
+import { TallyMessages } from '../../../../sim/clients/tallies/messages.ts';
+import type { Observer } from '../../../../sim/engine/checker.ts';
+import type { World } from '../../../../sim/world/world.ts';
 
 /** Task t of tally-1 sends tally-2 a message. */
 function messages(sender: Record<string, number>, receiver: Record<string, number>) {

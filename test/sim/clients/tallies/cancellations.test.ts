@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { TallyCancellations } from '../../../sim/clients/tally-cancellations.ts';
-import type { Observer } from '../../../sim/engine/checker.ts';
-import { Random } from '../../../sim/engine/random.ts';
-import type { RecordedOutcomes } from '../../../sim/oracle/recorded-outcomes.ts';
-import type { World } from '../../../sim/world/world.ts';
+import { TallyCancellations } from '../../../../sim/clients/tallies/cancellations.ts';
+import type { Observer } from '../../../../sim/engine/checker.ts';
+import { Random } from '../../../../sim/engine/random.ts';
+import type { RecordedOutcomes } from '../../../../sim/oracle/recorded-outcomes.ts';
+import type { World } from '../../../../sim/world/world.ts';
 
 const task = { agent: 'tally', task: 't', ttlMs: 1_000 };
 

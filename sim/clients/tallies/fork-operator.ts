@@ -1,9 +1,9 @@
-import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { BranchEntry } from '../../node/core/model/branch.ts';
-import { readTally } from '../agents/tally.ts';
-import { Violation } from '../engine/checker.ts';
-import type { Random } from '../engine/random.ts';
-import type { World } from '../world/world.ts';
+import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import type { BranchEntry } from '../../../node/core/model/branch.ts';
+import { readTally } from '../../agents/tally.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
 
 type ForkName = Omit<OperationOf<'fork'>, 'type'>;
 /** Whether a disk that kept the branch is lost. */

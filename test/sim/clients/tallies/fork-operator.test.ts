@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import type { BranchEntry } from '../../../node/core/model/branch.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import { ForkOperator } from '../../../sim/clients/fork-operator.ts';
-import type { Observer } from '../../../sim/engine/checker.ts';
-import { Random } from '../../../sim/engine/random.ts';
-import type { World } from '../../../sim/world/world.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { BranchEntry } from '../../../../node/core/model/branch.ts';
+import { errors, refusal } from '../../../../node/core/model/errors.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { ForkOperator } from '../../../../sim/clients/tallies/fork-operator.ts';
+import type { Observer } from '../../../../sim/engine/checker.ts';
+import { Random } from '../../../../sim/engine/random.ts';
+import type { World } from '../../../../sim/world/world.ts';
 
 const read = { ok: true, result: { state: toBytes('{"counts":{"t":1}}') } };
 const listed = [{ id: 'b1', number: 1 }] as BranchEntry[];

@@ -1,11 +1,11 @@
-import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
-import { isMergeTask } from '../../node/core/model/branch.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import { Violation } from '../engine/checker.ts';
-import type { Random } from '../engine/random.ts';
-import type { RecordedOutcomes } from '../oracle/recorded-outcomes.ts';
-import type { World } from '../world/world.ts';
-import { ttlMs } from './patient-client.ts';
+import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { isMergeTask } from '../../../node/core/model/branch.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { RecordedOutcomes } from '../../oracle/recorded-outcomes.ts';
+import type { World } from '../../world/world.ts';
+import { ttlMs } from '../patient-client.ts';
 
 type Task = OperationOf<'task'>;
 

@@ -1,16 +1,16 @@
-import type { Outcome, Results } from '../../node/core/interface/operation.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { instanceName } from '../../node/core/model/branch.ts';
-import { limits } from '../../node/core/model/settings.ts';
-import { taskLimits } from '../../node/core/model/task-limits.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import { Violation } from '../engine/checker.ts';
-import type { Random } from '../engine/random.ts';
-import type { ForgottenResults } from '../oracle/forgotten-results.ts';
-import type { LoweredLimits } from '../oracle/lowered-limits.ts';
-import { holderOf } from '../oracle/written.ts';
-import type { World } from '../world/world.ts';
-import { type PatientClient, ttlMs } from './patient-client.ts';
+import type { Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { keys } from '../../../node/core/log/records.ts';
+import { instanceName } from '../../../node/core/model/branch.ts';
+import { limits } from '../../../node/core/model/settings.ts';
+import { taskLimits } from '../../../node/core/model/task-limits.ts';
+import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { ForgottenResults } from '../../oracle/forgotten-results.ts';
+import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
+import { holderOf } from '../../oracle/written.ts';
+import type { World } from '../../world/world.ts';
+import { type PatientClient, ttlMs } from '../patient-client.ts';
 
 /** A run has at most one flood. It begins when one part of a branch has been merged while another part is out of reach. */
 export interface FloodSettings {
