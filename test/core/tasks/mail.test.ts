@@ -4,6 +4,7 @@ import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
 import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
 import { taskTimeMs } from '../../../node/core/tasks/task-time.ts';
 import { done, failed, Host, text } from '../mail-host.ts';
@@ -322,8 +323,9 @@ test('a repeating timer works for an agent with a dot in its name', () => {
   host.step('t1', { timers: [{ name: 'tick', afterMs: 100, everyMs: 100, task: 1 }] });
   for (let i = 0; i < 3; i++) host.step(host.mailbox.timers[0]?.id ?? '');
   expect(host.mailbox.timers[0]?.id).toBe('~t:my.agent:7-1-0.3');
-  expect(host.mail.isWanted('~t:my.agent:7-1-0.2', new Uint8Array(0))).toBe(false);
-  expect(host.mail.isWanted('~t:my.agent:7-1-0.3', new Uint8Array(0))).toBe(true);
+  host.context.wallMs += 400;
+  expect(host.mail.isWanted('~t:my.agent:7-1-0.2', toBytes('1'))).toBe(false);
+  expect(host.mail.isWanted('~t:my.agent:7-1-0.3', toBytes('1'))).toBe(true);
 });
 
 describe('an undelivered message', () => {
@@ -398,4 +400,11 @@ describe('an undelivered message', () => {
     drop(2);
     expect(host.told.slice(dropsReportedMax).map(({ details }) => details['untold'])).toEqual([5, undefined]);
   });
+});
+
+test('a queued task with the id of a due timer is not wanted if it has another payload', () => {
+  const host = new Host();
+  host.step('t1', { timers: [{ name: 'tick', afterMs: 0, task: 'kept' }] });
+  const id = host.mailbox.timers[0]?.id ?? '';
+  expect(['"lost"', '"kept"'].map((task) => host.mail.isWanted(id, toBytes(task)))).toEqual([false, true]);
 });
