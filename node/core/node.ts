@@ -685,7 +685,7 @@ export class Node {
 
   readonly #decisionEvents: DecisionEvents = {
     applied: (applied) => this.#onApplied(applied),
-    snapshotInstalled: () => this.#onSnapshotInstalled(),
+    snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
   };
 
@@ -787,7 +787,7 @@ export class Node {
    * A snapshot has replaced a part of the log. Anything may have changed, so all parts are brought in line with the
    * state.
    */
-  #onSnapshotInstalled(): void {
+  #onSnapshotInstalled(before: ClusterState['agents']): void {
     const { state } = this.#decisions;
     const { index } = state;
     reportLocally(this.#context, 'logPassedOver', `a snapshot replaced the log up to index ${index}`, { index });
@@ -800,6 +800,7 @@ export class Node {
     this.#hosting.onSnapshotInstalled();
     this.#requests.onSnapshotInstalled();
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
+    this.#autonomy.reports.onSnapshotInstalled(before);
     this.#operator.onSnapshotInstalled();
   }
 

@@ -3,6 +3,7 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type BranchCommand, branchPattern, isBranch } from '../model/branch.ts';
 import { findBranch, forksFirst, whyNotFound } from '../state-machine/appliers/branch-apply.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { BranchStore, KeptBranch } from './branch-store.ts';
 
@@ -65,6 +66,18 @@ export class BranchReports {
   onForkDeleted(agent: string, branch: string, number: number): void {
     const kept = this.#store.get(agent, branch);
     if (kept?.closed && kept.number === number) this.#forget(kept.key);
+  }
+
+  /**
+   * Forgets the branches that the log listed before a snapshot, and no longer does. The log drops neither forks nor open
+   * branches, so these were reconciled or deleted in the entries that this node has skipped.
+   */
+  onSnapshotInstalled(before: ClusterState['agents']): void {
+    const { agents } = this.#decisions.state;
+    for (const { key, agent, branch, number, closed } of this.#store.all()) {
+      const wasListed = findBranch(before.get(agent), branch, number) !== undefined;
+      if (closed && wasListed && findBranch(agents.get(agent), branch, number) === undefined) this.#forget(key);
+    }
   }
 
   #forget(key: string): void {

@@ -30,8 +30,8 @@ import { Timeouts } from './timeouts.ts';
 export interface DecisionEvents {
   /** A command was applied; `agents` lists the agents that it changed. */
   applied(applied: Extract<Applied, { ok: true }>): void;
-  /** A snapshot replaced the state, so this node skipped the decisions in between. */
-  snapshotInstalled(): void;
+  /** A snapshot replaced the state, so this node skipped the decisions in between. `before`: the agents until then. */
+  snapshotInstalled(before: ClusterState['agents']): void;
   /** The leader, its readiness, or the voters changed. */
   leadershipChanged(): void;
 }
@@ -317,14 +317,14 @@ export class Decisions {
    * their outcome is reported as unknown.
    */
   #passOver({ index }: Snapshot, decoded: DecodedState): void {
-    const before = this.state.index;
+    const { index: before, agents } = this.state;
     adoptState(this.state, decoded);
     this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#reportAudit(before);
     this.decidedIndex = index;
     this.#compaction.onInstalled();
     this.#loseProposals(index);
-    this.#events.snapshotInstalled();
+    this.#events.snapshotInstalled(agents);
   }
 
   #apply(entry: Entry): void {

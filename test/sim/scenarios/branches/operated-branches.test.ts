@@ -194,6 +194,32 @@ test('a deleted fork stays deleted if the log has no room to remember its end', 
   expect(scene.view().branches).toEqual(branches.slice(1));
 });
 
+test.each(['cut off', 'restarted'])(
+  'a deleted fork stays deleted if a snapshot tells its keeper, which was %s',
+  (how) => {
+    const limit = vi.spyOn(limits, 'branchesEndedMax', 'get').mockReturnValue(1 as 64);
+    onTestFinished(() => limit.mockRestore());
+    const scene = new Scene('missed deletion', 'plain-tally', { settings: { compactEntries: 4, keptEntries: 0 } });
+    const { world } = scene;
+    const keeper = scene.cut();
+    scene.give('theirs', keeper);
+    scene.give('ours');
+    scene.heal();
+    scene.give('later', scene.cut());
+    scene.heal();
+    const { branches = [] } = scene.view();
+    expect(branches.map(({ end }) => end?.outcome)).toEqual(['forked', 'fastForwarded']);
+    const { id = '', number = 0 } = branches[0] ?? {};
+    if (how === 'restarted') world.crash(keeper);
+    else world.partition([[keeper], world.nodes.filter((node) => node !== keeper)]);
+    scene.result({ type: 'forkDelete', agent: scene.agent, fork: id, number });
+    for (let i = 0; i < 20; i++) scene.result({ type: 'kvPut', key: 'busy', value: bytes(i) });
+    if (how === 'restarted') world.restart(keeper);
+    scene.heal();
+    expect(scene.view().branches).toEqual(branches.slice(1));
+  },
+);
+
 test('the host keeps nothing of a branch that it has fetched and merged', () => {
   const request = vi.spyOn(BranchFetches.prototype, 'request');
   onTestFinished(() => request.mockRestore());
