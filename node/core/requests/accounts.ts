@@ -2,9 +2,10 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Done } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { AccountCommand, AccountOperation } from '../model/access/account.ts';
-import { errors, refusal } from '../model/errors.ts';
+import { errors } from '../model/errors.ts';
 import { logVersionFor } from '../model/settings.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
+import { refuseInLog } from './conclusion.ts';
 import type { Operator } from './operator.ts';
 
 type Change = Exclude<AccountOperation, { type: 'accounts' }>;
@@ -24,10 +25,10 @@ export function changeAccounts(
 ): void {
   if (change.type === 'addAccount') {
     const reason = operator.raiseLogVersion('access');
-    if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+    if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
   } else if (decisions.state.logVersion < logVersionFor.access) {
     // Such a cluster has no accounts, and its older nodes would not understand the command.
-    return done(refusal(errors.accountUnknown({ name: change.name })));
+    return refuseInLog(decisions, errors.accountUnknown({ name: change.name }), by, done);
   }
   decisions.propose({ ...commandOf(change), by }, (result) =>
     done(result.ok ? { ok: true, result: accountsIn(decisions.state) } : result),

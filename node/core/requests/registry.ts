@@ -7,6 +7,7 @@ import { errors, refusal } from '../model/errors.ts';
 import { mayActFor, type Registrant, type RegistrantView } from '../model/registrants/registrant.ts';
 import { logVersionFor } from '../model/settings.ts';
 import { nameOf } from '../state-machine/member-name.ts';
+import { refuseInLog } from './conclusion.ts';
 
 /** Carries out the operations about registrants. All but a stale read run on the leader. */
 export class Registry {
@@ -47,7 +48,7 @@ export class Registry {
   register(operation: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
     const { registration, owner, asAdmin, idNumber } = operation;
     const reason = this.#logUpgrade.raise('registrants');
-    if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+    if (reason !== undefined) return refuseInLog(this.#decisions, errors.commandInvalid({ reason }), by, done);
     const { registrants } = this.#decisions.state;
     // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
     const known = registrants.sameAs(registration);
@@ -90,7 +91,7 @@ export class Registry {
   deregister({ registrant, owner, asAdmin }: OperationOf<'deregister'>, by: Serial, done: Done<'deregister'>): void {
     // Older nodes must not meet the command, and a cluster that may have some has no registrants.
     if (this.#decisions.state.logVersion < logVersionFor.registrants)
-      return done(refusal(errors.registrantUnknown({ registrant })));
+      return refuseInLog(this.#decisions, errors.registrantUnknown({ registrant }), by, done);
     this.#decisions.propose({ kind: 'registrantRemove', registrant, owner, asAdmin, by }, (result) =>
       done(result.ok ? { ok: true, result: { registrant } } : result),
     );

@@ -13,6 +13,7 @@ import {
 import { errors, refusal } from '../../model/errors.ts';
 import { whyNotRedeem } from '../../state-machine/access/invitation-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 interface Leader {
@@ -49,7 +50,7 @@ export function invite(at: Leader, { invitation, validMs }: OperationOf<'invite'
     at.keys.inUse.ring.network.length === 0
       ? 'the cluster runs without a network key and takes no invitations: any node can join with CONCLAVE_JOIN'
       : at.operator.raiseLogVersion('access');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   at.decisions.propose({ kind: 'invitationCreate', invitation, validMs, by }, (result) =>
     done(result.ok ? outcomeOf(at, invitation.id) : result),
   );
@@ -62,7 +63,8 @@ export function withdrawInvitation(
   done: Done<'withdrawInvitation'>,
 ): void {
   // The log of a cluster that never had an invitation may have readers that do not know the command.
-  if (at.decisions.state.admissions.invitations.size === 0) return done(refusal(errors.invitationUnknown({ id })));
+  if (at.decisions.state.admissions.invitations.size === 0)
+    return refuseInLog(at.decisions, errors.invitationUnknown({ id }), by, done);
   at.decisions.propose({ kind: 'invitationWithdraw', id, withdrawnBy, by }, (result) =>
     done(result.ok ? outcomeOf(at, id) : result),
   );

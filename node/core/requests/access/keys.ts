@@ -4,10 +4,11 @@ import type { Check } from '../../interface/operation-check.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { KeyRotation } from '../../membership/key-rotation.ts';
 import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
-import { type ErrorBody, errors, refusal } from '../../model/errors.ts';
+import { type ErrorBody, errors } from '../../model/errors.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import { holdersBelow, neverRotatedText, withFileKeys } from '../../state-machine/access/key-apply.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
+import { refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 interface KeyParts {
@@ -61,7 +62,7 @@ export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Ser
     asked.kind === 'network' && ring.network.length === 0
       ? 'the cluster runs without a network key, so there is none to replace'
       : at.operator.raiseLogVersion('access');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   const command: KeyCommand =
     asked.kind === 'network' ? { kind: 'networkKeyOrder' } : { kind: 'signingKeyAdd', key: asked.publicKey, inUse };
   propose(at, command, by, done);
@@ -75,6 +76,6 @@ export function retireKeys(
 ): void {
   // Such a cluster has never rotated a key, and its older nodes would not understand the command.
   if (at.decisions.state.logVersion < logVersionFor.access)
-    return done(refusal(errors.commandInvalid({ reason: neverRotatedText(kind) })));
+    return refuseInLog(at.decisions, errors.commandInvalid({ reason: neverRotatedText(kind) }), by, done);
   propose(at, { kind: 'keysRetire', keys: kind, inUse: at.keys.inUse.verifying }, by, done);
 }

@@ -2,7 +2,9 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { errors, refusal } from '../../model/errors.ts';
+import { errors } from '../../model/errors.ts';
+import type { Result } from '../../state-machine/applied.ts';
+import { conclude, refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 interface Parts {
@@ -23,11 +25,13 @@ export function setBackupSchedule(
   done: Done<'setBackupSchedule'>,
 ): void {
   const { decisions, operator } = at;
+  const answer = (result: Result): void => done(result.ok ? scheduleOf(at) : result);
   // Ending a schedule that never was must not shut older nodes out.
-  if (schedule === undefined && decisions.state.backups === undefined) return done(scheduleOf(at));
+  if (schedule === undefined && decisions.state.backups === undefined)
+    return conclude(decisions, undefined, by, answer);
   const reason = operator.raiseLogVersion('backups');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
-  decisions.propose({ kind: 'backupSchedule', schedule, by }, (result) => done(result.ok ? scheduleOf(at) : result));
+  if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
+  decisions.propose({ kind: 'backupSchedule', schedule, by }, answer);
 }
 
 export function recordBackup(

@@ -6,7 +6,7 @@ import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { RestoredRecord } from '../../model/backup/restore.ts';
 import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/restore.ts';
-import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
 import type { Holder } from '../../replication/holder.ts';
@@ -15,6 +15,7 @@ import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-rest
 import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine/backup/restore-apply.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
+import { conclude, refuseInLog } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
 
 type StatusDone = Done<'restoreStatus'>;
@@ -50,14 +51,14 @@ export class Restores {
       const awaited = records.filter((agent) => awaitsState(state, agent)).map((agent) => agent.id);
       done(result.ok ? { ok: true, result: { awaited } } : result);
     };
-    if (taken !== undefined) return this.#refuse(errors.agentExists({ agent: taken }), by, answer);
+    if (taken !== undefined) return conclude(this.#decisions, errors.agentExists({ agent: taken }), by, answer);
     // The replacement would not be sealed, and would run beside the agent on the other side. The leader checks this,
     // since nodes of all versions must apply an entry alike.
     const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
     if (replaced !== undefined && isNeededByMove(state, replaced))
-      return this.#refuse(errors.agentSealed({ agent: replaced.id }), by, answer);
+      return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
     const feature = featureOf([{ kind: 'code', code }]);
-    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, done, feature)) return;
+    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, by, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#decisions.propose(draft, answer);
   }
@@ -66,9 +67,9 @@ export class Restores {
     const { state } = this.#decisions;
     const isNew = !isHeld(state, source.id);
     const refused = isNew ? whyNotBegin(state) : undefined;
-    if (refused !== undefined) return this.#refuse(refused, by, this.#withStatus(done));
+    if (refused !== undefined) return conclude(this.#decisions, refused, by, this.#withStatus(done));
     const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
-    if (!this.#prepare(above, done)) return;
+    if (!this.#prepare(above, by, done)) return;
     this.#beginning += 1;
     this.#propose({ kind: 'restoreBegin', source, by }, (outcome) => {
       this.#beginning -= 1;
@@ -77,18 +78,18 @@ export class Restores {
   }
 
   addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
-    if (this.#prepare(undefined, done, featureOf(records)))
+    if (this.#prepare(undefined, by, done, featureOf(records)))
       this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
   }
 
   end({ id, keys }: OperationOf<'restoreEnd'>, inUse: string[], by: Serial, done: StatusDone): void {
     // All agents start at once (ADR 47).
     this.#decisions.raft.expectLoad(this.#context.nowMs);
-    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
+    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
   }
 
   addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
-    if (this.#prepare(undefined, done)) this.#propose({ kind: 'restoreTies', id, ties, by }, done);
+    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreTies', id, ties, by }, done);
   }
 
   status(name?: string): RestoreStatus {
@@ -99,9 +100,14 @@ export class Restores {
   }
 
   /** Proposes the version and the index that the next command needs. Returns false after a refusal. */
-  #prepare(above: number | undefined, done: Done<never>, feature: LogFeature = 'restore'): boolean {
+  #prepare(
+    above: number | undefined,
+    by: Serial | undefined,
+    done: Done<never>,
+    feature: LogFeature = 'restore',
+  ): boolean {
     const reason = this.#manager.logUpgrade.raise(feature);
-    if (reason !== undefined) done(refusal(errors.commandInvalid({ reason })));
+    if (reason !== undefined) refuseInLog(this.#decisions, errors.commandInvalid({ reason }), by, done);
     else if (above !== undefined && above > this.#decisions.state.index)
       this.#decisions.propose({ kind: 'indexRaise', above });
     return reason === undefined;
@@ -113,11 +119,6 @@ export class Restores {
 
   #withStatus(done: StatusDone): (result: Result) => void {
     return (result) => done(result.ok ? { ok: true, result: this.status() } : result);
-  }
-
-  /** Logs a refusal by a command that every version knows, so that it raises neither the version nor the index. */
-  #refuse(error: ConclaveError, by: Serial | undefined, done: (result: Result) => void): void {
-    this.#decisions.propose({ kind: 'outcome', error: toErrorBody(error), ...(by && { by }) }, done);
   }
 }
 

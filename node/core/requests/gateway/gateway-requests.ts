@@ -1,12 +1,13 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Done, OperationOf, Results } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { errors, refusal } from '../../model/errors.ts';
+import { errors } from '../../model/errors.ts';
 import type { UsageRow } from '../../model/gateway/usage-ledger.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import { secretViews } from '../../state-machine/appliers/gateway-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { GatewayCommand } from '../../state-machine/gateway-table.ts';
+import { refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 type Change = OperationOf<
@@ -43,12 +44,18 @@ export function changeGateway<T extends Change['type']>(
 ): void {
   // Such a cluster has nothing to delete, so the request must not shut older programs out.
   if (decisions.state.logVersion < logVersionFor.flows) {
-    if (change.type === 'deleteProvider') return done(refusal(errors.providerUnknown({ name: change.name })));
+    if (change.type === 'deleteProvider')
+      return refuseInLog(decisions, errors.providerUnknown({ name: change.name }), by, done);
     if (change.type === 'deleteSecret')
-      return done(refusal(errors.secretUnknown({ name: change.name, type: change.agentType ?? null })));
+      return refuseInLog(
+        decisions,
+        errors.secretUnknown({ name: change.name, type: change.agentType ?? null }),
+        by,
+        done,
+      );
   }
   const reason = operator.raiseLogVersion('flows');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
   decisions.propose({ ...commandOf(change), by }, (result) =>
     done(result.ok ? { ok: true, result: resultOf(change, decisions.state) as Results[T] } : result),
   );

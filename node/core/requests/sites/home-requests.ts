@@ -4,6 +4,7 @@ import { errors, refusal } from '../../model/errors.ts';
 import { allowanceDefault, changedAllowance } from '../../model/sites/allowance.ts';
 import type { HomeCommand } from '../../model/sites/home.ts';
 import type { Result } from '../../state-machine/applied.ts';
+import { refuseInLog } from '../conclusion.ts';
 import { homeLine } from './home-line.ts';
 import { neverHadSites, type SiteParts } from './site-requests.ts';
 
@@ -24,13 +25,13 @@ export function joinHome(at: SiteParts, operation: OperationOf<'homeJoin'>, by: 
   const { home } = operation;
   const isOwn = home.cluster === at.context.out.cluster;
   const reason = isOwn ? 'a cluster cannot be a site of itself' : at.operator.raiseLogVersion('sites');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   const allow = changedAllowance(allowanceDefault, operation.allow ?? {});
   at.decisions.propose({ kind: 'homeJoin', home, allow, by }, (result) => done(result.ok ? readHome(at) : result));
 }
 
 function propose({ decisions }: SiteParts, command: HomeCommand, by: Serial, done: (result: Result) => void): void {
-  if (neverHadSites(decisions.state)) done(refusal(errors.homeUnknown({})));
+  if (neverHadSites(decisions.state)) refuseInLog(decisions, errors.homeUnknown({}), by, done);
   else decisions.propose({ ...command, by }, done);
 }
 

@@ -14,6 +14,7 @@ import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-apply.ts';
 import type { NodeId } from '../../wire/message.ts';
+import { refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 /** The parts of a node that the operations about sites need. */
@@ -65,7 +66,7 @@ export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey 
 export function inviteSite(at: SiteParts, operation: OperationOf<'siteInvite'>, by: Serial, done: Done<'siteInvite'>) {
   const { invitation, validMs } = operation;
   const reason = at.operator.raiseLogVersion('sites');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
+  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   at.decisions.propose({ kind: 'siteInvite', invitation, validMs, homeCluster: at.context.out.cluster, by }, (result) =>
     done(result.ok ? readSite(at, invitation.site) : result),
   );
@@ -123,12 +124,12 @@ export function orderAtSite(
 ): void {
   const { site, order: asked, request, contentHash } = operation;
   const { state } = decisions;
-  if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
+  if (neverHadSites(state)) return refuseInLog(decisions, errors.remoteSiteUnknown({ site }), by, done);
   const order = withCode(state, asked);
   if ('source' in order && needsBlobs(order.source ?? '')) {
     const reason =
       'flows, and code above 256 KiB, are kept as blobs, which a site cannot read; deploy them at the site itself';
-    return done(refusal(errors.commandInvalid({ reason })));
+    return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
   }
   const agent = movingAgentOf(state, operation);
   // The refusal is logged, so that a repeated command gets the outcome of its first copy.
@@ -148,7 +149,7 @@ export function orderAtSite(
 
 export function removeSite(at: SiteParts, { site }: OperationOf<'siteRemove'>, by: Serial, done: Done<'siteRemove'>) {
   const { state } = at.decisions;
-  if (neverHadSites(state)) return done(refusal(errors.remoteSiteUnknown({ site })));
+  if (neverHadSites(state)) return refuseInLog(at.decisions, errors.remoteSiteUnknown({ site }), by, done);
   const agents = state.sites.get(site)?.status?.agents.map(({ id }) => id) ?? [];
   at.decisions.propose({ kind: 'siteRemove', site, by }, (result) =>
     done(result.ok ? { ok: true, result: { site, agents } } : result),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { encode } from '../../../../node/core/interface/codec.ts';
-import type { AgentView } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
 import type { Message } from '../../../../node/core/wire/message.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
@@ -29,6 +29,43 @@ function entryNodesOf(cluster: Cluster): [string, string] {
   const [one = '', other = ''] = cluster.world.nodes.filter((node) => node !== cluster.leader);
   return [one, other];
 }
+
+const schedule = { when: { everyMs: 60_000 }, to: '/backups', keep: 2, encrypt: false, partial: false };
+const verifier = { salt: 's'.repeat(22), publicKey: 'k'.repeat(43), stamp: 't'.repeat(16) };
+
+/** `first` finds nothing to change in a new cluster. Later it would undo `second`, which `read` shows. */
+const undoings: { first: Operation; second: Operation; read: Operation }[] = [
+  {
+    first: { type: 'setBackupSchedule' },
+    second: { type: 'setBackupSchedule', schedule },
+    read: { type: 'backupSchedule', consistency: 'leader' },
+  },
+  {
+    first: { type: 'setTimeouts', profile: 'lan' },
+    second: { type: 'setTimeouts', profile: 'wan' },
+    read: { type: 'timeouts', consistency: 'leader' },
+  },
+  {
+    first: { type: 'deleteSecret', name: 'KEY' },
+    second: { type: 'putSecret', secret: { name: 'KEY', sealed: 'AAAA', key: { id: 'k1', copies: [['n1', 'AAAA']] } } },
+    read: { type: 'secrets', consistency: 'leader' },
+  },
+  {
+    first: { type: 'deleteProvider', name: 'mock' },
+    second: { type: 'setProvider', provider: { name: 'mock', url: 'http://127.0.0.1/v1', secret: 'KEY' } },
+    read: { type: 'providers', consistency: 'leader' },
+  },
+  {
+    first: { type: 'removeAccount', name: 'anna' },
+    second: { type: 'addAccount', account: { name: 'anna', login: 'anna', role: 'task', verifier } },
+    read: { type: 'accounts', consistency: 'leader' },
+  },
+  {
+    first: { type: 'revokeToken', token: 'feed', revokedBy: 'anna' },
+    second: { type: 'listToken', token: { id: 'a', name: 'feed', role: 'read', expiresMs: 1, listedBy: 'anna' } },
+    read: { type: 'tokens', consistency: 'leader' },
+  },
+];
 
 describe('a forwarded command', () => {
   test('a command has no effect if it arrives after another leader answered it', () => {
@@ -66,6 +103,24 @@ describe('a forwarded command', () => {
     world.runFor(3_000);
     expect(hasAgent(cluster, other)).toBe(false);
     cluster.finish();
+  });
+
+  test.each(undoings)('$first.type has no effect if it arrives after it found nothing to change', (commands) => {
+    const cluster = new Cluster('held-nothing', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world } = cluster;
+    const [entryNode, other] = entryNodesOf(cluster);
+    const read = (): unknown => {
+      const outcome = cluster.ask(other, commands.read);
+      return outcome.ok ? outcome.result : outcome;
+    };
+    const frames = framesOf(cluster, entryNode);
+    cluster.ask(entryNode, commands.first);
+    expect(cluster.ask(other, commands.second)).toMatchObject({ ok: true });
+    const acknowledged = read();
+    const [held] = frames as [Frame];
+    world.network.send(entryNode, cluster.leader, encode(held.cluster, held.message), 'forward');
+    world.runFor(500);
+    expect(read()).toEqual(acknowledged);
   });
 
   test('a command with an unknown outcome is not reported as failed', () => {
