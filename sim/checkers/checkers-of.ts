@@ -102,13 +102,9 @@ export function checkersOf(judged: Judged): Checker[] {
     new DurableBeforeSaid(read),
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
-    new SealedHolder(ledger, isOlder),
+    ...holderCheckers(ledger, isOlder),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
-    new EpochLineage(ledger),
-    new DurableRead(ledger),
-    new SameState(),
-    new WholeState(),
     new Startable(world, settings),
     acknowledgements,
     new SoundPlacement(ledger, {
@@ -137,6 +133,14 @@ export function checkersOf(judged: Judged): Checker[] {
     linearizable,
   ];
 }
+
+const holderCheckers = (ledger: Ledger, isOlder: (node: NodeId) => boolean): Checker[] => [
+  new SealedHolder(ledger, isOlder),
+  new EpochLineage(ledger),
+  new DurableRead(ledger),
+  new SameState(),
+  new WholeState(),
+];
 
 const spread = (world: World, ledger: Ledger, asInvited: AsInvited): Checker =>
   new Spread(ledger, (node) => {
