@@ -248,8 +248,9 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   // A user's own agents are simulated with the limits that they have on real nodes.
   const limits =
     wishes.faults === undefined && wishes.guests === undefined ? drawTaskLimits(random.fork('task limits')) : {};
+  const lowered = new LoweredLimits(limits);
   // After an accepted loss or a forgotten result the checkers identify tasks by their ids.
-  const needsUniqueIds = isOn('holdersLost') || new LoweredLimits(limits).isLowered('resultsMax');
+  const needsUniqueIds = isOn('holdersLost') || lowered.isLowered('resultsMax');
   const workload = { ...drawWorkloadFor(random, plot, needsUniqueIds), ...wishes.workload };
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
@@ -289,7 +290,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(processor && { processor, joins: nodes }),
     workload,
     ...(wishes.guests && { guests: wishes.guests }),
-    tallies: wishes.faults === undefined ? { ...tallies, ...drawTrials(random, faultsMs) } : tallies,
+    tallies: wishes.faults === undefined ? { ...tallies, ...drawTrials(random, faultsMs, lowered) } : tallies,
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...operators,
@@ -408,9 +409,10 @@ function drawTallies(random: Random): TallySettings {
 }
 
 /** Draws what the autonomous agents meet besides plain tasks, each in a part of the runs. */
-const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> => ({
+const drawTrials = (random: Random, faultsMs: number, limits: LoweredLimits): Partial<TallySettings> => ({
   flood: drawFlood(random.fork('flood'), faultsMs),
-  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
+  // A branch sends no messages, so a small mailbox may be full and refuse every task.
+  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2) && !limits.isLowered('messagesMax'),
   timers: drawTallyTimers(random.fork('tally timers')),
   cancelChance: drawCancelChance(random.fork('tally cancellations')),
   forkOperator: drawForkOperator(random.fork('fork operator')),

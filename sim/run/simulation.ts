@@ -495,8 +495,7 @@ export class Simulation {
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
     if (this.#healing.awaitRestarts()) this.#settleAll();
-    // A branch sends no messages, so a small mailbox may be full and refuse every task.
-    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd && !this.limits.isLowered('messagesMax')) {
+    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
       expectAutonomy(world, losses, this.tallies, settleWithinMs);
       this.#settleAll();
     }
