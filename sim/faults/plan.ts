@@ -9,6 +9,7 @@ import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { crewMax } from '../clients/operators.ts';
+import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawCancelChance } from '../clients/tallies/cancellations.ts';
 import { drawFlood } from '../clients/tallies/flood.ts';
@@ -148,6 +149,8 @@ export interface Plan {
   inspector?: InspectorSettings;
   /** An operator who uses one name for agent after agent; none when omitted. */
   namesakes?: NamesakeSettings;
+  /** Clients that read and change one key; none when omitted. */
+  register?: RegisterSettings;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
   strikes: Strike[];
@@ -279,12 +282,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     taskTimeoutMs: wishes.guests === undefined ? random.fork('task timeout').pick([1_000, 10_000]) : 10_000,
     clockOffsetMsMax: 60_000,
     clockDriftMax,
-    network: {
-      lossChance: ambient('loss', [0.001, 0.005, 0.02]),
-      strayChance: ambient('duplicate', [0.01, 0.05]),
-      reorderChance: ambient('reorder', [0.002, 0.01]),
-      latencyMsMax: ambient('delay', [5, 10, 25]) || 1.2,
-    },
+    network: drawNetwork(ambient),
     disk: drawDisk(random.fork('disk'), isOn('slowDisk')),
     rejoins: random.fork('rejoins').chance(0.5),
     ...(processor && { processor, joins: nodes }),
@@ -304,7 +302,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   };
 }
 
-/** Draws the operators who act during all the faults, each in a part of the runs. */
+/** Draws the operators and further clients who act during all the faults, each in a part of the runs. */
 function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Plan> {
   // An operator who removes the nodes that are cut off would end most plots early.
   const mayRemove = plot === undefined || random.fork('admissions beside a plot').chance(2 * besidePlot);
@@ -312,7 +310,9 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
   const keyChanges = drawKeyChanges(random.fork('key changes'));
   const inspector = drawInspector(random.fork('inspector'));
   const namesakes = drawNamesakes(random.fork('namesakes'));
+  const register = drawRegister(random.fork('register'));
   return {
+    ...(register && { register }),
     ...(admissions && { admissions }),
     ...(keyChanges && { keyChanges }),
     ...(inspector && { inspector }),
@@ -355,6 +355,14 @@ function drawFounding(random: Random, nodes: number): Pick<Plan, 'expect' | 'gro
 
 /** Limit of agents per node: enough room on the smallest majority, and little more. */
 const tightFor = (agents: number): number => Math.ceil((agents + extraAgentsMax) / 2) + 1;
+
+/** `ambient` draws one of the values, or 0 if that kind of fault is off. */
+const drawNetwork = (ambient: (kind: AmbientKind, values: readonly number[]) => number): Partial<NetworkSettings> => ({
+  lossChance: ambient('loss', [0.001, 0.005, 0.02]),
+  strayChance: ambient('duplicate', [0.01, 0.05]),
+  reorderChance: ambient('reorder', [0.002, 0.01]),
+  latencyMsMax: ambient('delay', [5, 10, 25]) || 1.2,
+});
 
 function drawDisk(random: Random, slow: boolean): Partial<DiskSettings> {
   return slow ? { syncMsMax: random.pick([1.5, 10, 40]), stallChance: random.pick([0.001, 0.02]) } : {};

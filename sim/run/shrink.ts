@@ -104,6 +104,7 @@ const simpler: readonly Candidate[] = [
   ({ registrants, ...plan }) => registrants && plan,
   ({ admissions, ...plan }) => admissions && plan,
   ({ namesakes, ...plan }) => namesakes && plan,
+  ({ register, ...plan }) => register && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),

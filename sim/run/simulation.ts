@@ -30,6 +30,7 @@ import { Inspector } from '../clients/inspector.ts';
 import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
+import { Register } from '../clients/register.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
@@ -249,6 +250,7 @@ export class Simulation {
     this.#inspector?.begin(world.nowMs + plan.faultsMs);
     this.#namesakes?.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
+    if (plan.register) new Register(world, plan.register).begin(world.nowMs + plan.faultsMs);
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
     if (plan.backups) this.#beginBackups(plan.backups);
     if (plan.registrants?.remoteAgents) {

@@ -1,0 +1,104 @@
+import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { World } from '../world/world.ts';
+
+export interface RegisterSettings {
+  /** Longest time between two requests, ms. */
+  everyMsMax: number;
+}
+
+export const drawRegister = (random: Random): RegisterSettings | undefined =>
+  random.chance(0.3) ? { everyMsMax: random.pick([150, 600]) } : undefined;
+
+interface Write {
+  ifIndex: number;
+  /** What the first answer about the write said; undefined until then. */
+  outcome?: string;
+}
+
+const name = 'anytime-register';
+const key = 'register';
+
+/**
+ * Clients that read one key linearizably and change it by compare-and-set, through any node and without waiting for
+ * each other. Every answer names the log index of a version, so the order of the versions needs no search.
+ */
+export class Register {
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #settings: RegisterSettings;
+  /** All writes, by their values. */
+  readonly #writes = new Map<string, Write>();
+  /** The value that replaced each version. */
+  readonly #successors = new Map<number, string>();
+  /** The newest version that any answer has named; 0: the key does not exist. */
+  #newest = 0;
+
+  constructor(world: World, settings: RegisterSettings) {
+    this.#world = world;
+    this.#random = world.random.fork('register');
+    this.#settings = settings;
+  }
+
+  /** Sends requests until `untilMs`, also to paused nodes: a deposed leader finds them when it goes on. */
+  begin(untilMs: number): void {
+    const world = this.#world;
+    if (world.nowMs >= untilMs) return;
+    const node = this.#random.pick(world.nodes);
+    if (this.#random.chance(0.5)) this.#read(node);
+    else this.#write(node);
+    world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => this.begin(untilMs));
+  }
+
+  #read(node: NodeId): void {
+    this.#ask(node, { type: 'kvGet', key, consistency: 'linearizable' }, (outcome) => {
+      if (!outcome.ok) return outcome.error.code === 'keyUnknown' ? 0 : undefined;
+      const { value, index } = outcome.result as Results['kvGet'];
+      return this.#tookEffect(fromBytes(value), index);
+    });
+  }
+
+  #write(node: NodeId): void {
+    const value = `value-${this.#writes.size + 1}`;
+    const ifIndex = this.#newest;
+    this.#writes.set(value, { ifIndex });
+    this.#ask(node, { type: 'kvPut', key, value: toBytes(value), ifIndex }, (outcome) => {
+      if (outcome.ok) return this.#tookEffect(value, (outcome.result as Results['kvPut']).index);
+      if (outcome.error.code !== 'keyChanged') return undefined;
+      this.#ended(value, 'refused');
+      return Number(outcome.error.details['index']);
+    });
+  }
+
+  /** `versionIn`: the version that an answer names, if any. */
+  #ask(node: NodeId, operation: OperationOf<'kvGet' | 'kvPut'>, versionIn: (outcome: Outcome) => number | undefined) {
+    const known = this.#newest;
+    this.#world.request(node, operation, ({ outcome }) => {
+      const index = outcome && versionIn(outcome);
+      if (index === undefined) return;
+      if (index < known)
+        throw new Violation(name, `${node} answers ${operation.type} with version ${index}, after ${known} was seen`);
+      this.#newest = Math.max(this.#newest, index);
+    });
+  }
+
+  #tookEffect(value: string, index: number): number {
+    const { ifIndex } = this.#ended(value, `version ${index}`);
+    const rival = this.#successors.get(ifIndex) ?? value;
+    if (rival !== value) throw new Violation(name, `both ${rival} and ${value} replaced version ${ifIndex}`);
+    this.#successors.set(ifIndex, value);
+    return index;
+  }
+
+  /** A write has one outcome, however often its entry node has repeated it. */
+  #ended(value: string, outcome: string): Write {
+    const write = this.#writes.get(value);
+    if (write === undefined) throw new Violation(name, `no client wrote ${value}`);
+    write.outcome ??= outcome;
+    if (write.outcome !== outcome) throw new Violation(name, `${value} is both ${write.outcome} and ${outcome}`);
+    return write;
+  }
+}
