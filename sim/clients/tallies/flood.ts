@@ -96,6 +96,7 @@ export class Flood {
     world.watch({
       reported: (_node, { kind, details: { agent, branch, number, outcome } }) => {
         if (kind !== 'branchEnded' || outcome === 'forked' || this.#agent !== undefined) return;
+        if (!agents.includes(String(agent))) return;
         if (!this.#isOtherPartAway(String(agent), String(branch), Number(number))) return;
         world.timeline.after(0, () => this.#flood(String(agent)));
       },

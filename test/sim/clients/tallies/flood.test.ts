@@ -1,9 +1,17 @@
 import { expect, test } from 'vitest';
+import type { TaskOperation } from '../../../../node/core/interface/operation.ts';
 import { keys } from '../../../../node/core/log/records.ts';
 import { taskLimits } from '../../../../node/core/model/task-limits.ts';
+import { HolderRecord } from '../../../../node/core/wire/messages.ts';
+import type { PatientClient } from '../../../../sim/clients/patient-client.ts';
+import { Flood } from '../../../../sim/clients/tallies/flood.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
+import { Random } from '../../../../sim/engine/random.ts';
 import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
+import { ForgottenResults } from '../../../../sim/oracle/forgotten-results.ts';
+import { LoweredLimits } from '../../../../sim/oracle/lowered-limits.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';
+import type { World } from '../../../../sim/world/world.ts';
 
 const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
 
@@ -23,6 +31,30 @@ test('a flood fills the queue of its agent, and makes every holder forget the re
     expect(disk.keys('result/tally/')).toHaveLength(taskLimits.resultsMax);
     expect(disk.read(keys.result('tally', 1))).toBeUndefined();
   }
+});
+
+test('the merge of a branch of another agent begins no flood', () => {
+  const observers: Observer[] = [];
+  const flooded = new Set<string>();
+  // The only node is off, and keeps another part of every branch.
+  const otherPart = HolderRecord.encode({ ...HolderRecord.decode(new Uint8Array(0)), epoch: 2 });
+  const world = {
+    random: new Random('flood'),
+    timeline: { after: (_ms: number, run: () => void) => run() },
+    nodes: ['n1'],
+    running: [],
+    host: () => ({ disk: { read: () => otherPart } }),
+    watch: (observer: Observer) => observers.push(observer),
+    act: () => {},
+  } as unknown as World;
+  const client = { ask: ({ agent }: TaskOperation) => flooded.add(agent) } as unknown as PatientClient;
+  const forgotten = new ForgottenResults(['tally'], taskLimits.resultsMax);
+  new Flood(world, { underWayMax: 1, paddingBytes: 0 }, client, forgotten, new LoweredLimits({})).begin(['tally']);
+  for (const agent of ['namesake', 'tally']) {
+    const details = { agent, branch: 'b', number: 1, outcome: 'merged' };
+    observers[0]?.reported?.('n2', { index: 1, atMs: 0, kind: 'branchEnded', text: '', details });
+  }
+  expect([...flooded]).toEqual(['tally']);
 });
 
 test('few runs have a time for a flood, and none has a flood if its faults are chosen', () => {
