@@ -48,14 +48,19 @@ export class Registry {
   register(operation: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
     const { registration, owner, asAdmin, idNumber } = operation;
     const reason = this.#logUpgrade.raise('registrants');
-    if (reason !== undefined) return refuseInLog(this.#decisions, errors.commandInvalid({ reason }), by, done);
+    const isFound = registration.source !== 'registered';
+    if (reason !== undefined) {
+      const error = errors.commandInvalid({ reason });
+      // A node asks again every few seconds for a program that it has found, and a delayed copy only does the same.
+      return isFound ? done(refusal(error)) : refuseInLog(this.#decisions, error, by, done);
+    }
     const { registrants } = this.#decisions.state;
     // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
     const known = registrants.sameAs(registration);
     if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#leases.renew(known.id);
     this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, idNumber, by }, (result) => {
       const standing = registrants.standingFor({ ...registration, owner });
-      const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && registration.source !== 'registered';
+      const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && isFound;
       if (!result.ok && !isFoundTwice) return done(result);
       // The command is a repetition, and the registrant has been removed since.
       if (standing === undefined) return done(refusal(errors.outcomeUnknown({ what: 'registration' })));

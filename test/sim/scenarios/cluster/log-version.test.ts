@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import { nodeCodeSource } from '../../../../node/core/model/flows/node-code.ts';
+import { type Registration, registrantLimits } from '../../../../node/core/model/registrants/registrant.ts';
 import { Node } from '../../../../node/core/node.ts';
 import type { Message } from '../../../../node/core/wire/message.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { entryPrefix } from '../../../../sim/oracle/written.ts';
 import type { NodeFactory } from '../../../../sim/world/host.ts';
 import { World } from '../../../../sim/world/world.ts';
 
@@ -91,6 +93,21 @@ describe('the version of the log', () => {
     expect(seen.kinds).not.toContain('logVersionRaised');
     expect(ask(listToken).ok).toBe(true);
     expect(seen.kinds).toContain('logVersionRaised');
+  });
+
+  test('the log does not grow while a node tries to register a program that it has found', () => {
+    const { world, ask, first } = oldCluster();
+    const offer = { capabilities: [], resources: {}, metadata: {}, leaseMs: registrantLimits.leaseMsDefault };
+    const program = { name: 'found', url: 'http://found:8000', protocol: 'earlier', ...offer } as const;
+    const entries = (): string[] => world.host(first).disk.keys(entryPrefix);
+    const entriesAddedBy = (source: Registration['source']): number => {
+      const before = entries().length;
+      expect(ask({ type: 'register', registration: { ...program, source }, owner: 'discovery' })).toMatchObject({
+        error: { message: expect.stringContaining('log version 3') },
+      });
+      return entries().length - before;
+    };
+    expect([entriesAddedBy('discovered'), entriesAddedBy('registered')]).toEqual([0, 1]);
   });
 
   test('a voter that goes back to the old program is not admitted, and its vote does not count', () => {
