@@ -18,7 +18,7 @@ export function conclude(
   log.propose({ kind: 'outcome', error: error && toErrorBody(error), ...(by && { by }) }, done);
 }
 
-/** Like `conclude`, for a caller that cannot tell the result of an earlier copy which has taken effect. */
+/** Logs a refusal. If an earlier copy of the command has succeeded, the client is told that the outcome is unknown. */
 export function refuseInLog(
   log: Log,
   error: ConclaveError,

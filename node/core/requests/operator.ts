@@ -21,6 +21,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
+import { conclude } from './conclusion.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
@@ -87,11 +88,6 @@ export class Operator {
     return this.#fitness.handOver(node, requester);
   }
 
-  /** Logs the result of a command that leads to no other decision, unless the same command was decided before. */
-  #conclude(error: ConclaveError | undefined, by: Serial, done: (result: Result) => void): void {
-    this.#decisions.propose({ kind: 'outcome', error: error && toErrorBody(error), by }, done);
-  }
-
   deploy(operation: OperationOf<'deploy'>, by: Serial, done: Done<'deploy'>): void {
     const onResult = (result: Result): void => {
       if (!result.ok) return done(result);
@@ -102,7 +98,7 @@ export class Operator {
       });
     };
     const refused = this.#whyNotDeploy(operation);
-    if (refused !== undefined) return this.#conclude(refused, by, onResult);
+    if (refused !== undefined) return conclude(this.#decisions, refused, by, onResult);
     const { type: _, builtin, name, ...deployment } = operation;
     const isKnown = builtin === true && this.#hasOwnType(operation.agentType);
     const draft = {
@@ -164,7 +160,8 @@ export class Operator {
       else answer();
     };
     // Another request has deleted the agent, which is not gone yet.
-    if (this.#state.deletedAgents.has(agent) && !this.#state.agents.has(agent)) this.#conclude(undefined, by, onResult);
+    if (this.#state.deletedAgents.has(agent) && !this.#state.agents.has(agent))
+      conclude(this.#decisions, undefined, by, onResult);
     else this.#decisions.propose({ kind: 'agentDelete', agent, by }, onResult);
   }
 
@@ -200,11 +197,11 @@ export class Operator {
       if (isThere || wait === false) answer();
       else this.#await([id], since - 1, movedWithinMs, answer);
     };
-    const conclude = (error?: ConclaveError): void => this.#conclude(error, by, onResult);
-    if (!('to' in move)) return conclude(move);
-    if (isThere || underWay !== undefined) return conclude();
+    const end = (error?: ConclaveError): void => conclude(this.#decisions, error, by, onResult);
+    if (!('to' in move)) return end(move);
+    if (isThere || underWay !== undefined) return end();
     const refused = this.#manager.migrate(move.agent, { to: move.to, reason }, by, onResult);
-    if (refused !== undefined) conclude(refused);
+    if (refused !== undefined) end(refused);
   }
 
   cancelMigration({ agent }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): void {
@@ -218,7 +215,7 @@ export class Operator {
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfMove(agent, undefined) : result);
     // The other side of the move may have the agent's record already, and would run it without these topics.
     const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
-    if (isSealed && topics.length > 0) this.#conclude(errors.agentSealed({ agent }), by, onResult);
+    if (isSealed && topics.length > 0) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
     else this.#decisions.propose({ kind: 'agentTopics', agent, topics, by }, onResult);
   }
 
@@ -272,10 +269,15 @@ export class Operator {
     const { group, strategy, agentType } = spec;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfGroup(group) : result);
     if (mixOf(strategy, strategies) === undefined) {
-      return this.#conclude(errors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, onResult);
+      return conclude(
+        this.#decisions,
+        errors.strategyUnknown({ strategy, known: [...strategies.keys()] }),
+        by,
+        onResult,
+      );
     }
     const early = this.#whyNotYet(operation);
-    if (early !== undefined) return this.#conclude(early, by, onResult);
+    if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
     const isKnown = builtin === true && this.#hasOwnType(agentType);
     const code = { source: isKnown ? undefined : source, versioned: true, replacesType: true } as const;
     this.#decisions.propose({ kind: 'groupSet', ...spec, ...code, by }, onResult);
@@ -306,7 +308,7 @@ export class Operator {
     const { type: _, agentType: type, ...order } = operation;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfRollout(type) : result);
     const early = this.#whyNotYet({ source: order.source });
-    if (early !== undefined) return this.#conclude(early, by, onResult);
+    if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
     // Users' functions run apart from the agents of flows, so watching those agents would show nothing.
     const isWatched = nodeCodeOf(this.#state.types.get(type)?.source ?? '') === undefined;
     const { maxFailures = rolloutDefaults.maxFailures, settleMs = isWatched ? rolloutDefaults.settleMs : 1 } = order;

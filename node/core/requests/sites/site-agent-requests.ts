@@ -2,13 +2,14 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import { errors, refusal } from '../../model/errors.ts';
 import { hasEnded } from '../../model/sites/move.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { isMoving, siteToMove } from '../../state-machine/sites/move-apply.ts';
 import { intentsOf } from '../../state-machine/sites/site-apply.ts';
 import { atSite } from '../../state-machine/sites/site-names.ts';
+import { conclude } from '../conclusion.ts';
 import { siteAgentView } from './site-agent-views.ts';
 
 /** Answers a request if it can, and says whether it has. `isLate`: it has to answer now. */
@@ -32,10 +33,6 @@ export class SiteAgentRequests {
     this.#decisions = decisions;
     this.#state = decisions.state;
     this.#views = views;
-  }
-
-  #conclude(error: ConclaveError | undefined, by: Serial, done: (result: Result) => void): void {
-    this.#decisions.propose({ kind: 'outcome', error: error && toErrorBody(error), by }, done);
   }
 
   #viewOf(agent: string): Outcome<'siteMove'> {
@@ -64,10 +61,10 @@ export class SiteAgentRequests {
     const isAtHome = agents.has(agent) && agents.get(agent)?.sealedFor === undefined;
     const isThere = site === undefined ? away === undefined && isAtHome : away?.site.name === site;
     if (same !== undefined || (isThere && !isMoving(this.#state, agent)))
-      return this.#conclude(undefined, by, onResult);
+      return conclude(this.#decisions, undefined, by, onResult);
     // Also keeps the command out of a log whose readers may not know it: a cluster with a site has the version.
     const found = siteToMove(this.#state, agent, site);
-    if ('code' in found) this.#conclude(found, by, onResult);
+    if ('code' in found) conclude(this.#decisions, found, by, onResult);
     else this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
   }
 
@@ -82,7 +79,8 @@ export class SiteAgentRequests {
         onResult,
       );
     else if (record?.sealedFor !== undefined) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
-    else if (atSite(this.#state, agent) !== undefined) this.#conclude(errors.migrationUnknown({ agent }), by, onResult);
+    else if (atSite(this.#state, agent) !== undefined)
+      conclude(this.#decisions, errors.migrationUnknown({ agent }), by, onResult);
     else return false;
     return true;
   }
@@ -96,8 +94,8 @@ export class SiteAgentRequests {
       result.ok ? this.#await((isLate) => this.#answerDelete(agent, site, result.index, isLate, done)) : done(result);
     const order = { kind: 'delete', name: away.agent.id, isAgent: true } as const;
     const isBusy = this.#state.siteMoves.openOf(away.agent.id).some((move) => move.site === site);
-    if (isBusy) this.#conclude(errors.agentSealed({ agent }), by, onResult);
-    else if (link === undefined) this.#conclude(errors.siteUnreachable({ site, sinceMs }), by, onResult);
+    if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
+    else if (link === undefined) conclude(this.#decisions, errors.siteUnreachable({ site, sinceMs }), by, onResult);
     else this.#decisions.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
     return true;
   }
