@@ -109,7 +109,7 @@ interface PendingOperation {
   /** Those before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
-  roomMs?: number | undefined;
+  retryAtMs?: number | undefined;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
   isToHost: boolean;
   /** The site to which the last attempt went, through `sentTo`. */
@@ -364,7 +364,7 @@ export class Requests {
     pending.sentTo = node;
     pending.sentMs = nowMs;
     pending.firstSentMs ??= nowMs;
-    pending.roomMs = undefined;
+    pending.retryAtMs = undefined;
     pending.tries += 1;
   }
 
@@ -722,13 +722,13 @@ export class Requests {
     const { nowMs, settings } = this.#context;
     const repetitions = pending.tries - pending.triesBefore - 1;
     const leastMs = delayAfter(repetitions, { msMin: settings.retryIntervalMs, msMax: Number.POSITIVE_INFINITY });
-    pending.roomMs = nowMs + Math.max(retryAfterMs, leastMs);
+    pending.retryAtMs = nowMs + Math.max(retryAfterMs, leastMs);
   }
 
   /** Whether the operation has to be sent again. */
   #isDue(pending: PendingOperation): boolean {
-    const { operation, sentTo, sentMs, roomMs, isToHost } = pending;
-    if (roomMs !== undefined && this.#context.nowMs >= roomMs) return true;
+    const { operation, sentTo, sentMs, retryAtMs, isToHost } = pending;
+    if (retryAtMs !== undefined && this.#context.nowMs >= retryAtMs) return true;
     const sinceMs = this.#context.nowMs - sentMs;
     if (sinceMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
     if (!isToHost) return sentTo === undefined && sinceMs >= this.#context.settings.retryIntervalMs / 4;

@@ -5,8 +5,8 @@ import type { Ledger } from '../../../oracle/ledger.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';
 
 /**
- * An epoch continues the last active one, and never a step that an earlier host took in vain. Clients notice such a
- * mistake only if the epoch that is passed over has acknowledged a task.
+ * An epoch continues the last active one, and never the unacknowledged steps of an earlier host. Clients notice
+ * such a mistake only if the epoch that is passed over has acknowledged a task.
  */
 export class EpochLineage implements Checker {
   readonly name = 'anytime-epoch-lineage';

@@ -5,7 +5,7 @@ import { activated, created, ledgerOf, placed, putHolder, report } from '../../p
 const holders = ['n1', 'n2', 'n3'];
 const step = (epoch: number, sequence: number) => putHolder('a', epoch, epoch, sequence, '', 100 + sequence);
 
-/** n1 took step 9 of epoch 2 in vain, and epoch 4 on n2 continued from step 7. Then epoch 8 begins with `sequence`. */
+/** Step 9 of epoch 2 is only on n1, and epoch 4 on n2 continued from step 7. Then epoch 8 begins with `sequence`. */
 function begin(sequence: number, { host = 'n3', isActive = true, isLossAccepted = false } = {}): void {
   const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders), activated(3, 'a', 2));
   const checker = new EpochLineage(ledger);
