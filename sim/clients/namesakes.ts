@@ -70,7 +70,9 @@ export class Namesakes {
       decided: (_node, { agent, task, payload }) => {
         if (agent === namesake) this.#life.given(task, payload);
       },
-      reported: (_node, { kind, details }) => this.#life.reported(kind, details),
+      reported: (_node, { kind, details }) => {
+        if (details['agent'] === namesake || details['agent'] === partner) this.#life.reported(kind, details);
+      },
     });
   }
 
