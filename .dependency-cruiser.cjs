@@ -12,6 +12,7 @@ const orders = {
     'state-machine',
     'log',
     'tasks',
+    'inbox',
     'replication',
     'hosting',
     'membership',

@@ -1,67 +1,12 @@
-import { isCommandTask, isInbox } from '../../core/hub/inbox-name.ts';
-import type { InboxCommand, InboxState, InboxStatus } from '../../core/hub/inbox-state.ts';
-import { type Message, type Post, priorityOf } from '../../core/hub/message.ts';
-import { answeredLateBy, isReplyTask } from '../../core/model/message-id.ts';
+import type { InboxState, InboxStatus } from '../../core/hub/inbox-state.ts';
+import { emptyInbox, handleInboxTask } from '../../core/inbox/inbox.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
 import { defineAgent } from '../agent-api/agent.ts';
-import { answer, expire, receive } from './receiving.ts';
-import { forget, nextForgettingMs, onAnswer, onReply, type Reply, send } from './sending.ts';
-import type { Step } from './step.ts';
 
-/** The timer repeats, in case its task is refused because the inbox has too many messages under way. */
-const sweepRetryMs = 5_000;
-
-function obey(step: Step, command: InboxCommand): InboxStatus {
-  if (command.kind === 'send') return send(step, command);
-  if (command.kind === 'answer') return answer(step, command.receipt, command.content);
-  step.state.key = command.key;
-  return 'done';
-}
-
-function onPost(step: Step, { from, task, priority, expiresMs, topic, reply }: Post, id: string): void {
-  const agent = 'agent' in from ? from.agent : '';
-  const asker = reply === undefined ? undefined : { agent, reply };
-  if (!isInbox(agent)) {
-    step.state.arrivals.direct += 1;
-    receive(step, { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } }, asker);
-  } else if (asker === undefined) onAnswer(step, task as Reply);
-  else receive(step, task as Message, asker);
-}
-
-/** When the next message expires or is to be forgotten, ms since 1970; infinite if there is none. */
-const nextSweepMs = (state: InboxState): number =>
-  Math.min(nextForgettingMs(state), ...state.waiting.map(({ message }) => message.expiresMs));
-
-function sweepTimer(atMs: number): TimerSetting {
-  if (atMs === Number.POSITIVE_INFINITY) return { name: 'sweep', cancel: true };
-  return { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null };
-}
-
-/** An inbox tells its tasks apart by their ids, which no sender can forge, and never by their content. */
 export default defineAgent<InboxState, unknown, InboxStatus>({
-  init: () => ({
-    horizonMs: 0,
-    sent: [],
-    counts: { sent: 0, routed: 0, received: 0, failed: 0, expired: 0 },
-    waiting: [],
-    arrivals: { all: 0, direct: 0 },
-  }),
+  init: emptyInbox,
   // The default checkpoint checks every stored message again at each step, which takes longer than to encode them.
   checkpoint: (state) => toBytes(JSON.stringify(state)),
   restore: (bytes) => JSON.parse(fromBytes(bytes)) as InboxState,
-  handle(state, task, { agent, taskId }) {
-    const step: Step = { agent, state, nowMs: Date.now(), send: [] };
-    const isSweep = taskId.startsWith('~t:');
-    const beforeMs = nextSweepMs(state);
-    let result: InboxStatus = 'done';
-    if (isCommandTask(taskId)) result = obey(step, task as InboxCommand);
-    else if (isReplyTask(taskId) || answeredLateBy(taskId) !== undefined) onReply(step, task as Reply);
-    else if (isSweep) expire(step);
-    else onPost(step, task as Post, taskId);
-    forget(step);
-    // Setting a timer again drops its task from the queue, so a busy inbox would never get to it.
-    const atMs = nextSweepMs(state);
-    return { state, result, send: step.send, timers: isSweep || atMs !== beforeMs ? [sweepTimer(atMs)] : [] };
-  },
+  handle: (state, task, { agent, taskId }) => handleInboxTask({ agent, state, nowMs: Date.now() }, task, taskId),
 });

@@ -1,7 +1,7 @@
-import { isInbox } from '../../core/hub/inbox-name.ts';
-import type { InboxStatus, Waiting } from '../../core/hub/inbox-state.ts';
-import { type Content, hubLimits, type Message } from '../../core/hub/message.ts';
-import { whyNotJson } from '../../core/primitives/plain-json.ts';
+import { isInbox } from '../hub/inbox-name.ts';
+import type { InboxStatus, Waiting } from '../hub/inbox-state.ts';
+import { type Content, hubLimits, type Message } from '../hub/message.ts';
+import { whyNotJson } from '../primitives/plain-json.ts';
 import { bytesOf, type Step, totalBytes } from './step.ts';
 
 /** Each expiry may send a reply, and one task sends only so many messages. The timer fires again for the rest. */

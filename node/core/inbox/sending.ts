@@ -1,6 +1,6 @@
-import { containerOf, isInbox } from '../../core/hub/inbox-name.ts';
-import type { Answer, InboxCommand, InboxState, InboxStatus, Sent } from '../../core/hub/inbox-state.ts';
-import { type Content, hubLimits, type Message, madeMsOf, taskPriorities } from '../../core/hub/message.ts';
+import { containerOf, isInbox } from '../hub/inbox-name.ts';
+import type { Answer, InboxCommand, InboxState, InboxStatus, Sent } from '../hub/inbox-state.ts';
+import { type Content, hubLimits, type Message, madeMsOf, taskPriorities } from '../hub/message.ts';
 import { bytesOf, type Step, totalBytes } from './step.ts';
 
 /** The answer to one copy of a message, as `Sending.reply` describes it. */
