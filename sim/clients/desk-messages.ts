@@ -95,7 +95,8 @@ export class DeskMessages {
         this.#steppedClocks.add(node);
       },
       decided: (node, { task, payload }) => {
-        if (isTimerTask(task)) this.#judgeTime(node, JSON.parse(fromBytes(payload)) as Partial<DeskTask>);
+        // The timer of an inbox has `null` as its task.
+        if (isTimerTask(task)) this.#judgeTime(node, (JSON.parse(fromBytes(payload)) ?? {}) as Partial<DeskTask>);
       },
     });
   }
