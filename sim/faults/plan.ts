@@ -506,7 +506,7 @@ export function worldOf(plan: Plan) {
     seed,
     nodes,
     startSpreadMs,
-    clockOffsetMsMax,
+    clockOffsetMsMax: plan.registrants?.hub?.clocksAgree ? 0 : clockOffsetMsMax,
     clockDriftMax,
     network,
     disk,

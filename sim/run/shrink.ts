@@ -102,6 +102,11 @@ const simpler: readonly Candidate[] = [
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
+  (plan) => {
+    if (plan.registrants?.hub === undefined) return undefined;
+    const { hub: _, ...registrants } = plan.registrants;
+    return { ...plan, registrants };
+  },
   ({ admissions, ...plan }) => admissions && plan,
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ register, ...plan }) => register && plan,

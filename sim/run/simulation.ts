@@ -1,10 +1,13 @@
+import { inboxType } from '../../node/core/hub/inbox-name.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import { Node, type NodeInit } from '../../node/core/node.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { correspondent, correspondentName } from '../agents/correspondent.ts';
 import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';
+import { inbox } from '../agents/inbox.ts';
 import { offeredBy, whatIsMissing } from '../agents/picky.ts';
 import { plainTally, tally } from '../agents/tally.ts';
 import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
@@ -31,6 +34,7 @@ import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import { Register } from '../clients/register.ts';
+import { Hub } from '../clients/registrants/hub.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
@@ -99,6 +103,7 @@ export class Simulation {
   readonly notes: Notes;
   readonly #inspector: Inspector | undefined;
   readonly #namesakes: Namesakes | undefined;
+  readonly #hub: Hub | undefined;
   readonly restored = new Restored();
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
@@ -144,9 +149,11 @@ export class Simulation {
         [spreadType]: plainTally,
         [namesake]: tally,
         [partner]: tally,
+        [inboxType]: inbox,
+        [correspondentName]: correspondent,
         ...programs,
       },
-      createNode: (init) => this.#createNode({ ...init, ...(plan.settings && { settings: plan.settings }) }),
+      createNode: (init) => this.#createNode({ ...init, settings: { inboxSource: 'simulated', ...plan.settings } }),
     });
     this.limits = new LoweredLimits(plan.settings);
     const { world, ledger, limits } = this;
@@ -179,6 +186,7 @@ export class Simulation {
     this.desks = plan.desks && new Desks(world, plan.desks, this);
     this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
     this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
+    this.#hub = plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub);
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
@@ -251,6 +259,7 @@ export class Simulation {
     this.#namesakes?.begin(world.nowMs + plan.faultsMs);
     this.registrants?.begin(world.nowMs + plan.faultsMs);
     if (plan.register) new Register(world, plan.register).begin(world.nowMs + plan.faultsMs);
+    this.#hub?.begin();
     if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
     if (plan.backups) this.#beginBackups(plan.backups);
     if (plan.registrants?.remoteAgents) {
@@ -377,6 +386,7 @@ export class Simulation {
       ...this.#crew(),
       ...copies,
       ...(this.#namesakes ? [namesake, partner] : []),
+      ...(this.#hub?.agents ?? []),
       ...this.foreignAgents(),
     ];
     // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
@@ -388,7 +398,7 @@ export class Simulation {
   #speakTo(entryNodes: readonly NodeId[] | undefined): void {
     const programs = this.registrants?.programs ?? [];
     for (const each of [this.workload, this.operators, ...this.#invited, ...programs]) each.entryNodes = entryNodes;
-    for (const each of [this.#backups?.operator, this.#namesakes]) if (each !== undefined) each.entryNodes = entryNodes;
+    for (const each of [this.#backups?.operator, this.#namesakes, this.#hub]) if (each) each.entryNodes = entryNodes;
   }
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
@@ -493,6 +503,7 @@ export class Simulation {
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
     this.#namesakes?.judge(settleWithinMs, (agent) => this.#isLost(agent));
+    this.#hub?.judge(settleWithinMs, (agent) => this.#isLost(agent));
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.

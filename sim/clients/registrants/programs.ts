@@ -4,6 +4,7 @@ import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RegistrantAccess } from '../../world/host.ts';
 import type { World } from '../../world/world.ts';
+import { drawHub, type HubSettings } from './hub.ts';
 import { RegistrantProgram } from './program.ts';
 
 export interface RegistrantSettings {
@@ -17,6 +18,8 @@ export interface RegistrantSettings {
   leaveTogether?: boolean;
   /** Number of counters that run in the programs; none when omitted. */
   remoteAgents?: number;
+  /** Messages for the programs' inboxes; none when omitted. */
+  hub?: HubSettings;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -28,13 +31,17 @@ const followsWithinMs = 6;
 /** Draws the registrants, which only some of the runs have, since they raise the version of the log. */
 export function drawRegistrants(random: Random): RegistrantSettings | undefined {
   if (!random.chance(0.3)) return undefined;
+  const remoteAgents = random.fork('remote agents').pick([0, 1, 2, 4]);
+  // Runs with remote agents have room to spare on their nodes, which inboxes need as well.
+  const hub = remoteAgents > 0 ? drawHub(random.fork('hub')) : undefined;
   return {
     programs: random.pick([1, 2, 3]),
     leaseMs: random.pick([1_000, 2_000, 4_000]),
     reach: random.pick(['all', 'someAllowed', 'someRouted'] as const),
     areFickle: true,
     leaveTogether: random.fork('together').chance(0.5),
-    remoteAgents: random.fork('remote agents').pick([0, 1, 2, 4]),
+    remoteAgents,
+    ...(hub && { hub }),
   };
 }
 

@@ -1,0 +1,146 @@
+import { inboxOf, isCommandTask, isInbox } from '../../node/core/hub/inbox-name.ts';
+import type { InboxState, Sent } from '../../node/core/hub/inbox-state.ts';
+import { type Content, hubLimits, type Priority } from '../../node/core/hub/message.ts';
+import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
+import { correspondentName, type Reply } from '../agents/correspondent.ts';
+import { Violation } from '../engine/checker.ts';
+import type { World } from '../world/world.ts';
+import { resultWritesIn } from './results-on-disk.ts';
+
+export const hubChecker = 'eventually-received';
+
+/** A message for a container, and what became of it. Its payload is its id, and its times are those of the world. */
+export interface HubMessage {
+  id: string;
+  /** The inbox or the agent that sends the message. */
+  from: string;
+  container: string;
+  priority: Priority;
+  ttlMs: number;
+  /** Whether the sender wants the answer. */
+  asks: boolean;
+  postedMs: number;
+  acceptedMs?: number;
+  receipt?: number;
+  /** What the container has answered, with any outcome; `null` only acknowledges. */
+  answer?: string | null;
+  /** When the inbox confirmed the answer. */
+  acknowledgedMs?: number;
+  replies: Reply[];
+}
+
+/** Errors that tell a sender why its message did not arrive: the container had deregistered, or faults crashed the inbox. */
+const undeliverable: readonly string[] = ['agentUnknown', 'taskSetAside', 'taskCancelled'];
+
+const nameOf = ({ id, from, container }: HubMessage): string => `${id} from ${from} to ${container}`;
+const payloadOf = (content: Content): unknown => ('payload' in content ? content.payload : undefined);
+const repliesOf = ({ answer }: Sent['receivers'][number]): Reply[] =>
+  answer === undefined ? [] : [answer.ok ? { ok: true, result: payloadOf(answer.content) } : answer];
+
+/** The messages of the hub, judged by what containers and senders read. */
+export class HubMessages {
+  readonly all = new Map<string, HubMessage>();
+  readonly #world: World;
+  /** Agents with a dead-lettered message or reply, which nobody retries here. */
+  readonly #deadLettering = new Set<string>();
+  /** The addresses of the agent's messages that were reported as dropped. */
+  readonly #drops: string[] = [];
+  /** The least and the most by which a wall clock has been ahead of the world's time, ms. */
+  #leadMsMin = Number.POSITIVE_INFINITY;
+  #leadMsMax = Number.NEGATIVE_INFINITY;
+
+  constructor(world: World) {
+    this.#world = world;
+    world.watch({
+      // A fault is announced before it sets a clock.
+      acted: () => this.#readClocks(),
+      durable: (_node, writes) => {
+        for (const { agent, result } of resultWritesIn(writes))
+          if (result?.aside && result.task.startsWith('~') && !isCommandTask(result.task))
+            this.#deadLettering.add(agent);
+      },
+      queued: (_node, effect) => {
+        if (effect.type !== 'report' || effect.report.kind !== 'letterDropped') return;
+        if (effect.report.details['agent'] === correspondentName) this.#drops.push(String(effect.report.details['to']));
+      },
+    });
+  }
+
+  /** Notes the replies that a sender has for a message. */
+  replied(id: string, replies: Reply[]): void {
+    const message = this.all.get(id);
+    if (message !== undefined) message.replies = replies;
+  }
+
+  /** Judges a read of an inbox that began at `askedMs`, and returns the messages that wait. */
+  listed(inbox: string, { sent, waiting }: InboxState, askedMs: number): HubMessage[] {
+    for (const { id, receivers } of sent) this.replied(id.slice(id.indexOf('-') + 1), receivers.flatMap(repliesOf));
+    return waiting.map(({ receipt, message: { content } }) => {
+      const message = this.all.get(String(payloadOf(content)));
+      const fail = (what: string): Violation =>
+        new Violation(hubChecker, `${inbox} lists ${payloadOf(content)} ${what}`);
+      if (message === undefined || inboxOf(message.container) !== inbox) throw fail('though nobody sent it there');
+      message.receipt ??= receipt;
+      if (message.receipt !== receipt) throw fail(`with two receipts, ${message.receipt} and ${receipt}`);
+      if ((message.acknowledgedMs ?? askedMs) < askedMs) throw fail('after its acknowledgement');
+      return message;
+    });
+  }
+
+  /** Describes a wrong reply or a wrong order; undefined if there is none. */
+  wrong(): string | undefined {
+    this.#readClocks();
+    const lasting = [...this.all.values()].filter((message) => !this.#mayHavePassed(message.ttlMs, message));
+    for (const message of this.all.values()) {
+      const { replies, answer } = message;
+      const codes = lasting.includes(message) ? undeliverable : [...undeliverable, 'deadlineExceeded'];
+      const isRight = (reply: Reply): boolean =>
+        reply.ok ? reply.result === answer : codes.includes(reply.error.code);
+      if (replies.length > 1 || !replies.every(isRight)) return `${nameOf(message)} got ${JSON.stringify(replies)}`;
+    }
+    // Only these keep their order: a copy of an expired message may arrive after later messages.
+    const overtaken = lasting.find((first) => lasting.some((later) => hasOvertaken(later, first)));
+    return overtaken && `${nameOf(overtaken)} arrived after a later message`;
+  }
+
+  /** Describes a message or a reply that has yet to arrive. `isLost`: whether faults have destroyed an agent's state. */
+  missing(isLost: (agent: string) => boolean): string | undefined {
+    this.#readClocks();
+    for (const message of this.all.values()) {
+      const { from, container, acceptedMs } = message;
+      const isExcused = [from, inboxOf(container)].some((agent) => isLost(agent) || this.#deadLettering.has(agent));
+      const what = acceptedMs === undefined || isExcused ? undefined : this.#whatIsMissing(message);
+      if (what !== undefined) return `${nameOf(message)} ${what}`;
+    }
+    return undefined;
+  }
+
+  #whatIsMissing(message: HubMessage): string | undefined {
+    const { from, container, ttlMs, asks, receipt, acknowledgedMs, replies } = message;
+    const isDropped = this.#drops.length >= dropsReportedMax || this.#drops.some((to) => to.endsWith(container));
+    const hasFailed = asks ? replies.some(({ ok }) => !ok) : isDropped;
+    if (receipt === undefined && !hasFailed && !this.#mayHavePassed(ttlMs, message)) return 'has not arrived';
+    if (!asks || (isInbox(from) && this.#mayHavePassed(hubLimits.rememberedMs, message))) return undefined;
+    if (acknowledgedMs !== undefined && replies[0]?.ok !== true) return 'was answered, and its sender lacks the answer';
+    // A sending inbox knows the time of the expiry itself, and gets no reply then.
+    return replies.length === 0 && !isInbox(from) ? 'has no reply' : undefined;
+  }
+
+  /** Whether any two clocks may have measured so much time since the post. No clock goes twice as fast as the world. */
+  #mayHavePassed(spanMs: number, { postedMs }: HubMessage): boolean {
+    return 2 * (this.#world.nowMs - postedMs) + this.#leadMsMax - this.#leadMsMin >= spanMs;
+  }
+
+  #readClocks(): void {
+    const { nodes, nowMs } = this.#world;
+    const leadsMs = nodes.map((node) => this.#world.host(node).clock.wallMs(nowMs) - nowMs);
+    this.#leadMsMin = Math.min(this.#leadMsMin, ...leadsMs);
+    this.#leadMsMax = Math.max(this.#leadMsMax, ...leadsMs);
+  }
+}
+
+/** Whether `later` was posted after `first` was accepted, from the same sender and with its priority, and arrived before it. */
+const hasOvertaken = (later: HubMessage, first: HubMessage): boolean =>
+  (['from', 'container', 'priority'] as const).every((field) => later[field] === first[field]) &&
+  later.postedMs > (first.acceptedMs ?? later.postedMs) &&
+  (later.receipt ?? Number.POSITIVE_INFINITY) < (first.receipt ?? 0);
