@@ -1,3 +1,4 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Report } from '../../../node/core/interface/effect.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { InvitationDraft } from '../../../node/core/model/access/invitation.ts';
@@ -15,6 +16,8 @@ export interface AdmissionSettings {
   removalsMax: number;
   /** Whether removed nodes are in the hands of a thief; see `StolenNode`. Otherwise they end, and are started again. */
   areStolen: boolean;
+  /** Whether the operator removes only a running voter without which the running ones are no majority. */
+  aimsAtMajority?: boolean;
 }
 
 /** Three runs of ten invite and remove nodes. */
@@ -25,6 +28,7 @@ export function drawAdmissions(random: Random): AdmissionSettings | undefined {
     newcomersMax: random.pick([0, 1, 2]),
     removalsMax: random.pick([1, 1, 2]),
     areStolen: random.chance(0.6),
+    aimsAtMajority: random.chance(0.4),
   };
 }
 
@@ -66,7 +70,8 @@ export class Admissions implements Observer {
     this.#world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => {
       if (this.#world.nowMs >= untilMs) return;
       const draw = this.#random.next();
-      if (draw < 0.25) this.#remove();
+      if (this.#settings.aimsAtMajority) this.#removeNeededVoter();
+      if (draw < 0.25 && !this.#settings.aimsAtMajority) this.#removeAny();
       else if (draw < 0.5 || this.#invitations.length === 0) this.#invite();
       else if (draw < 0.55) this.#ask({ type: 'withdrawInvitation', id: this.#recent().id, withdrawnBy: 'operator' });
       else for (let left = 1 + this.#random.below(3); left > 0; left--) this.#apply(this.#recent());
@@ -155,9 +160,21 @@ export class Admissions implements Observer {
     }
   }
 
-  #remove(): void {
+  #removeAny(): void {
     const { leader } = this.#losses.ledger;
-    const node = leader !== undefined && this.#random.chance(0.3) ? leader : this.#random.pick(this.#world.nodes);
+    this.#remove(leader !== undefined && this.#random.chance(0.3) ? leader : this.#random.pick(this.#world.nodes));
+  }
+
+  /** The cluster has to refuse or delay such a removal. A removal at a random time seldom is one. */
+  #removeNeededVoter(): void {
+    const { leader, voters } = this.#losses.ledger;
+    const running = this.#world.running.filter((node) => voters.includes(node));
+    const follower = running.find((node) => node !== leader);
+    const isBare = running.length >= majorityOf(voters.length) && running.length - 1 < majorityOf(voters.length - 1);
+    if (follower !== undefined && isBare) this.#remove(follower);
+  }
+
+  #remove(node: NodeId): void {
     if (this.#doomed.size >= this.#settings.removalsMax || !this.#losses.mayLose(node)) return;
     this.#doomed.add(node);
     this.#losses.damage(node);
