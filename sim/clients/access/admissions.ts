@@ -20,7 +20,7 @@ export interface AdmissionSettings {
   aimsAtMajority?: boolean;
 }
 
-/** Three runs of ten invite and remove nodes. */
+/** Draws the operator; undefined in most runs. */
 export function drawAdmissions(random: Random): AdmissionSettings | undefined {
   if (!random.chance(0.3)) return undefined;
   return {
