@@ -18,7 +18,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'An agent does not learn which tasks both sides did, so its merge counts them twice.',
     file: 'node/core/hosting/branch-copy.ts',
     edits: [{ from: '?.sequence ?? 0) > copy.base.sequence);', to: '?.sequence ?? 0) < 0);' }],
-    foundAfter: 2,
+    foundAfter: 5,
   },
   {
     name: 'fork-deleted',
@@ -40,6 +40,6 @@ export const autonomy: readonly Mutant[] = [
         to: 'if (entry.number < 0 && !known.every(',
       },
     ],
-    foundAfter: 169,
+    foundAfter: 365,
   },
 ];

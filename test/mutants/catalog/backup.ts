@@ -18,7 +18,7 @@ export const backup: readonly Mutant[] = [
     what: 'A new cluster goes on from the index of the backup, as etcd without --bump-revision, and repeats epochs of the old one.',
     file: 'node/core/requests/backup/restores.ts',
     edits: [{ from: 'indexAfterBackup(source, this.#context.wallMs)', to: 'source.index' }],
-    foundAfter: 32,
+    foundAfter: 7,
   },
   {
     name: 'restore-drops-the-remembered-results',

@@ -66,7 +66,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 5,
+    foundAfter: 2,
   },
   {
     name: 'old-failure-counts-after-a-retry',
@@ -119,7 +119,7 @@ export const flows: readonly Mutant[] = [
     what: 'A budget is compared with what was spent so far, so steps that begin together all pass it.',
     file: `${journal}/budget.ts`,
     edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
-    foundAfter: 7,
+    foundAfter: 2,
   },
   {
     name: 'calls-escape-the-budget',
@@ -127,7 +127,7 @@ export const flows: readonly Mutant[] = [
     what: 'The steps of a called run need no permit from the budget of its caller.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'isBudgeted: run.isBudgeted }', to: 'isBudgeted: false }' }],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'every-agent-fires-the-schedule',
@@ -166,6 +166,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 63,
+    foundAfter: 77,
   },
 ];

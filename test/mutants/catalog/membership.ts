@@ -41,7 +41,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 24,
+    foundAfter: 71,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -62,7 +62,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
-    foundAfter: 37,
+    foundAfter: 28,
   },
   {
     name: 'old-key-retired-without-the-absent',
@@ -75,7 +75,7 @@ export const membership: readonly Mutant[] = [
         to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 4,
   },
   {
     name: 'removal-keeps-the-network-key',
@@ -83,7 +83,7 @@ export const membership: readonly Mutant[] = [
     what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
     file: 'node/core/state-machine/access/removal-apply.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
-    foundAfter: 1,
+    foundAfter: 11,
   },
   {
     name: 'uses-checked-before-the-log',
@@ -123,7 +123,7 @@ export const membership: readonly Mutant[] = [
         to: 'if (rumor.incarnation > known + 1_000) this.onIntroduced',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 20,
   },
   {
     name: 'voter-removed-without-a-majority',
@@ -136,7 +136,7 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
-    foundAfter: 59,
+    foundAfter: 72,
   },
   {
     name: 'older-disk-accepted',
@@ -163,6 +163,6 @@ export const membership: readonly Mutant[] = [
     what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
     file: 'node/core/requests/tokens.ts',
     edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
-    foundAfter: 19,
+    foundAfter: 18,
   },
 ];

@@ -23,7 +23,7 @@ export const placement: readonly Mutant[] = [
         to: 'state.changeAgent(agent, { placement, active: agent.active && agent.placement, ...needs,',
       },
     ],
-    foundAfter: 4,
+    foundAfter: 2,
   },
   {
     name: 'late-report-activates-a-newer-epoch',
@@ -57,7 +57,7 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
-    foundAfter: 56,
+    foundAfter: 3,
   },
   {
     name: 'placed-in-an-inactive-registrant',

@@ -28,7 +28,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (holders.length > 0 && sealed.length < 0) return;',
       },
     ],
-    foundAfter: 8,
+    foundAfter: 3,
   },
   {
     name: 'late-deletion-deletes-the-successor',
@@ -41,6 +41,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (held === undefined || index < 0) return;',
       },
     ],
+    foundAfter: 3,
   },
   {
     name: 'no-delay-after-an-accepted-loss',
@@ -58,6 +59,6 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/core/model/version-change.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
-    foundAfter: 123,
+    foundAfter: 89,
   },
 ];

@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 2,
+    foundAfter: 5,
   },
   {
     name: 'sequence-before-epoch',
@@ -23,6 +23,7 @@ export const replication: readonly Mutant[] = [
         to: 'if (step.sequence !== best.sequence) return step.sequence > best.sequence ? step : best;',
       },
     ],
+    foundAfter: 30,
   },
   {
     name: 'sealed-holder-accepts-old-epoch',
@@ -30,7 +31,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/core/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
-    foundAfter: 3,
+    foundAfter: 2,
   },
   {
     name: 'seal-does-not-fence',
@@ -77,6 +78,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
+    foundAfter: 8,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -90,7 +92,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 27,
+    foundAfter: 2,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',

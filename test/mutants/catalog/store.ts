@@ -25,7 +25,7 @@ export const store: readonly Mutant[] = [
     edits: [
       { from: 'if (masked(crc32c(body)) !== crc) {', to: 'if (masked(crc32c(body)) !== crc && end < file.length) {' },
     ],
-    foundAfter: 8,
+    foundAfter: 47,
   },
   {
     name: 'marked-batch-not-compared',
