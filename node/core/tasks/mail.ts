@@ -356,6 +356,9 @@ export class Mail {
       ...(typeof to === 'object' && 'topic' in to && { topic: to.topic }),
       ...(reply !== undefined && { reply }),
     });
+    // An inbox tells an agent itself that a message has expired. If this host gave the message up as well, because the
+    // inbox's acknowledgement was lost, the agent would get two replies.
+    const endsAtInbox = (target: string): boolean => reply !== undefined && isInbox(target) && !isInbox(this.#agent);
     return targets.map((target, i) => ({
       id: messageId(this.#sender, sequence, place, i),
       sequence,
@@ -363,17 +366,9 @@ export class Mail {
       task: isInbox(target) ? post() : task,
       priority,
       key: key ?? this.#agent,
-      ...this.#timeOf(this.#endsAtInbox({ to: target, reply }) ? undefined : ttlMs, sendersMs),
+      ...this.#timeOf(endsAtInbox(target) ? undefined : ttlMs, sendersMs),
       ...(reply !== undefined && { reply }),
     }));
-  }
-
-  /**
-   * Whether this host never gives the message up. An inbox tells an agent itself that a message has expired. If this host
-   * gave the message up as well, because the inbox's acknowledgement was lost, the agent would get two replies.
-   */
-  #endsAtInbox({ to, reply }: Pick<AgentMessage, 'to' | 'reply'>): boolean {
-    return reply !== undefined && isInbox(to) && !isInbox(this.#agent);
   }
 
   /**
@@ -500,7 +495,7 @@ export class Mail {
       if (outcome.ok || final.has(outcome.error.code)) this.#end(message, outcome);
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
-      tries.notBeforeMs = nowMs + settings.retryIntervalMs;
+      else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
     };
     this.#carrier.ask({ type: 'task', ...body, ...answerTo }, done, trace);
   }
@@ -510,11 +505,10 @@ export class Mail {
    * long end too, and do not begin a period of their own.
    */
   #endLate(first: AgentMessage, outcome: Outcome<'task'>): void {
-    if (!this.#endsAtInbox(first)) this.#end(first, outcome);
+    this.#end(first, outcome);
     const { nowMs } = this.#context;
     for (const message of this.#instance.mailbox.letters) {
       if (message.to !== first.to || message.key !== first.key || this.#answers.has(message.id)) continue;
-      if (this.#endsAtInbox(message)) continue;
       if (nowMs - (this.#tries.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
     }
   }

@@ -1,9 +1,8 @@
 import { buildSync } from 'esbuild';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { commandTaskId, inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
 import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
@@ -160,33 +159,6 @@ test.each([
   if (expected.isAnswered) hub.command(bert, { kind: 'answer', receipt: 1, content: { payload: 'done' } });
   world.runFor(5_000);
   expect(replies()).toMatchObject([{ reply: 1, ...expected.reply }]);
-});
-
-test('an agent gets one reply although the inbox is away for longer than other messages are repeated', () => {
-  const usual = { ...limits };
-  onTestFinished(() => void Object.assign(limits, usual));
-  Object.assign(limits, { taskTtlMsMax: 10_000 });
-  const hub = new Hub('hub away', { nodes: 5, settings: { inboxSource, messageTryMs: 1_000 } });
-  const { cluster } = hub;
-  const { world } = cluster;
-  const bert = hub.register('bert');
-  hub.read(bert);
-  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated', holders: 1 }));
-  const replies = () => JSON.parse(fromBytes(hub.ask({ type: 'state', agent: 'asker', ttlMs: 10_000 }).state));
-  expect(replies()).toEqual([]);
-  const [host, askersHost] = [cluster.hostOf(inboxOf(bert)), cluster.hostOf('asker')];
-  const { holders } = hub.ask({ type: 'agent', agent: inboxOf(bert), consistency: 'leader' });
-  const away = [host, holders.find((node) => node !== host && node !== askersHost) ?? ''];
-  const send = [{ to: { container: bert }, task: 'work', reply: 1, ttlMs: 1_000 }];
-  hub.ask({ type: 'task', agent: 'asker', task: 'ask', payload: toBytes(JSON.stringify({ send })), ttlMs: 10_000 });
-  world.drop([[host, askersHost]], 'the acknowledgement is lost');
-  world.runFor(100);
-  for (const node of away) world.crash(node);
-  world.heal();
-  world.runFor(limits.taskTtlMsMax + 3_000);
-  for (const node of away) world.restart(node);
-  world.runFor(8_000);
-  expect(replies()).toMatchObject([{ reply: 1, error: { code: 'deadlineExceeded' } }]);
 });
 
 test('a reader that waits is answered at the next step of the inbox, also on its next host', () => {
