@@ -7,7 +7,7 @@ const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
 export const readInbox = (state: Uint8Array): InboxState => JSON.parse(fromBytes(state)) as InboxState;
 
-/** The production code of inboxes. It needs no realm, since it is handed the time. */
+/** The production code of inboxes. It needs no sandbox, since it is handed the time. */
 export const inbox: Program = {
   start({ agent, wallMs }, first = encode(emptyInbox())) {
     let state = first;

@@ -43,7 +43,7 @@ export class Register {
     this.#settings = settings;
   }
 
-  /** Sends requests until `untilMs`, also to paused nodes: a deposed leader finds them when it goes on. */
+  /** Sends requests until `untilMs`, also to paused nodes: a deposed leader handles them when it resumes. */
   begin(untilMs: number): void {
     const world = this.#world;
     if (world.nowMs >= untilMs) return;

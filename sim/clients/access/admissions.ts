@@ -165,7 +165,7 @@ export class Admissions implements Observer {
     this.#remove(leader !== undefined && this.#random.chance(0.3) ? leader : this.#random.pick(this.#world.nodes));
   }
 
-  /** The cluster has to refuse or delay such a removal. A removal at a random time seldom is one. */
+  /** Asks for a removal that would cost the quorum. A removal at a random time seldom does. */
   #removeNeededVoter(): void {
     const { leader, voters } = this.#losses.ledger;
     const running = this.#world.running.filter((node) => voters.includes(node));
