@@ -69,7 +69,9 @@ export class Register {
       if (outcome.ok) return this.#tookEffect(value, (outcome.result as Results['kvPut']).index);
       if (outcome.error.code !== 'keyChanged') return undefined;
       this.#ended(value, 'refused');
-      return Number(outcome.error.details['index']);
+      const index = Number(outcome.error.details['index']);
+      if (index === ifIndex) throw new Violation(name, `${node} refused ${value}, though the key had version ${index}`);
+      return index;
     });
   }
 

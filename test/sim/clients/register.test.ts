@@ -5,7 +5,7 @@ import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { Register } from '../../../sim/clients/register.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 
-type Flaw = 'stale reads' | 'no condition' | 'refuses what it wrote' | 'renumbers';
+type Flaw = 'stale reads' | 'no condition' | 'refuses what it wrote' | 'renumbers' | 'refuses all';
 
 /** Runs the clients against one node that stores the key, with a flaw or without. Returns the number of versions. */
 function runWith(flaw?: Flaw): number {
@@ -18,7 +18,7 @@ function runWith(flaw?: Flaw): number {
     return { ok: true, result: { key, value, index: flaw === 'renumbers' ? index + 1 : index } };
   };
   const write = ({ value, ifIndex = 0 }: OperationOf<'kvPut'>): Outcome => {
-    const isMet = ifIndex === versions.length || flaw === 'no condition';
+    const isMet = (ifIndex === versions.length && flaw !== 'refuses all') || flaw === 'no condition';
     if (isMet) versions.push(value);
     const index = versions.length;
     if (!isMet || flaw === 'refuses what it wrote') return refusal(errors.keyChanged({ key, ifIndex, index }));
@@ -48,6 +48,7 @@ test.each([
   ['no condition', /both value-\d+ and value-\d+ replaced version/],
   ['refuses what it wrote', /value-\d+ is both refused and version/],
   ['renumbers', /value-\d+ is both version \d+ and version/],
+  ['refuses all', /refused value-1, though the key had version 0/],
 ] as const)('a register with the flaw "%s" is a violation', (flaw, what) => {
   expect(() => runWith(flaw)).toThrow(what);
 });
