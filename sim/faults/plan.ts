@@ -304,7 +304,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 
 /** Draws the operators and further clients who act during all the faults, each in a part of the runs. */
 function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Plan> {
-  // An operator who removes the nodes that are cut off would end most plots early.
+  // An operator who removes the nodes that are cut off would cut short the fault on which the run focuses.
   const mayRemove = plot === undefined || random.fork('admissions beside a plot').chance(2 * besidePlot);
   const admissions = mayRemove ? drawAdmissions(random.fork('admissions')) : undefined;
   const keyChanges = drawKeyChanges(random.fork('key changes'));

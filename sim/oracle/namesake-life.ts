@@ -25,7 +25,7 @@ export class NamesakeLife {
   }
 
   toString(): string {
-    return `life ${this.number}`;
+    return `incarnation ${this.number}`;
   }
 
   /** The code of an agent of this name gets a task. */

@@ -118,7 +118,7 @@ function sortOutUnplaced(state: ClusterState, agent: AgentRecord, left: Map<Node
   for (const node of holders) {
     const there = left.get(node);
     if (there === undefined) continue;
-    // The log names the first holder as the host, and refuses the end of its drain.
+    // The state machine takes the first holder for the host, and would refuse to mark its drain as done.
     if (!isSafe || node === host) there.unplaced.push(agent);
     else there.keptStates += 1;
   }

@@ -158,7 +158,7 @@ export class Requests {
   #nextOperations: PendingOperation[] = [];
   #serial = 0;
   #count = 0;
-  /** Begins at a hash of the start, since a host may still answer a task of this node's earlier process. */
+  /** Begins at a hash of this process's id, since a host may still answer a task of this node's earlier process. */
   #lastNumber: number;
 
   constructor(init: RequestsInit) {

@@ -80,7 +80,7 @@ export class ForkOperator {
     const fork: Fork = { ...named, counts: undefined, isDeleted: false };
     this.#forks.set(keyOf(named), fork);
     this.#ask({ type: 'fork', ...named }, (read) => {
-      if (!read.ok) throw new Violation(name, `no operator deleted a fork, and a node answers: ${read.error.message}`);
+      if (!read.ok) throw new Violation(name, `a fork is gone before its deletion: ${read.error.message}`);
       fork.counts = readTally((read.result as Results['fork']).state).counts;
       this.#world.act('fault', 'world', `an operator has saved the fork ${fork.fork} of ${fork.agent}, and deletes it`);
       // A repeated deletion is refused if an earlier one took effect.

@@ -42,7 +42,9 @@ test('an agent that starts with what an earlier one counted is a violation', () 
 
 test('an acknowledged task that the state lacks is a violation', () => {
   const forgetful = changed((answer) => ({ ...answer, state: toBytes('{"counts":{}}') }));
-  expect(violationWith(forgetful)?.what).toMatch(/namesake acknowledged use-\d in life \d+, and its state lacks it/);
+  expect(violationWith(forgetful)?.what).toMatch(
+    /namesake acknowledged use-\d in incarnation \d+, and its state lacks it/,
+  );
 });
 
 test('a message that never arrives is a violation', () => {

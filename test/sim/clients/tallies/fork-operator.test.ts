@@ -42,5 +42,5 @@ test('a fork that is listed after its deletion is a violation', () => {
 
 test('a fork that is unknown before its deletion is a violation', () => {
   const unknown = refusal(errors.forkUnknown({ agent: 'tally', fork: 'b1' }));
-  expect(() => operatorWith({ fork: unknown })).toThrow('no operator deleted a fork');
+  expect(() => operatorWith({ fork: unknown })).toThrow('a fork is gone before its deletion');
 });
