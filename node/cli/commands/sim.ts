@@ -168,7 +168,8 @@ class SimCommand {
   /** `--faults` only allows kinds: a seed switches on about half of them. */
   #lacksChosenFaults({ plan }: Outcome): boolean {
     const { faults = [] } = this.#options.wishes;
-    return faults.length > 0 && this.#simulator.kindsOf(plan).length === 0;
+    const drawn = [...this.#simulator.kindsOf(plan), ...(plan.remoteSites?.strikes ?? [])];
+    return faults.length > 0 && drawn.length === 0;
   }
 
   #sayBroken({ verdict, plan }: Outcome, again: string, found: Kept | undefined): void {
