@@ -7,6 +7,7 @@ import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
+import type { Participant } from './participant.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 
@@ -31,7 +32,7 @@ const atLeader = { consistency: 'leader' } as const;
  * An operator who reads the views of the cluster, asks for plans, and applies some of them. Views meet states that exist
  * only during faults, and a plan is tried out on the leader's own index of nodes, where it must leave no trace.
  */
-export class Inspector {
+export class Inspector implements Participant {
   readonly #world: World;
   readonly #ledger: Ledger;
   readonly #settings: InspectorSettings;

@@ -9,6 +9,7 @@ import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { NamesakeLife } from '../oracle/namesake-life.ts';
 import type { World } from '../world/world.ts';
 import { deploymentOf } from './deployment.ts';
+import type { Participant } from './participant.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
 
@@ -45,7 +46,7 @@ export function drawNamesakes(random: Random): NamesakeSettings | undefined {
  * of them gets tasks with the same ids, and exchanges messages with an agent that stays. Before an agent is deleted, its
  * state must have all that was acknowledged, and nothing that only an earlier agent was given.
  */
-export class Namesakes {
+export class Namesakes implements Participant {
   readonly #world: World;
   readonly #settings: NamesakeSettings;
   readonly #limits: LoweredLimits;
@@ -57,7 +58,7 @@ export class Namesakes {
   #untilMs = 0;
   /** What the operator waits for; undefined once the last agent is deleted. */
   #waitsFor: string | undefined;
-  /** Nodes to which the operator connects; all nodes when undefined. */
+  readonly agents = [namesake, partner];
   entryNodes: readonly NodeId[] | undefined;
 
   constructor(world: World, settings: NamesakeSettings, limits: LoweredLimits) {
@@ -82,8 +83,8 @@ export class Namesakes {
     this.#deploy(partner, {}, () => this.#create());
   }
 
-  /** Waits until the last agent is deleted. `isLost`: whether the faults have destroyed the state of an agent. */
-  judge(withinMs: number, isLost: (agent: string) => boolean): void {
+  /** Waits until the last agent is deleted. */
+  finish(withinMs: number, isLost: (agent: string) => boolean): void {
     const world = this.#world;
     const endMs = world.nowMs + withinMs;
     for (; this.#waitsFor !== undefined && world.nowMs < endMs; world.runFor(lookMs))

@@ -5,6 +5,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
+import type { Participant } from './participant.ts';
 
 const name = 'eventually-as-told';
 const prefix = 'note-';
@@ -20,7 +21,7 @@ const open: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['outcomeUnknown', 'dead
  * A client that writes each key once, and never tries again. What a node said about each write must be true at the end:
  * one that was confirmed took effect, and one that was refused did not.
  */
-export class Notes {
+export class Notes implements Participant {
   readonly #world: World;
   readonly #random: Random;
   /** By key, the answer: whether the write took effect, as far as the client knows. */

@@ -4,6 +4,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
+import type { Participant } from './participant.ts';
 
 export interface RegisterSettings {
   /** Longest time between two requests, ms. */
@@ -26,7 +27,7 @@ const key = 'register';
  * Clients that read one key linearizably and change it by compare-and-set, through any node and without waiting for
  * each other. Every answer names the log index of a version, so the order of the versions needs no search.
  */
-export class Register {
+export class Register implements Participant {
   readonly #world: World;
   readonly #random: Random;
   readonly #settings: RegisterSettings;

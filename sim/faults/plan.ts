@@ -280,7 +280,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     // With the shorter limit many tasks have a later deadline. The reaction of a user's own code to a cancellation
     // could not be replayed.
     taskTimeoutMs: wishes.guests === undefined ? random.fork('task timeout').pick([1_000, 10_000]) : 10_000,
-    clockOffsetMsMax: 60_000,
+    clockOffsetMsMax: drawClockOffset(random.fork('clock offset'), registrants),
     clockDriftMax,
     network: drawNetwork(ambient),
     disk: drawDisk(random.fork('disk'), isOn('slowDisk')),
@@ -352,6 +352,10 @@ function drawFounding(random: Random, nodes: number): Pick<Plan, 'expect' | 'gro
   const expect = Math.floor(nodes / 2) + 1;
   return random.chance(0.5) ? { expect } : { expect, growsTo: nodes + random.pick([0, 0, 5]) };
 }
+
+/** Wall clocks that begin far apart would let few of the hub's messages expire while they are listed. */
+const drawClockOffset = (random: Random, registrants: RegistrantSettings | undefined): number =>
+  registrants?.hub !== undefined && random.chance(0.7) ? 0 : 60_000;
 
 /** Limit of agents per node: enough room on the smallest majority, and little more. */
 const tightFor = (agents: number): number => Math.ceil((agents + extraAgentsMax) / 2) + 1;
@@ -506,7 +510,7 @@ export function worldOf(plan: Plan) {
     seed,
     nodes,
     startSpreadMs,
-    clockOffsetMsMax: plan.registrants?.hub?.clocksAgree ? 0 : clockOffsetMsMax,
+    clockOffsetMsMax,
     clockDriftMax,
     network,
     disk,

@@ -33,6 +33,7 @@ import { Inspector } from '../clients/inspector.ts';
 import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
+import type { Participant } from '../clients/participant.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
@@ -100,10 +101,7 @@ export class Simulation {
   readonly operators: Operators;
   readonly admissions: Admissions | undefined;
   readonly upgrades: RollingUpgrades | undefined;
-  readonly notes: Notes;
-  readonly #inspector: Inspector | undefined;
-  readonly #namesakes: Namesakes | undefined;
-  readonly #hub: Hub | undefined;
+  readonly #participants: readonly Participant[];
   readonly restored = new Restored();
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
@@ -171,9 +169,6 @@ export class Simulation {
     this.linearizable.losses = this.acceptedLosses;
     this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
-    this.notes = new Notes(world);
-    this.#inspector = plan.inspector && new Inspector(world, ledger, plan.inspector);
-    this.#namesakes = plan.namesakes && new Namesakes(world, plan.namesakes, limits);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
       this.workload.poke([agent], entryNode);
       this.tallies?.poke(agent, entryNode);
@@ -186,7 +181,7 @@ export class Simulation {
     this.desks = plan.desks && new Desks(world, plan.desks, this);
     this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
     this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
-    this.#hub = plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub);
+    this.#participants = this.#createParticipants();
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
@@ -197,6 +192,18 @@ export class Simulation {
     for (const observer of watching) world.watch(observer);
     world.watch(new SecondLoss(world, this.losses));
     this.#notified = this.#watchWebhook();
+  }
+
+  #createParticipants(): Participant[] {
+    const { world, ledger, limits, plan } = this;
+    return [
+      new Notes(world),
+      plan.inspector && new Inspector(world, ledger, plan.inspector),
+      plan.namesakes && new Namesakes(world, plan.namesakes, limits),
+      plan.register && new Register(world, plan.register),
+      plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub),
+      plan.keyChanges && new KeyChanges(world, plan.keyChanges),
+    ].filter((participant) => participant !== undefined);
   }
 
   #watchWebhook(): Notified | undefined {
@@ -230,43 +237,29 @@ export class Simulation {
 
   /** Founds the cluster, deploys the agents, and starts the clients and the faults. */
   begin(): void {
-    const { world, workload, director, plan, guests, tallies, desks, flows } = this;
+    const { world, workload, director, plan } = this;
     world.act('phase', 'world', `${plan.nodes} nodes start, seed ${plan.seed}`);
+    if (!plan.faultsFromStart) this.#settle({ wanted: [] });
+    for (const each of [workload, ...this.#invited]) each.begin();
     if (!plan.faultsFromStart) {
-      this.#settle({ wanted: [] });
-      workload.begin();
-      guests?.begin();
-      tallies?.begin();
-      desks?.begin();
-      flows?.begin();
       world.runUntil(() => this.#isDeployed, settleWithinMs, 'the deployment of the agents', 'eventually-progress');
       this.#settle({ wanted: this.wanted() });
-    } else {
-      workload.begin();
-      guests?.begin();
-      tallies?.begin();
-      desks?.begin();
-      flows?.begin();
     }
     world.act('phase', 'world', 'faults begin');
+    const untilMs = world.nowMs + plan.faultsMs;
     director.begin(plan.strikes);
-    this.admissions?.begin(world.nowMs + plan.faultsMs);
-    this.upgrades?.begin(world.nowMs + plan.faultsMs);
-    tallies?.disturbUntil(world.nowMs + plan.faultsMs);
-    flows?.disturbUntil(world.nowMs + plan.faultsMs);
-    this.notes.begin(world.nowMs + plan.faultsMs);
-    this.#inspector?.begin(world.nowMs + plan.faultsMs);
-    this.#namesakes?.begin(world.nowMs + plan.faultsMs);
-    this.registrants?.begin(world.nowMs + plan.faultsMs);
-    if (plan.register) new Register(world, plan.register).begin(world.nowMs + plan.faultsMs);
-    this.#hub?.begin();
-    if (plan.keyChanges) new KeyChanges(world, plan.keyChanges).begin(world.nowMs + plan.faultsMs);
+    this.admissions?.begin(untilMs);
+    this.upgrades?.begin(untilMs);
+    this.tallies?.disturbUntil(untilMs);
+    this.flows?.disturbUntil(untilMs);
+    this.registrants?.begin(untilMs);
+    for (const participant of this.#participants) participant.begin(untilMs);
     if (plan.backups) this.#beginBackups(plan.backups);
     if (plan.registrants?.remoteAgents) {
       const settings = { ...plan.workload, agents: plan.registrants.remoteAgents };
       this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients, this.limits);
       this.remoteCounters.begin();
-      this.remoteCounters.moveUntil(world.nowMs + plan.faultsMs);
+      this.remoteCounters.moveUntil(untilMs);
     }
   }
 
@@ -385,8 +378,7 @@ export class Simulation {
       ...lost(),
       ...this.#crew(),
       ...copies,
-      ...(this.#namesakes ? [namesake, partner] : []),
-      ...(this.#hub?.agents ?? []),
+      ...this.#participants.flatMap(({ agents = [] }) => agents),
       ...this.foreignAgents(),
     ];
     // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
@@ -398,7 +390,7 @@ export class Simulation {
   #speakTo(entryNodes: readonly NodeId[] | undefined): void {
     const programs = this.registrants?.programs ?? [];
     for (const each of [this.workload, this.operators, ...this.#invited, ...programs]) each.entryNodes = entryNodes;
-    for (const each of [this.#backups?.operator, this.#namesakes, this.#hub]) if (each) each.entryNodes = entryNodes;
+    for (const each of [this.#backups?.operator, ...this.#participants]) if (each) each.entryNodes = entryNodes;
   }
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
@@ -502,8 +494,7 @@ export class Simulation {
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
-    this.#namesakes?.judge(settleWithinMs, (agent) => this.#isLost(agent));
-    this.#hub?.judge(settleWithinMs, (agent) => this.#isLost(agent));
+    for (const participant of this.#participants) participant.finish?.(settleWithinMs, (agent) => this.#isLost(agent));
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
@@ -645,13 +636,12 @@ export class Simulation {
     // Clients ask again when an answer is late. A node must answer the first request, too.
     const isAnswered = (): boolean => world.openRequests === 0;
     world.runUntil(isAnswered, settleWithinMs, 'an answer to every request', 'eventually-answered');
-    this.notes.judge(settleWithinMs);
     workload.judge(settleWithinMs);
     tallies?.judge(settleWithinMs);
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
     this.#settleAll();
-    this.#inspector?.judge(settleWithinMs);
+    for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
     world.act('phase', 'world', 'every promise held');

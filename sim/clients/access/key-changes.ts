@@ -2,6 +2,7 @@ import type { Operation } from '../../../node/core/interface/operation.ts';
 import type { Random } from '../../engine/random.ts';
 import { signingKey } from '../../world/keys.ts';
 import type { World } from '../../world/world.ts';
+import type { Participant } from '../participant.ts';
 
 export interface KeyChangeSettings {
   /** Longest pause between two requests, ms. */
@@ -16,7 +17,7 @@ export const drawKeyChanges = (random: Random): KeyChangeSettings | undefined =>
  * An operator who rotates both keys and retires signing keys, without waiting for any answer. Network keys are left to
  * retire by themselves, since doing it at once is meant to lock out the nodes that are away.
  */
-export class KeyChanges {
+export class KeyChanges implements Participant {
   readonly #world: World;
   readonly #settings: KeyChangeSettings;
   readonly #random: Random;

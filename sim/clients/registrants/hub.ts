@@ -14,6 +14,7 @@ import type { Ledger } from '../../oracle/ledger.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { deploymentOf } from '../deployment.ts';
+import type { Participant } from '../participant.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
 import { retried } from '../retried.ts';
 import type { RegistrantProgram } from './program.ts';
@@ -21,8 +22,6 @@ import type { RegistrantProgram } from './program.ts';
 export interface HubSettings {
   /** Longest pause between two posts of a sender, and between two reads of a container, ms. */
   thinkMsMax: number;
-  /** Whether all wall clocks begin with the right time. Otherwise few messages expire while they are listed. */
-  clocksAgree: boolean;
 }
 
 /** The parts of a simulation that the users of the hub need. */
@@ -40,11 +39,11 @@ const lookMs = 300;
 
 export function drawHub(random: Random): HubSettings | undefined {
   if (!random.chance(0.55)) return undefined;
-  return { thinkMsMax: random.pick([800, 2_500]), clocksAgree: random.chance(0.7) };
+  return { thinkMsMax: random.pick([800, 2_500]) };
 }
 
 /** Clients and an agent that send messages to the registrants, which answer them. Clients do what the API does. */
-export class Hub {
+export class Hub implements Participant {
   readonly #world: World;
   readonly #ledger: Ledger;
   readonly #limits: LoweredLimits;
@@ -57,7 +56,6 @@ export class Hub {
   readonly #ignored = new Set<HubMessage>();
   #taskCount = 0;
   #phase: 'posting' | 'emptying' | 'over' = 'posting';
-  /** Nodes to which clients and programs connect; all nodes when undefined. */
   entryNodes: readonly NodeId[] | undefined;
 
   constructor({ world, ledger, limits }: Surroundings, programs: readonly RegistrantProgram[], settings: HubSettings) {
@@ -76,7 +74,7 @@ export class Hub {
     return [...this.#ledger.agents.keys()].filter((agent) => isInbox(agent) || agent === correspondentName);
   }
 
-  /** Sends and receives until `judge`, with two clients of each kind, so that posts overlap. */
+  /** Sends and receives until `finish`, with two clients of each kind, so that posts overlap. */
   begin(): void {
     const twice = (act: (done: () => void) => void): void => {
       this.#repeat(act);
@@ -90,8 +88,8 @@ export class Hub {
       );
   }
 
-  /** Empties the inboxes, and waits for every reply. `isLost`: whether faults have destroyed an agent's state. */
-  judge(withinMs: number, isLost: (agent: string) => boolean): void {
+  /** Empties the inboxes, and waits for every reply. */
+  finish(withinMs: number, isLost: (agent: string) => boolean): void {
     const world = this.#world;
     this.#phase = 'emptying';
     this.#ignored.clear();

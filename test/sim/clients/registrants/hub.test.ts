@@ -11,10 +11,11 @@ import { type HubMessage, HubMessages } from '../../../../sim/oracle/hub-message
 import { runPlan } from '../../../../sim/run/run.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';
 
-const hub = { thinkMsMax: 300, clocksAgree: true };
+const hub = { thinkMsMax: 300 };
 const plan = calmPlan('hub', {
   nodes: 1,
   faultsMs: 1_000,
+  clockOffsetMsMax: 0,
   workload: { agents: 1, clients: 0 },
   registrants: { programs: 2, leaseMs: 1_000, reach: 'all', areFickle: false, hub },
 });
