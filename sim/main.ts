@@ -9,7 +9,7 @@ import { Pool, workerMark } from './run/pool.ts';
 import { serve } from './run/worker.ts';
 import { marksOfSites } from './sites/marks.ts';
 
-export { drawConsensusPlan } from './consensus/plan.ts';
+export { consensusFaults, drawConsensusPlan } from './consensus/plan.ts';
 /**
  * Exports for the programs that run simulations: the command line and the benchmarks. The built program is one file,
  * dist/sim.mjs.
@@ -24,7 +24,7 @@ export { ReplayRefused, readReplay, replayText } from './run/replay.ts';
 export { runPlan, runSeed } from './run/run.ts';
 export { Simulation } from './run/simulation.ts';
 export * as speeds from './run/speed.ts';
-export { drawSitesPlan } from './sites/plan.ts';
+export { drawSitesPlan, faultsWithSites } from './sites/plan.ts';
 
 /** Returns the meaning of each coverage mark of such runs, by name. */
 export function markSentences({ alone, remoteSites }: Plan): Readonly<Record<string, string>> {

@@ -8,7 +8,7 @@ import { sitesFaults } from './faults.ts';
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 
 /** The faults of a single cluster that a run with sites has. Its operators and agents are those of its own clients. */
-const clusterFaults: readonly (FaultKind | AmbientKind)[] = [
+export const faultsWithSites: readonly (FaultKind | AmbientKind)[] = [
   ...faultKinds.filter((kind) => groups.includes(faults[kind].group)),
   ...(Object.keys(ambientKinds) as AmbientKind[]),
 ];
@@ -22,10 +22,10 @@ const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 /** Draws a run of home and two sites. Each strike of a single cluster hits one of the three. */
 export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('remote sites');
-  const wanted = wishes.faults ?? clusterFaults;
+  const wanted = wishes.faults ?? faultsWithSites;
   const { faultsMs, strikes, network, disk, settings, gatherMsMax, clockDriftMax } = drawPlan(seed, {
     minutes: wishes.minutes ?? minutesDefault,
-    faults: clusterFaults.filter((kind) => wanted.includes(kind)),
+    faults: faultsWithSites.filter((kind) => wanted.includes(kind)),
   });
   const remoteSites = {
     nodes: [1, 2].map(() => wishes.nodes ?? random.pick([1, 3, 3])),

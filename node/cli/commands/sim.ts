@@ -61,6 +61,7 @@ class SimCommand {
       const { replay, scenario, runs } = this.#options;
       if (replay !== undefined) return await this.#replay(replay);
       if (scenario !== undefined) return await this.#scenario(scenario);
+      this.#warnOfImpossibleFaults();
       return runs === 1 ? await this.#single() : await this.#swarm();
     } catch (error) {
       if (!this.#isInterrupted) throw error;
@@ -165,11 +166,28 @@ class SimCommand {
     return verdict.ok ? exitCodes.ok : exitCodes.failed;
   }
 
+  /** The kinds of `--faults` that runs of the chosen sort can have. */
+  get #possibleFaults(): readonly string[] {
+    const { consensus, sites, wishes } = this.#options;
+    const { consensusFaults, faultsWithSites } = this.#simulator;
+    const possible = consensus ? consensusFaults : sites ? faultsWithSites : undefined;
+    return (wishes.faults ?? []).filter((kind) => possible?.includes(kind) ?? true);
+  }
+
+  /** Without this warning, a swarm that had no faults at all would pass for a proof. */
+  #warnOfImpossibleFaults(): void {
+    const { sites, wishes } = this.#options;
+    if (!wishes.faults?.length || this.#possibleFaults.length > 0) return;
+    const option = sites ? '--sites' : '--consensus';
+    this.#console.err.write(
+      `None of the chosen faults occurs with ${option}, so this runs without them. Choose others, or leave ${option} out.\n`,
+    );
+  }
+
   /** `--faults` only allows kinds: a seed switches on about half of them. */
   #lacksChosenFaults({ plan }: Outcome): boolean {
-    const { faults = [] } = this.#options.wishes;
     const drawn = [...this.#simulator.kindsOf(plan), ...(plan.remoteSites?.strikes ?? [])];
-    return faults.length > 0 && drawn.length === 0;
+    return this.#possibleFaults.length > 0 && drawn.length === 0;
   }
 
   #sayBroken({ verdict, plan }: Outcome, again: string, found: Kept | undefined): void {

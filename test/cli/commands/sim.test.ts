@@ -39,6 +39,13 @@ describe('one run of the simulator', () => {
     expect(out).toContain('This seed drew none of the chosen faults.');
   });
 
+  test.each(['--sites', '--consensus'])('%s warns of faults that no seed can draw', async (option) => {
+    const { code, out, err } = await sim('--seed', '7', option, '--minutes', '0.01', '--faults', 'agentCrash');
+    expect(code).toBe(0);
+    expect(err).toContain(`None of the chosen faults occurs with ${option}`);
+    expect(out).not.toContain('Try another seed');
+  });
+
   test('a run is repeated by its seed, printed as one object, and written as a self-contained page', async () => {
     const file = join(folder, 'out.html');
     const one = await sim('--seed', '7', ...short, '--json');
