@@ -19,15 +19,20 @@ async function typeOf(api: Api, agent: string): Promise<string | undefined> {
 
 /** Returns the hook that refuses a request unless its token, or its ticket, allows the route. */
 export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHookHandler {
-  const checkCaller = (caller: Caller, { params }: FastifyRequest): void => {
-    if (caller.id !== undefined && api.isRevoked(caller.id)) throw errors.tokenInvalid({ reason: 'it was revoked' });
+  const checkTokenId = (id: string | undefined, request: FastifyRequest): void => {
+    if (id !== undefined && api.isRevoked(id)) throw errors.tokenInvalid({ reason: 'it was revoked' });
+    request.tokenId = id;
+  };
+  const checkCaller = (caller: Caller, request: FastifyRequest): void => {
+    checkTokenId(caller.id, request);
     checkRole(caller, route);
-    checkInboxAccess(caller, route, params as object);
+    checkInboxAccess(caller, route, request.params as object);
   };
   const check = async (request: FastifyRequest): Promise<void> => {
     const { authorization } = request.headers;
     const { ticket } = request.query as { ticket?: string };
-    if (route.takesTicket && authorization === undefined && ticket !== undefined) return api.tickets.check(ticket);
+    if (route.takesTicket && authorization === undefined && ticket !== undefined)
+      return checkTokenId(await api.tickets.check(ticket), request);
     const caller = bearer.known(authorization) ?? (await bearer.check(authorization));
     checkCaller(caller, request);
     const keepsScope = route.isForAnyScope || (route.isForFlowScope && caller.type !== undefined);

@@ -96,6 +96,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
   });
   server.decorateRequest('contentHash', 0);
   server.decorateRequest('caller', null);
+  server.decorateRequest('tokenId', undefined);
   server.removeContentTypeParser('text/plain');
   readJsonBodies(server);
   server.setReplySerializer(toSafeJson);

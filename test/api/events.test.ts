@@ -2,7 +2,7 @@ import type { AddressInfo } from 'node:net';
 import { connect } from 'node:net';
 import { createParser } from 'eventsource-parser';
 import type { FastifyInstance } from 'fastify';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ServerInit } from '../../node/api/server.ts';
 import { ReportLog } from '../../node/api/streams/report-log.ts';
 import { FakeNode, leader, makeToken, nodeView } from './fake-node.ts';
@@ -11,6 +11,7 @@ const path = '/api/v1/cluster/events';
 let node: FakeNode;
 let server: FastifyInstance;
 let token: string;
+const revoked = new Set<string>();
 const aborts: AbortController[] = [];
 
 beforeEach(async () => {
@@ -18,12 +19,14 @@ beforeEach(async () => {
   token = await makeToken();
 });
 afterEach(async () => {
+  vi.useRealTimers();
+  revoked.clear();
   for (const abort of aborts.splice(0)) abort.abort();
   await server.close();
 });
 
 async function listen(eventStream: NonNullable<ServerInit['eventStream']> = {}): Promise<string> {
-  server = await node.serve({ eventStream });
+  server = await node.serve({ eventStream, isRevoked: (id) => revoked.has(id) });
   await server.listen({ host: '127.0.0.1', port: 0 });
   return `http://127.0.0.1:${(server.server.address() as AddressInfo).port}`;
 }
@@ -38,7 +41,7 @@ async function follow(url: string, headers: Record<string, string> = {}) {
   const abort = new AbortController();
   aborts.push(abort);
   const response = await fetch(url, {
-    headers: { authorization: `Bearer ${token}`, ...headers },
+    headers: url.includes('ticket=') ? headers : { authorization: `Bearer ${token}`, ...headers },
     signal: abort.signal,
   });
   const events: Heard[] = [];
@@ -228,5 +231,46 @@ describe('the report log', () => {
     leave();
     log.append(report(2));
     expect(heard).toEqual([1]);
+  });
+});
+
+describe('the token of an open stream', () => {
+  beforeEach(async () => {
+    token = await makeToken({ claims: { jti: 'one' } });
+  });
+
+  async function withTicket(url: string): Promise<string> {
+    const headers = { authorization: `Bearer ${token}` };
+    const { ticket } = (await server.inject({ method: 'POST', url: `${path}/ticket`, headers })).json();
+    return `${url}&ticket=${ticket}`;
+  }
+
+  it.each(['token', 'ticket'])('a revocation ends the stream of a %s, and no other', async (kind) => {
+    const plain = `${await listen()}${path}?level=warn`;
+    const url = kind === 'ticket' ? await withTicket(plain) : plain;
+    const stream = await follow(url);
+    const other = await follow(plain, { authorization: `Bearer ${await makeToken({ claims: { jti: 'two' } })}` });
+    revoked.add('one');
+    node.report(1, 'tokenRevoked');
+    await expect.poll(stream.hasEnded).toBe(true);
+    node.report(2, 'memberDead');
+    await expect.poll(() => other.events).toHaveLength(1);
+    expect(stream.events).toEqual([]);
+    expect((await follow(url)).response.status).toBe(401);
+  });
+
+  it('a revocation that came with a snapshot, and so without an event, ends the stream', async () => {
+    const stream = await follow((await listen({ heartbeatMs: 10 })) + path);
+    revoked.add('one');
+    await expect.poll(stream.hasEnded).toBe(true);
+  });
+
+  it('the stream continues after its token has expired', async () => {
+    const url = (await listen()) + path;
+    const { events } = await follow(url);
+    vi.setSystemTime(Date.now() + 2 * 3_600_000);
+    expect((await follow(url)).response.status).toBe(401);
+    node.report(1);
+    await expect.poll(() => events).toHaveLength(1);
   });
 });

@@ -83,6 +83,8 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** Null for a route that is `open`, and for a request with a ticket. */
     caller: Caller | null;
+    /** The id of the request's token, or of the token that asked for its ticket. */
+    tokenId: string | undefined;
   }
 }
 

@@ -103,8 +103,8 @@ export const tokenRoutes: readonly Route[] = [
     role: 'admin',
     summary: 'Revokes the token with an id, or all tokens with a name',
     description:
-      'Each node refuses the token once it has applied the decision. A node that is cut off accepts it until it hears ' +
-      'a leader again, and an open stream of events continues.',
+      'Each node refuses the token and its tickets, and ends its streams of events, once it has applied the decision. ' +
+      'A node that is cut off accepts the token until it hears a leader again.',
     params: Type.Object({ token: TokenName }),
     answer: TokensAnswer,
     errors: ['tokenUnknown'],

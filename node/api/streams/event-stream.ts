@@ -23,6 +23,10 @@ export interface SubscriberOptions {
    * Whether events carry their kind as name. Without names, `onmessage` of a browser's `EventSource` receives them all.
    */
   isNamed: boolean;
+  /**
+   * Whether the subscriber's token was revoked. Its expiry ends no stream: a client with a fixed token could not resume.
+   */
+  isRevoked(): boolean;
 }
 
 export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartbeatMs: 15_000, queueMax: 1_000 };
@@ -50,8 +54,8 @@ export class EventStream {
   }
 
   /**
-   * Sends the stored reports after log index `since`, then new ones, until either side closes the connection. Reports
-   * below the wanted level are left out.
+   * Sends the stored reports after log index `since`, then new ones, until either side closes the connection or the
+   * token is revoked. Reports below the wanted level are left out.
    */
   follow(response: ServerResponse, headers: Record<string, string>, wanted: SubscriberOptions): void {
     // The client may have disconnected while its token was checked.
@@ -61,9 +65,15 @@ export class EventStream {
     const stored = this.#reports.since(since).filter(({ kind }) => isAtLeast(kind, level));
     const follower = new Follower(response, wanted, stored, this.#limits.queueMax);
     const unsubscribe = this.#reports.subscribe((report) => {
-      if (isAtLeast(report.kind, level)) follower.offer(report);
+      // No event says why, since clients take every event for a report. They learn it when they reconnect.
+      if (wanted.isRevoked()) follower.end();
+      else if (isAtLeast(report.kind, level)) follower.offer(report);
     });
-    const heartbeat = setInterval(() => follower.beat(), this.#limits.heartbeatMs).unref();
+    const heartbeat = setInterval(() => {
+      // A revocation that comes with a snapshot may have no report.
+      if (wanted.isRevoked()) follower.end();
+      follower.beat();
+    }, this.#limits.heartbeatMs).unref();
     this.#followers.add(follower);
     const end = (): void => {
       unsubscribe();

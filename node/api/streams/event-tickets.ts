@@ -19,8 +19,9 @@ export class EventTickets {
     this.#keys = keys;
   }
 
-  async issue(): Promise<{ ticket: string; ttl_ms: number }> {
-    const ticket = await new SignJWT()
+  /** `tokenId`: the id of the token that asks, so that its revocation also ends the ticket. */
+  async issue(tokenId: string | undefined): Promise<{ ticket: string; ttl_ms: number }> {
+    const ticket = await new SignJWT(tokenId === undefined ? {} : { sub: tokenId })
       .setProtectedHeader({ alg: algorithm, typ: named.typ })
       .setIssuer(named.issuer)
       .setAudience(named.audience)
@@ -29,11 +30,15 @@ export class EventTickets {
     return { ticket, ttl_ms: ticketMs };
   }
 
-  /** Throws `tokenInvalid`; the error does not contain the ticket. */
-  async check(ticket: string): Promise<void> {
+  /**
+   * Returns the id of the token that asked for the ticket, if the ticket has one. Throws `tokenInvalid`; the error does
+   * not contain the ticket.
+   */
+  async check(ticket: string): Promise<string | undefined> {
     try {
       const expected = { ...named, algorithms: [algorithm], requiredClaims: ['exp'] };
-      await Promise.any(this.#keys().map((key) => jwtVerify(ticket, key, expected)));
+      const { payload } = await Promise.any(this.#keys().map((key) => jwtVerify(ticket, key, expected)));
+      return payload.sub;
     } catch {
       throw errors.tokenInvalid({
         reason: `the ticket in the URL is invalid or has expired; "POST /api/v1/cluster/events/ticket" gives another one`,
