@@ -320,6 +320,14 @@ export class Raft {
     this.#leadership?.replication.hurryCommitIndex();
   }
 
+  /**
+   * Writes the current commit index with the next output, because the caller must know of an entry after a restart, also
+   * without a leader.
+   */
+  persistCommitIndex(): void {
+    this.#state.urgentCommitIndex = this.#state.commitIndex;
+  }
+
   /** Returns all work since the last call. */
   takeOutput(): Output {
     this.#leadership?.flush();

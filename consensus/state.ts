@@ -96,6 +96,8 @@ export class State {
   /** The commit index on disk, and the time of the last batch for the disk. */
   #keptCommitIndex: number;
   #savedMs: number;
+  /** Up to this index, the commit index is written without waiting for other changes. */
+  urgentCommitIndex = 0;
   #lastVoters: Voters | undefined;
   /** Undefined while empty: most outputs have no message or one, and V8 allocates 17 slots at the first `push`. */
   #early: Outgoing[] | undefined;
@@ -288,12 +290,14 @@ export class State {
 
   /**
    * Returns the last committed entry if the disk does not have this commit index yet. It is written alone only after a
-   * quiet time, or when the node was removed: it may hear nothing more, and must know of its removal after a restart.
+   * quiet time, on request, or when the node was removed: it may hear nothing more, and must know of its removal after
+   * a restart.
    */
   #takeCommitted(isAlone: boolean): EntryName | undefined {
     const { commitIndex: index, nowMs, options } = this;
     if (index === this.#keptCommitIndex) return undefined;
-    if (isAlone && nowMs - this.#savedMs < options.commitKeptMsMax && this.#isMember()) return undefined;
+    const mayWait = isAlone && this.#keptCommitIndex >= this.urgentCommitIndex;
+    if (mayWait && nowMs - this.#savedMs < options.commitKeptMsMax && this.#isMember()) return undefined;
     this.#keptCommitIndex = index;
     return { index, term: this.log.termAt(index) as number };
   }

@@ -43,6 +43,18 @@ describe('the stored commit index', () => {
     raft.receive('b', append(2, third, [], 3), 3_000);
     expect(settle(raft).persist).toBeUndefined();
   });
+
+  it('the commit index is written at once on request, and later ones wait again', () => {
+    const raft = single('a', logOf(voters, []), 1);
+    const [first, second, third] = logOf(voters, [2, 2]) as [Entry, Entry, Entry];
+    raft.receive('b', append(2, first, [second, third]), 1);
+    settle(raft);
+    raft.receive('b', append(2, third, [], 2), 2);
+    raft.persistCommitIndex();
+    expect(settle(raft).persist).toEqual({ committed: { index: 2, term: 2 }, entries: [] });
+    raft.receive('b', append(2, third, [], 3), 3);
+    expect(settle(raft).persist).toBeUndefined();
+  });
 });
 
 describe('a log with a stored commit index', () => {

@@ -383,6 +383,8 @@ export class Decisions {
         this.counter.onPlaced(command, from);
       this.#events.applied(news);
       if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
+      // A node that restarts without a majority applies its log only up to the stored commit index.
+      if (news.kind === 'tokenRevoked') this.raft.persistCommitIndex();
     }
     return result;
   }
