@@ -1,7 +1,8 @@
-import { isInbox } from '../hub/inbox-name.ts';
-import { isOfBlobs } from '../model/flows/blob-shards.ts';
+import { inboxType, isInbox } from '../hub/inbox-name.ts';
+import { blobsType, isOfBlobs } from '../model/flows/blob-shards.ts';
 import { limits } from '../model/settings.ts';
 import { unfinishedRestore } from './backup/restore-apply.ts';
+import { whyNoRoomForAgent } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 import { nameOf } from './member-name.ts';
 import { hasRecoveryQuorum } from './sealing.ts';
@@ -25,9 +26,12 @@ export function whySilent(state: ClusterState, id: string): string | undefined {
   return reasonOf(state, id)?.slice(0, limits.reasonLengthMax);
 }
 
+const whyNotCreated = (state: ClusterState, id: string): string | undefined =>
+  unfinishedRestore(state) ?? whyNoRoomForAgent(state, isInbox(id) ? inboxType : blobsType);
+
 function reasonOf(state: ClusterState, id: string): string | undefined {
   const agent = state.agents.get(id);
-  if (agent === undefined) return isCreatedOnUse(id) ? unfinishedRestore(state) : undefined;
+  if (agent === undefined) return isCreatedOnUse(id) ? whyNotCreated(state, id) : undefined;
   const { placement, active, crashLoop, reason, gaveWay } = agent;
   if (!isActive(state, agent) && active !== undefined && !hasRecoveryQuorum(agent, (node) => state.isAlive(node))) {
     const missing = active.holders.filter((node) => !state.isAlive(node));

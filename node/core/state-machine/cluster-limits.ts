@@ -1,6 +1,7 @@
 import { limits } from '../model/settings.ts';
 import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';
+import { oldestUnused } from './type-version.ts';
 
 type ClusterLimits = Readonly<Record<'agentsMax' | 'membersMax', number>>;
 
@@ -13,6 +14,13 @@ export const limitsOf = ({ logVersion }: ClusterState): ClusterLimits => (logVer
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>
   limitsOf(state).agentsMax - state.agents.size - state.deletedAgents.size;
+
+/** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
+export function whyNoRoomForAgent(state: ClusterState, type: string): string | undefined {
+  if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${limitsOf(state).agentsMax} agents`;
+  const hasRoom = state.types.has(type) || state.types.size < limits.typesMax || oldestUnused(state) !== undefined;
+  return hasRoom ? undefined : 'the cluster has reached its limit of agent types';
+}
 
 /** Whether the program of a node with this profile cannot apply the log. */
 export const isTooOld = (state: ClusterState, profile: Profile): boolean =>

@@ -5,6 +5,7 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
 import { limits } from '../../model/settings.ts';
+import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
 import type { Operator } from '../operator.ts';
 
 /**
@@ -22,7 +23,8 @@ export function createShard(
   const reason = operator.raiseLogVersion('flows');
   if (reason !== undefined) return errors.commandInvalid({ reason });
   const { state } = decisions;
-  if (!state.isNameTaken(agent)) {
+  // The request is sent again and again, and each refused command would stay in the log.
+  if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, blobsType) === undefined) {
     decisions.proposeOnce('shardCreate', agent, {
       kind: 'agentsCreate',
       agentType: blobsType,

@@ -5,6 +5,7 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { LogUpgrade } from '../../membership/log-upgrade.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
+import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 
 const sweepEveryMs = 30_000;
@@ -47,7 +48,8 @@ export class Inboxes {
     // An older node would let every token read the inbox.
     const reason = this.#logUpgrade.raise('registrants');
     if (reason !== undefined) return errors.commandInvalid({ reason });
-    if (!state.isNameTaken(agent)) {
+    // The request is sent again and again, and each refused command would stay in the log.
+    if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, inboxType) === undefined) {
       this.#decisions.proposeOnce('inboxCreate', agent, {
         kind: 'agentsCreate',
         agentType: inboxType,
