@@ -1,4 +1,4 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { Operation, OperationOf, Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { anyCode, sourceOf } from '../agents/counter-code.ts';
@@ -52,8 +52,7 @@ export class Operators {
   #versions = 0;
 
   readonly #isTight: boolean;
-  /** The group of agents as it was last declared. */
-  #crew: Extract<Operation, { type: 'setGroup' }> | undefined;
+  #crew: OperationOf<'setGroup' | 'deleteGroup'> | undefined;
 
   /** `isTight`: the agents have requirements that only some nodes can meet. */
   constructor(world: World, log?: CommandLog, isTight = false) {
@@ -100,8 +99,22 @@ export class Operators {
     this.ask(this.#crew);
   }
 
-  /** The group as it was last declared, so that the end of a run can apply and check it. */
-  get crew(): (Operation & { replicas: number }) | undefined {
+  /** Scales or deletes the group, or declares it if there is none. */
+  regroup(random: Random): void {
+    if (this.#crew?.type !== 'setGroup') return this.declare(random);
+    if (random.chance(0.4)) {
+      this.#crew = { type: 'deleteGroup', group: crewName };
+      this.#world.act('fault', 'world', 'an operator deletes the group');
+      return this.ask(this.#crew);
+    }
+    const replicas = (this.#crew.replicas + 1 + random.below(crewMax)) % (crewMax + 1);
+    this.#crew = { ...this.#crew, replicas };
+    this.#world.act('fault', 'world', `an operator scales the group to ${replicas} agents`);
+    this.ask({ type: 'scaleGroup', group: crewName, replicas });
+  }
+
+  /** The command that makes the group as it was last wanted, so that the end of a run can apply and check it. */
+  get crew(): OperationOf<'setGroup' | 'deleteGroup'> | undefined {
     return this.#crew;
   }
 

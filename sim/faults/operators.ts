@@ -26,6 +26,15 @@ export const operatorFaults = {
     ({ operators, random }) => operators.declare(random),
     { everyMsMin: 3_000, everyMsMax: 20_000 },
   ),
+  regroup: fault(
+    'operator',
+    'an operator scales a group, deletes it and declares it again, in quick succession',
+    ({ operators, random, mend }) => {
+      const withinMs = random.pick([50, 500, 3_000]);
+      for (let step = 0; step < 4; step++) mend(random.between(0, withinMs), () => operators.regroup(random));
+    },
+    { everyMsMin: 3_000, everyMsMax: 20_000 },
+  ),
   migrate: fault(
     'operator',
     'an operator moves an agent, and sometimes cancels the move',

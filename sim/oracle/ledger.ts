@@ -51,7 +51,7 @@ export interface LedgerMember {
 export class Ledger implements Observer {
   readonly members = new Map<NodeId, LedgerMember>();
   readonly agents = new Map<string, LedgerAgent>();
-  /** Desired number of agents of each group, by the last `groupSet` report. */
+  /** Desired number of agents of each group that is not deleted, by the last `groupSet` report. */
   readonly groups = new Map<string, number>();
   /** Branches of each agent that the log has yet to reconcile. */
   readonly branches = new Map<string, Set<string>>();
@@ -258,6 +258,7 @@ export class Ledger implements Observer {
     },
     branchEnded: ({ agent, branch }) => void this.branches.get(agent)?.delete(branch),
     groupSet: ({ group, replicas }) => void this.groups.set(group, replicas),
+    groupDeleted: ({ group }) => void this.groups.delete(group),
     rolloutBegun: ({ type, since }) => {
       if (since !== undefined) this.rollouts.add(type);
     },

@@ -533,13 +533,14 @@ export class Simulation {
     const { ledger, operators } = this;
     const { crew } = operators;
     if (crew === undefined) return;
-    const isDeclared = (): boolean => ledger.groups.get(crewName) === crew.replicas;
+    const replicas = crew.type === 'setGroup' ? crew.replicas : undefined;
+    const isDeclared = (): boolean => ledger.groups.get(crewName) === replicas;
     const declaration = (): Operation[] => (isDeclared() ? [] : [crew]);
     this.#askUntil(declaration, 'the declaration of the group');
     // An earlier declaration may have waited at a node since the faults, and take effect after the last one.
     const declareAgain = this.#asker(declaration);
-    const isWhole = (): boolean => declareAgain() && this.#crew().length === crew.replicas;
-    this.world.runUntil(isWhole, settleWithinMs, `that the group has ${crew.replicas} agents`, 'eventually-grouped');
+    const isWhole = (): boolean => declareAgain() && this.#crew().length === (replicas ?? 0);
+    this.world.runUntil(isWhole, settleWithinMs, `that the group has ${replicas ?? 0} agents`, 'eventually-grouped');
     this.#settleAll(() => this.#crew());
   }
 

@@ -44,6 +44,7 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   crashLoop: (stage) => stage.failed('it crashed again') >= 3,
   deploy: (stage) => stage.asked('deploy'),
   declare: (stage) => stage.asked('setGroup'),
+  regroup: (stage) => stage.asked('setGroup') && (stage.asked('scaleGroup') || stage.asked('deleteGroup')),
   remove: (stage) => stage.asked('delete'),
   migrate: (stage) => stage.asked('migrate'),
   upgrade: (stage) => stage.asked('upgrade'),
