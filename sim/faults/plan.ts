@@ -3,6 +3,7 @@ import type { Settings } from '../../node/core/model/settings.ts';
 import { offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
+import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import type { GuestSettings } from '../clients/guests.ts';
@@ -145,6 +146,8 @@ export interface Plan {
   backups?: BackupSettings;
   /** An operator who upgrades the nodes and takes them back; all run the newest program when omitted. */
   upgrades?: UpgradeSettings;
+  /** An operator who sets and removes accounts, secrets and the like; none when omitted. */
+  administrator?: AdministratorSettings;
   /** An operator who reads views and applies plans; none when omitted. */
   inspector?: InspectorSettings;
   /** An operator who uses one name for agent after agent; none when omitted. */
@@ -308,6 +311,7 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
   const mayRemove = plot === undefined || random.fork('admissions beside a plot').chance(2 * besidePlot);
   const admissions = mayRemove ? drawAdmissions(random.fork('admissions')) : undefined;
   const keyChanges = drawKeyChanges(random.fork('key changes'));
+  const administrator = drawAdministrator(random.fork('administrator'));
   const inspector = drawInspector(random.fork('inspector'));
   const namesakes = drawNamesakes(random.fork('namesakes'));
   const register = drawRegister(random.fork('register'));
@@ -315,6 +319,7 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
     ...(register && { register }),
     ...(admissions && { admissions }),
     ...(keyChanges && { keyChanges }),
+    ...(administrator && { administrator }),
     ...(inspector && { inspector }),
     ...(namesakes && { namesakes }),
   };

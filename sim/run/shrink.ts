@@ -110,6 +110,7 @@ const simpler: readonly Candidate[] = [
   ({ admissions, ...plan }) => admissions && plan,
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ register, ...plan }) => register && plan,
+  ({ administrator, ...plan }) => administrator && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),

@@ -26,6 +26,7 @@ import { expectSteady } from '../checkers/eventually-steady.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
+import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
 import { Guests } from '../clients/guests.ts';
@@ -198,6 +199,7 @@ export class Simulation {
     const { world, ledger, limits, plan } = this;
     return [
       new Notes(world),
+      plan.administrator && new Administrator(world, ledger, plan.administrator),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       plan.register && new Register(world, plan.register),
