@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { encode } from '../../../../node/core/interface/codec.ts';
 import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
 import type { Message } from '../../../../node/core/wire/message.ts';
+import { signingKey } from '../../../../sim/world/keys.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 type Frame = { cluster: string; message: Message };
@@ -32,6 +33,40 @@ function entryNodesOf(cluster: Cluster): [string, string] {
 
 const schedule = { when: { everyMs: 60_000 }, to: '/backups', keep: 2, encrypt: false, partial: false };
 const verifier = { salt: 's'.repeat(22), publicKey: 'k'.repeat(43), stamp: 't'.repeat(16) };
+
+const trail: Operation = { type: 'audit', filter: {}, limit: 100, consistency: 'leader' };
+const secretHash = '0'.repeat(64);
+const rotateKey: Operation = { type: 'rotateKey', kind: 'signing', publicKey: signingKey(1) };
+const invite: Operation = {
+  type: 'invite',
+  invitation: { id: 'a', secretHash, uses: 1, mayVote: true, invitedBy: 'anna' },
+  validMs: 60_000,
+};
+const register: Operation = {
+  type: 'register',
+  registration: {
+    name: 'box',
+    url: 'http://box.invalid',
+    protocol: 'conclave',
+    source: 'registered',
+    capabilities: [],
+    resources: {},
+    metadata: {},
+    leaseMs: 60_000,
+  },
+  owner: 'anna',
+  idNumber: 1e13,
+};
+const siteInvite: Operation = {
+  type: 'siteInvite',
+  invitation: { id: 'a', site: 'far', secretHash, homeKey: 'a', invitedBy: 'anna' },
+  validMs: 60_000,
+};
+const homeJoin: Operation = {
+  type: 'homeJoin',
+  home: { cluster: 'home', site: 'far', siteId: 'a', credentials: 'a', addresses: ['home.invalid:1'] },
+};
+const restoreBegin: Operation = { type: 'restoreBegin', source: { id: 'a', cluster: 'old', index: 1, takenMs: 0 } };
 
 /** `first` finds nothing to change in a new cluster. Later it would undo `second`, which `read` shows. */
 const undoings: { first: Operation; second: Operation; read: Operation }[] = [
@@ -65,7 +100,30 @@ const undoings: { first: Operation; second: Operation; read: Operation }[] = [
     second: { type: 'listToken', token: { id: 'a', name: 'feed', role: 'read', expiresMs: 1, listedBy: 'anna' } },
     read: { type: 'tokens', consistency: 'leader' },
   },
+  { first: { type: 'retireKeys', kind: 'signing' }, second: rotateKey, read: trail },
+  { first: { type: 'withdrawInvitation', id: 'a', withdrawnBy: 'anna' }, second: invite, read: trail },
+  { first: { type: 'deregister', registrant: `box-${1e13}`, owner: 'anna' }, second: register, read: trail },
+  { first: { type: 'siteRemove', site: 'far' }, second: siteInvite, read: trail },
+  { first: { type: 'homeLeave' }, second: homeJoin, read: trail },
 ];
+
+function resultOf(cluster: Cluster, node: string, read: Operation): unknown {
+  const outcome = cluster.ask(node, read);
+  expect(outcome).toMatchObject({ ok: true });
+  return outcome.ok && outcome.result;
+}
+
+/** Sends a frame to the leader once more, and waits until the leader answers it. */
+function repeat({ world, leader }: Cluster, entryNode: string, { cluster, message }: Frame): void {
+  let isAnswered = false;
+  world.watch({
+    sent(_from, _cluster, { type, body }) {
+      isAnswered ||= type === 'answer' && message.type === 'forward' && body.request === message.body.request;
+    },
+  });
+  world.network.send(entryNode, leader, encode(cluster, message), 'forward');
+  world.runUntil(() => isAnswered, 5_000, 'the answer to the copy');
+}
 
 describe('a forwarded command', () => {
   test('a command has no effect if it arrives after another leader answered it', () => {
@@ -107,21 +165,38 @@ describe('a forwarded command', () => {
 
   test.each(undoings)('$first.type has no effect if it arrives after it found nothing to change', (commands) => {
     const cluster = new Cluster('held-nothing', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
-    const { world } = cluster;
     const [entryNode, other] = entryNodesOf(cluster);
-    const read = (): unknown => {
-      const outcome = cluster.ask(other, commands.read);
-      return outcome.ok ? outcome.result : outcome;
-    };
     const frames = framesOf(cluster, entryNode);
     cluster.ask(entryNode, commands.first);
     expect(cluster.ask(other, commands.second)).toMatchObject({ ok: true });
-    const acknowledged = read();
-    const [held] = frames as [Frame];
-    world.network.send(entryNode, cluster.leader, encode(held.cluster, held.message), 'forward');
-    world.runFor(500);
-    expect(read()).toEqual(acknowledged);
+    const acknowledged = resultOf(cluster, other, commands.read);
+    repeat(cluster, entryNode, frames[0] as Frame);
+    expect(resultOf(cluster, other, commands.read)).toEqual(acknowledged);
   });
+
+  test.each([rotateKey, invite, register, siteInvite, homeJoin, restoreBegin])(
+    '$type has no effect if it arrives after an older member was the reason to refuse it',
+    (command) => {
+      const cluster = new Cluster('held-refusal', { nodes: 3 }, { agents: 0, clients: 0 });
+      const { world, simulation } = cluster;
+      const older = new Set(world.nodes.slice(-1));
+      simulation.aroundNode = (init, create) =>
+        create(older.has(init.id) ? { ...init, settings: { ...init.settings, logVersionMax: 1 } } : init);
+      cluster.settle();
+      const [entryNode, other] = entryNodesOf(cluster);
+      const frames = framesOf(cluster, entryNode);
+      expect(cluster.ask(entryNode, command)).toMatchObject({
+        error: { message: expect.stringContaining(`upgrade ${other} first`) },
+      });
+      const before = resultOf(cluster, entryNode, trail);
+      older.clear();
+      world.crash(other);
+      world.restart(other);
+      cluster.settle();
+      repeat(cluster, entryNode, frames[0] as Frame);
+      expect(resultOf(cluster, entryNode, trail)).toEqual(before);
+    },
+  );
 
   test('a command with an unknown outcome is not reported as failed', () => {
     const cluster = new Cluster('cut-off-door', {}, { agents: 1 }).begin();
