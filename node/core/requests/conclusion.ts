@@ -1,4 +1,5 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import type { OperationType, Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -27,3 +28,10 @@ export function refuseInLog(
 ): void {
   conclude(log, error, by, (result) => done(result.ok ? refusal(errors.outcomeUnknown({ what: 'command' })) : result));
 }
+
+/**
+ * The answer to a command that took effect, from a read of the record that it wrote. Another command may have removed the
+ * record before this one was repeated, and the error of the read would say that nothing was changed.
+ */
+export const afterEffect = <T extends OperationType>(read: Outcome<T>): Outcome<T> =>
+  read.ok ? read : refusal(errors.outcomeUnknown({ what: 'command' }));

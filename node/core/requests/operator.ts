@@ -298,8 +298,8 @@ export class Operator {
 
   #outcomeOfGroup(group: string): Outcome<'setGroup'> {
     const record = this.#state.groups.get(group);
-    // Another request has deleted the group since.
-    if (record === undefined) return refusal(errors.groupUnknown({ group }));
+    // The command took effect, and another one has deleted the group since.
+    if (record === undefined) return refusal(errors.outcomeUnknown({ what: 'command' }));
     return { ok: true, result: { group: groupView(this.#state, record) } };
   }
 

@@ -4,7 +4,7 @@ import { errors, refusal } from '../../model/errors.ts';
 import { allowanceDefault, changedAllowance } from '../../model/sites/allowance.ts';
 import type { HomeCommand } from '../../model/sites/home.ts';
 import type { Result } from '../../state-machine/applied.ts';
-import { refuseInLog } from '../conclusion.ts';
+import { afterEffect, refuseInLog } from '../conclusion.ts';
 import { homeLine } from './home-line.ts';
 import { neverHadSites, type SiteParts } from './site-requests.ts';
 
@@ -27,7 +27,9 @@ export function joinHome(at: SiteParts, operation: OperationOf<'homeJoin'>, by: 
   const reason = isOwn ? 'a cluster cannot be a site of itself' : at.operator.raiseLogVersion('sites');
   if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   const allow = changedAllowance(allowanceDefault, operation.allow ?? {});
-  at.decisions.propose({ kind: 'homeJoin', home, allow, by }, (result) => done(result.ok ? readHome(at) : result));
+  at.decisions.propose({ kind: 'homeJoin', home, allow, by }, (result) =>
+    done(result.ok ? afterEffect(readHome(at)) : result),
+  );
 }
 
 function propose({ decisions }: SiteParts, command: HomeCommand, by: Serial, done: (result: Result) => void): void {
@@ -45,7 +47,7 @@ export function changeHome(
     operation.type === 'homeAllow'
       ? { kind: 'homeAllow', allow: operation.allow }
       : { kind: 'homeAddresses', addresses: operation.addresses, credentials: operation.credentials };
-  propose(at, command, by, (result) => done(result.ok ? readHome(at) : result));
+  propose(at, command, by, (result) => done(result.ok ? afterEffect(readHome(at)) : result));
 }
 
 export function leaveHome(at: SiteParts, _: OperationOf<'homeLeave'>, by: Serial, done: Done<'homeLeave'>): void {

@@ -14,7 +14,7 @@ import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-apply.ts';
 import type { NodeId } from '../../wire/message.ts';
-import { refuseInLog } from '../conclusion.ts';
+import { afterEffect, refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
 /** The parts of a node that the operations about sites need. */
@@ -68,7 +68,7 @@ export function inviteSite(at: SiteParts, operation: OperationOf<'siteInvite'>, 
   const reason = at.operator.raiseLogVersion('sites');
   if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   at.decisions.propose({ kind: 'siteInvite', invitation, validMs, homeCluster: at.context.out.cluster, by }, (result) =>
-    done(result.ok ? readSite(at, invitation.site) : result),
+    done(result.ok ? afterEffect(readSite(at, invitation.site)) : result),
   );
 }
 

@@ -125,6 +125,26 @@ function repeat({ world, leader }: Cluster, entryNode: string, { cluster, messag
   world.runUntil(() => isAnswered, 5_000, 'the answer to the copy');
 }
 
+const setGroup: Operation = {
+  type: 'setGroup',
+  group: 'web',
+  agentType: 'counter',
+  replicas: 0,
+  strategy: 'least_loaded',
+  capabilities: [],
+  holders: 1,
+};
+const deleteGroup: Operation = { type: 'deleteGroup', group: 'web' };
+
+/** The answer to `first` shows a record that `second` removes. */
+const removals: { before?: Operation; first: Operation; second: Operation }[] = [
+  { first: setGroup, second: deleteGroup },
+  { before: setGroup, first: { type: 'scaleGroup', group: 'web', replicas: 0 }, second: deleteGroup },
+  { first: siteInvite, second: { type: 'siteRemove', site: 'far' } },
+  { first: homeJoin, second: { type: 'homeLeave' } },
+  { before: homeJoin, first: { type: 'homeAllow', allow: { code: true } }, second: { type: 'homeLeave' } },
+];
+
 describe('a forwarded command', () => {
   test('a command has no effect if it arrives after another leader answered it', () => {
     const cluster = new Cluster('held-delete', {}, { agents: 1 }).begin();
@@ -197,6 +217,22 @@ describe('a forwarded command', () => {
       expect(resultOf(cluster, entryNode, trail)).toEqual(before);
     },
   );
+
+  test.each(removals)('$first.type is not reported as refused if $second.type precedes its retry', (commands) => {
+    const cluster = new Cluster('lost-answer', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const [entryNode, other] = entryNodesOf(cluster);
+    if (commands.before) expect(cluster.ask(other, commands.before)).toMatchObject({ ok: true });
+    let isAnswered = false;
+    world.watch({ sent: (_from, _name, { type }, to) => void (isAnswered ||= type === 'answer' && to === entryNode) });
+    world.drop([[leader, entryNode]], 'the answer is lost');
+    const asked = world.request(entryNode, commands.first);
+    world.runUntil(() => isAnswered, 1_000, 'the first answer');
+    expect(cluster.ask(other, commands.second)).toMatchObject({ ok: true });
+    world.heal();
+    world.runUntil(() => asked.state !== 'waiting', 20_000, 'the answer to the retry');
+    expect(asked.outcome).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  });
 
   test('a command with an unknown outcome is not reported as failed', () => {
     const cluster = new Cluster('cut-off-door', {}, { agents: 1 }).begin();
