@@ -9,10 +9,14 @@ import type { Participant } from './participant.ts';
 export interface RegisterSettings {
   /** Longest time between two requests, ms. */
   everyMsMax: number;
+  /** Whether a client also writes at each new leader, and then reads at the other nodes. */
+  followsElections?: boolean;
 }
 
 export const drawRegister = (random: Random): RegisterSettings | undefined =>
-  random.chance(0.3) ? { everyMsMax: random.pick([150, 600]) } : undefined;
+  random.chance(0.3)
+    ? { everyMsMax: random.pick([150, 600]), followsElections: random.fork('elections').chance(0.8) }
+    : undefined;
 
 interface Write {
   ifIndex: number;
@@ -44,14 +48,38 @@ export class Register implements Participant {
     this.#settings = settings;
   }
 
-  /** Sends requests until `untilMs`, also to paused nodes: a deposed leader handles them when it resumes. */
   begin(untilMs: number): void {
+    if (this.#settings.followsElections) this.#followElections(untilMs);
+    this.#next(untilMs);
+  }
+
+  /**
+   * A deposed leader believes for less than an election timeout that it still leads. Requests at random times rarely
+   * fit a write at its successor and a read at the deposed leader into that time.
+   */
+  #followElections(untilMs: number): void {
+    const world = this.#world;
+    let lastTerm = 0;
+    world.watch({
+      reported: (node, { kind, details: { leader, term } }) => {
+        if (kind !== 'leaderElected' || leader !== node || Number(term) <= lastTerm || world.nowMs >= untilMs) return;
+        lastTerm = Number(term);
+        const readAtOthers = (): void => {
+          for (const other of world.nodes) if (other !== node && world.nowMs < untilMs) this.#read(other);
+        };
+        world.timeline.after(0, () => this.#write(node, readAtOthers));
+      },
+    });
+  }
+
+  /** Sends requests until `untilMs`, also to paused nodes: a deposed leader handles them when it resumes. */
+  #next(untilMs: number): void {
     const world = this.#world;
     if (world.nowMs >= untilMs) return;
     const node = this.#random.pick(world.nodes);
     if (this.#random.chance(0.5)) this.#read(node);
     else this.#write(node);
-    world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => this.begin(untilMs));
+    world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => this.#next(untilMs));
   }
 
   #read(node: NodeId): void {
@@ -62,11 +90,12 @@ export class Register implements Participant {
     });
   }
 
-  #write(node: NodeId): void {
+  #write(node: NodeId, then?: () => void): void {
     const value = `value-${this.#writes.size + 1}`;
     const ifIndex = this.#newest;
     this.#writes.set(value, { ifIndex });
     this.#ask(node, { type: 'kvPut', key, value: toBytes(value), ifIndex }, (outcome) => {
+      if (then !== undefined) this.#world.timeline.after(0, then);
       if (outcome.ok) return this.#tookEffect(value, (outcome.result as Results['kvPut']).index);
       if (outcome.error.code !== 'keyChanged') return undefined;
       this.#ended(value, 'refused');

@@ -39,6 +39,24 @@ function runWith(flaw?: Flaw): number {
   return versions.length;
 }
 
+test('a stale read is found right after an election, without any other request', () => {
+  const key = 'register';
+  const details = { leader: 'n2', term: 2 };
+  const { world } = scriptedWorld((event, _at, { id }): Effect[] => {
+    if (event.type !== 'request') return [];
+    const { request, operation } = event;
+    if (operation.type === 'status')
+      return [{ type: 'report', report: { index: 1, kind: 'leaderElected', text: '', details } as never }];
+    const isWritten = operation.type === 'kvPut' && id === 'n2';
+    const outcome: Outcome = isWritten ? { ok: true, result: { key, index: 1 } } : refusal(errors.keyUnknown({ key }));
+    return [{ type: 'reply', request, outcome }];
+  });
+  world.runFor(1_000);
+  new Register(world, { everyMsMax: 1e9, followsElections: true }).begin(world.nowMs + 1_000);
+  world.request('n2', { type: 'status' });
+  expect(() => world.runFor(500)).toThrow('n1 answers kvGet with version 0, after 1 was seen');
+});
+
 test('a sound register is accepted', () => {
   expect(runWith()).toBeGreaterThan(10);
 });
