@@ -1,4 +1,5 @@
 import { decodeMerge } from '../../node/core/hosting/merge-payload.ts';
+import { reasonBytes } from '../../node/core/primitives/text.ts';
 import type { AgentOutputs } from '../../node/core/tasks/agent-outputs.ts';
 import type { Answer, Program, ProgramContext, Running } from '../engine/program.ts';
 
@@ -13,9 +14,17 @@ export interface TallyTask {
   send?: { to: string; id: string; key?: string } | undefined;
   /** A task that the agent schedules for itself. */
   timer?: { afterMs: number; id: string } | undefined;
+  /** Cancels the timer `id`. The agent refuses this unless it has done the task `by`, which sets that timer. */
+  cancel?: { id: string; by: string } | undefined;
   /** Size by which the result is enlarged. */
   paddingBytes?: number;
 }
+
+/** Id of the task that cancels a timer. */
+export const cancelIdOf = (timer: string): string => `cancel-${timer}`;
+/** Id under which the agent counts a timer that fires after its cancellation. */
+export const lateIdOf = (timer: string): string => `late-${timer}`;
+export const noSuchTimer = 'it never set that timer';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -32,14 +41,15 @@ export const plainTally: Program = {
 
 export const readTally = (state: Uint8Array): TallyState => JSON.parse(decoder.decode(state)) as TallyState;
 
-function outputsOf({ send, timer }: TallyTask): Uint8Array | undefined {
-  if (send === undefined && timer === undefined) return undefined;
+function outputsOf({ send, timer, cancel }: TallyTask): Uint8Array | undefined {
+  if (send === undefined && timer === undefined && cancel === undefined) return undefined;
   const outputs: AgentOutputs = { send: [], timers: [] };
   if (send !== undefined) {
     const { to, id, key } = send;
     outputs.send.push({ to, task: { id }, ...(key !== undefined && { key }) });
   }
   if (timer !== undefined) outputs.timers.push({ name: timer.id, afterMs: timer.afterMs, task: { id: timer.id } });
+  if (cancel !== undefined) outputs.timers.push({ name: cancel.id, cancel: true });
   return encoder.encode(JSON.stringify(outputs));
 }
 
@@ -57,7 +67,11 @@ class TallyInstance implements Running {
   }
 
   handle(payload: Uint8Array): Answer {
-    const { id, send, timer, paddingBytes = 0 } = JSON.parse(decoder.decode(payload)) as TallyTask;
+    const task = JSON.parse(decoder.decode(payload)) as TallyTask;
+    const { id, cancel, paddingBytes = 0 } = task;
+    if (cancel !== undefined && !(cancel.by in this.#counts))
+      return { ok: false, value: reasonBytes(noSuchTimer), state: this.state };
+    if (cancelIdOf(id) in this.#counts) this.#counts[lateIdOf(id)] = 1;
     const count = (this.#counts[id] ?? 0) + 1;
     this.#counts[id] = count;
     this.state = this.#encode();
@@ -65,7 +79,7 @@ class TallyInstance implements Running {
       ok: true,
       value: encoder.encode(JSON.stringify({ count }) + ' '.repeat(paddingBytes)),
       state: this.state,
-      outputs: outputsOf({ id, send, timer }),
+      outputs: outputsOf(task),
     };
   }
 

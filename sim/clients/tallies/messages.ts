@@ -1,4 +1,4 @@
-import type { TallyTask } from '../../agents/tally.ts';
+import { cancelIdOf, type TallyTask } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { World } from '../../world/world.ts';
 
@@ -79,7 +79,8 @@ export class TallyMessages {
   missing(): string | undefined {
     for (const [id, { by, from, to }] of this.#sentMessages) {
       if (this.#counts.get(from)?.[by] === undefined || this.#counts.get(to)?.[id] !== undefined) continue;
-      if (!this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
+      const isCancelled = this.#counts.get(to)?.[cancelIdOf(id)] !== undefined;
+      if (!isCancelled && !this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
     }
     return undefined;
   }

@@ -2,9 +2,10 @@ import type { AgentView, Operation, Outcome, Results } from '../../../node/core/
 import { keys } from '../../../node/core/log/records.ts';
 import { instanceName } from '../../../node/core/model/branch.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
+import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { HolderRecord } from '../../../node/core/wire/messages.ts';
-import { readTally } from '../../agents/tally.ts';
+import { readTally, type TallyTask } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import { ForgottenResults } from '../../oracle/forgotten-results.ts';
@@ -111,7 +112,8 @@ export class Tallies {
     this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten, limits);
     this.#outcomes = new RecordedOutcomes(this.agents, limits.values.resultsMax);
     world.watch(this.#outcomes);
-    this.#timers = settings.timers && new TallyTimers(this.#random.fork('timers'), settings.timers, this.#messages);
+    this.#timers =
+      settings.timers && new TallyTimers(world, this.#random.fork('timers'), settings.timers, this.#messages);
     // A cancellation is soon forgotten in a small deduplication window, and then it guarantees nothing.
     const cancelChance = limits.isLowered('resultsMax') ? 0 : settings.cancelChance;
     this.#cancellations = cancelChance ? new TallyCancellations(world, cancelChance, this, this.#outcomes) : undefined;
@@ -182,32 +184,46 @@ export class Tallies {
 
   #send(random: Random, agent: string, done: Done, entryNode?: NodeId): void {
     const id = `tally-${++this.#count}`;
-    const task: Task = { agent, answered: undefined };
-    this.#tasks.set(id, task);
-    this.#openCount += 1;
     const { sendChance = 0 } = this.#settings;
     const isSent = sendChance > 0 && random.chance(sendChance);
     const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
     const timer = this.#timers?.draw(agent, id);
-    const payload = encoder.encode(JSON.stringify({ id, send, timer }));
+    const cancel = (task: TallyTask): void => {
+      if (!this.#isStopping) this.#ask(agent, task);
+    };
+    const onAnswer: Done = (branch) => {
+      if (this.#tasks.get(id)?.answered !== undefined && branch === undefined) this.#timers?.cancelLater(id, cancel);
+      done(branch);
+    };
+    this.#ask(agent, { id, send, timer }, onAnswer, entryNode);
+  }
+
+  #ask(agent: string, content: TallyTask, done: Done = () => {}, entryNode?: NodeId): void {
+    const { id } = content;
+    const task: Task = { agent, answered: undefined };
+    this.#tasks.set(id, task);
+    this.#openCount += 1;
+    // A timer that a branch has cancelled stays cancelled even if the task that did so has no effect.
+    const cancellations = content.cancel === undefined ? this.#cancellations : undefined;
+    const payload = encoder.encode(JSON.stringify(content));
     const operation = { type: 'task', agent, task: id, payload, ttlMs } as const;
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
       // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
-      else if (!this.#mayBeRefused(agent, id, outcome))
+      else if (!this.#mayBeRefused(agent, content, outcome))
         throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
-      if (task.answered?.branch !== undefined) this.#cancellations?.onProvisional(operation);
+      if (task.answered?.branch !== undefined) cancellations?.onProvisional(operation);
       done(task.answered?.branch);
     };
     // The tasks that a cancellation sends ahead name their entry node, and must not cause further cancellations.
-    if (entryNode === undefined) this.#cancellations?.onSent(operation);
+    if (entryNode === undefined) cancellations?.onSent(operation);
     this.#client.ask(operation, onOutcome, entryNode);
   }
 
-  #mayBeRefused(agent: string, id: string, outcome: Outcome & { ok: false }): boolean {
-    if (this.#cancellations?.explains(id, outcome)) return true;
-    if (this.#timers?.explains(id, outcome.error)) return true;
+  #mayBeRefused(agent: string, task: TallyTask, outcome: Outcome & { ok: false }): boolean {
+    if (this.#cancellations?.explains(task.id, outcome)) return true;
+    if (this.#timers?.explains(task, outcome.error)) return true;
     return this.#flood?.hasDisplaced(agent, outcome) || this.#limits.explains(outcome.error);
   }
 
@@ -239,9 +255,20 @@ export class Tallies {
         this.#readForks(agent, unsaved, this.#forkOperator?.saved(agent) ?? [], (states) => {
           this.#compare(agent, readTally(state).counts, states);
           this.#messages.learn(agent, readTally(state).counts);
-          done();
+          this.#judgeTimers(agent, readTally(state).counts, done);
         });
       });
+    });
+  }
+
+  #judgeTimers(agent: string, counts: Record<string, number>, done: () => void): void {
+    const timers = this.#timers;
+    if (timers === undefined) return done();
+    timers.check(agent, counts);
+    this.#client.ask({ type: 'mailbox', agent, ttlMs }, (outcome) => {
+      if (!outcome.ok) throw new Violation(name, `the timers of ${agent} cannot be read: ${outcome.error.message}`);
+      timers.checkMailbox(agent, counts, decodeMailbox((outcome.result as Results['mailbox']).mailbox).mailbox);
+      done();
     });
   }
 
@@ -295,7 +322,7 @@ export class Tallies {
 
   #compare(agent: string, counts: Record<string, number>, forks: Record<string, number>[]): void {
     for (const [id, count] of Object.entries(counts)) {
-      if (this.#messages.has(id) || id === floodId) continue;
+      if (this.#messages.has(id) || id === floodId || this.#timers?.isLateId(id)) continue;
       if (count > this.#forgotten.effectsMax(id)) throw new Violation(name, `${agent} counted ${id} ${count} times`);
       if (this.#tasks.get(id)?.agent !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     }
