@@ -636,9 +636,11 @@ export class Requests {
     }
   }
 
-  onTaskProgress(from: NodeId, { agent, task, number, value }: MessageOf<'taskProgress'>): void {
+  onTaskProgress(from: NodeId, { agent, task, number, value, contentHash }: MessageOf<'taskProgress'>): void {
     const pending = this.#tasks.get(`${agent}/${task}`);
     if (pending?.sentTo !== from) return;
+    // The host may be running a different task with the same id, and then this one will be refused.
+    if (isOtherContent((pending.operation as TaskOperation).contentHash, contentHash)) return;
     for (const { progress } of pending.askers.values()) progress?.(number, value.slice());
   }
 

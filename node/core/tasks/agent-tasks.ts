@@ -419,7 +419,7 @@ export class AgentTasks {
     const running = this.#runningTasks.get(id);
     if (running === undefined) return;
     running.progressCount += 1;
-    this.#answers.progress(id, running.progressCount, value);
+    this.#answers.progress(running.task, running.progressCount, value);
   }
 
   // ---- answers ----

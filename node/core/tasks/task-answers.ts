@@ -151,10 +151,10 @@ export class TaskAnswers {
   }
 
   /** Sends a progress value to the nodes that asked for progress. */
-  progress(id: string, number: number, value: Uint8Array): void {
+  progress({ task: id, contentHash }: QueuedTask, number: number, value: Uint8Array): void {
+    const progress = { agent: this.#agent, task: id, number, value, ...(contentHash !== undefined && { contentHash }) };
     for (const task of this.#unansweredTasks.values()) {
-      if (task.task === id && task.progress)
-        this.#clients.progress(task, { agent: this.#agent, task: id, number, value });
+      if (task.task === id && task.progress) this.#clients.progress(task, progress);
     }
   }
 

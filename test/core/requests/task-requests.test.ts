@@ -211,3 +211,16 @@ test('a task that goes to the leader carries the time of its first try', () => {
   const operation = last?.type === 'forward' && decodeOperation(last.body.operation);
   expect(operation).toMatchObject({ type: 'task', sentBeforeMs: defaultSettings.operationTimeoutMs / 3 });
 });
+
+test('a request gets no progress of another task with the same id', () => {
+  const entry = new EntryNode();
+  const numbers: number[] = [];
+  const task = { agent: 'a', task: 't' };
+  const operation = { type: 'task' as const, ...task, payload: toBytes('1'), ttlMs: 1_000, progress: true };
+  const follow = (number: number): void => void numbers.push(number);
+  entry.requests.ask({ ...operation, contentHash: 7 }, () => {}, follow);
+  // An older host names no content.
+  for (const [i, content] of [{ contentHash: 8 }, { contentHash: 7 }, {}].entries())
+    entry.requests.onTaskProgress('host', { ...task, number: i + 1, value: toBytes('0'), ...content });
+  expect(numbers).toEqual([2, 3]);
+});
