@@ -16,6 +16,8 @@ interface CounterTask extends Derived {
   serial: unknown;
   /** Probability that the task crashes the instance that runs it. */
   poison?: number;
+  /** Number of progress values that the task reports. */
+  reports?: number;
   /** An agent sent the task, to another agent or to itself. */
   isMail?: boolean;
   /** Set in the answer to a message that this agent sent to another agent. */
@@ -117,7 +119,10 @@ class CounterInstance implements Running {
     this.#counts[serial] = (this.#counts[serial] ?? 0) + 1;
     this.state = this.#encode();
     const outputs = send === undefined && timer === undefined ? undefined : outputsOf(serial, task);
-    return { ok: true, value: encoder.encode(`{"total":${this.#total}}`), state: this.state, outputs };
+    const progress = Array.from({ length: task.reports ?? 0 }, (_, i) =>
+      encoder.encode(JSON.stringify({ serial, number: i + 1 })),
+    );
+    return { ok: true, value: encoder.encode(`{"total":${this.#total}}`), state: this.state, outputs, progress };
   }
 
   #break(): void {

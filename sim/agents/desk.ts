@@ -18,7 +18,12 @@ export interface Heard {
   outcomes: number;
   /** The desk was told of the dead-lettering after the outcome. */
   isReversed: boolean;
+  /** The outcome was that the deadline had passed. */
+  isExpired?: true;
 }
+
+/** The options of a message that a client chooses. */
+export type MessageOptions = Pick<Sending, 'ttlMs' | 'priority'>;
 
 /**
  * State of the desk agent: how often each task took effect, the notifications about sent tasks, and the current timer
@@ -41,7 +46,7 @@ export interface DeskTimer {
 }
 
 /** The answer to a task that the desk sent to another agent. */
-interface DeskReply {
+export interface DeskReply {
   reply: string;
   ok: boolean;
   error?: { code: string };
@@ -55,7 +60,7 @@ export interface DeskTask {
    * A message to other agents. `asks`: the sender requests the answer, and the task crashes its instance with a
    * probability of one half.
    */
-  send?: { to: Address; id: string; asks?: true };
+  send?: { to: Address; id: string; asks?: true } & MessageOptions;
   /** The task may crash the instance that runs it. */
   breaks?: true;
   timer?: DeskTimer;
@@ -71,8 +76,8 @@ export const desk: Program = {
 
 export const readDesk = (state: Uint8Array): DeskState => JSON.parse(decoder.decode(state)) as DeskState;
 
-const sendingOf = ({ to, id, asks }: NonNullable<DeskTask['send']>): Sending =>
-  asks ? { to, task: { id, breaks: true }, reply: id } : { to, task: { id } };
+const sendingOf = ({ to, id, asks, ...options }: NonNullable<DeskTask['send']>): Sending =>
+  asks ? { to, task: { id, breaks: true }, reply: id, ...options } : { to, task: { id }, ...options };
 
 /** Returns the number of a repeating timer's occurrence, which is part of the task id. */
 const occasionOf = (task: string): number => Number(/\.(\d+)$/.exec(task)?.[1] ?? 0);
@@ -116,6 +121,7 @@ class DeskInstance implements Running {
       heard.deadLettered += 1;
       heard.isReversed ||= heard.outcomes > 0;
     } else heard.outcomes += 1;
+    if (error?.code === 'deadlineExceeded') heard.isExpired = true;
     this.state = this.#encode();
     return { ok: true, value: encoder.encode('null'), state: this.state };
   }

@@ -34,15 +34,26 @@ export interface SentTask {
   isAside: boolean;
   tries: number;
   derived: Derived;
+  /** Number of progress values that the task reports. The client follows a task that has any. */
+  reports: number;
 }
 
 const encoder = new TextEncoder();
 
 /** Creates the operation for the next try of a task. */
 export function operationOf(sent: SentTask, ttlMs: number): TaskOperation {
-  const { agent, serial, sharedId, key, priority, poison, isAside, tries, derived } = sent;
-  const payload = encoder.encode(JSON.stringify({ serial, ...(poison > 0 && { poison }), ...derived }));
+  const { agent, serial, sharedId, key, priority, poison, isAside, tries, derived, reports } = sent;
+  const content = { serial, ...(poison > 0 && { poison }), ...(reports > 0 && { reports }), ...derived };
+  const payload = encoder.encode(JSON.stringify(content));
   const named = sharedId === undefined ? { task: `task-${serial}` } : { task: sharedId, contentHash: serial };
-  const operation = { type: 'task' as const, agent, ...named, payload, ttlMs, priority };
+  const operation = {
+    type: 'task' as const,
+    agent,
+    ...named,
+    payload,
+    ttlMs,
+    priority,
+    ...(reports > 0 && { progress: true }),
+  };
   return { ...operation, ...(key !== '' && { key }), ...(isAside && { retry: `wish-${tries}` }) };
 }

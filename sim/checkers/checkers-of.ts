@@ -40,6 +40,7 @@ import { OlderDisk } from './anytime/older-disk.ts';
 import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
+import { OwnProgress } from './anytime/own-progress.ts';
 import { RecalledFirst } from './anytime/recalled-first.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
@@ -126,6 +127,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new MessagesInOrder(ledger),
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
+    ...(plan.workload.progressChance ? [new OwnProgress()] : []),
     ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),

@@ -1,8 +1,9 @@
+import { isReplyTask } from '../../node/core/model/message-id.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import type { Address } from '../../node/core/tasks/agent-outputs.ts';
 import { isTimerTask } from '../../node/core/tasks/mail.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import type { DeskState, DeskTask, DeskTimer } from '../agents/desk.ts';
+import type { DeskReply, DeskState, DeskTask, DeskTimer, MessageOptions } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 
@@ -13,6 +14,10 @@ interface Sent {
   to: Address;
   /** The sender requests the answer. */
   asks: boolean;
+  ttlMs: number | undefined;
+  /** Time when the message was requested, ms of the world, and the number of starts of its sender until then. */
+  askedMs: number;
+  starts: number | undefined;
 }
 
 interface Timer extends DeskTimer {
@@ -57,7 +62,7 @@ const fireWithinMs = 3_000;
  * is part of the sender's history. One agent of a type does a task once, and always the same agent for a key. Each
  * agent with a topic does a published task once. A timer fires once, and a repeating timer goes on. A sender that
  * requests the answer is told the outcome once, and before that at most once that the task is dead-lettered, which
- * operators then retry.
+ * operators then retry. A message with a deadline may expire instead, but not early; it may still run once.
  */
 export class DeskMessages {
   readonly #world: World;
@@ -97,13 +102,22 @@ export class DeskMessages {
       decided: (node, { task, payload }) => {
         // The timer of an inbox has `null` as its task.
         if (isTimerTask(task)) this.#judgeTime(node, (JSON.parse(fromBytes(payload)) ?? {}) as Partial<DeskTask>);
+        if (isReplyTask(task)) this.#judgeExpiry(JSON.parse(fromBytes(payload)) as DeskReply);
       },
     });
   }
 
-  send(id: string, by: string, from: string, to: Address, asks = false): NonNullable<DeskTask['send']> {
-    this.#sentMessages.set(id, { by, from, to, asks });
-    return { to, id, ...(asks && { asks }) };
+  send(
+    id: string,
+    by: string,
+    from: string,
+    to: Address,
+    asks = false,
+    options: MessageOptions = {},
+  ): NonNullable<DeskTask['send']> {
+    const starts = this.#starts.get(from);
+    this.#sentMessages.set(id, { by, from, to, asks, ttlMs: options.ttlMs, askedMs: this.#world.nowMs, starts });
+    return { to, id, ...(asks && { asks }), ...options };
   }
 
   /** Records that a dead-lettered task was retried by an operator and has ended. */
@@ -133,9 +147,11 @@ export class DeskMessages {
       const owners = this.#surelyOf(id, to);
       if (!this.#did(from, by) || [from, ...owners].some((agent) => this.#isExcused(agent))) continue;
       const got = owners.filter((agent) => this.#did(agent, id));
-      if (got.length < (isTopic(to) ? owners.length : 1))
+      const heard = this.#states.get(from)?.heard[id];
+      const mayBeMissing = sent.ttlMs !== undefined && (!sent.asks || heard?.isExpired === true);
+      if (!mayBeMissing && got.length < (isTopic(to) ? owners.length : 1))
         return `${id} of ${from} has come to ${got.join(', ') || 'nobody'}`;
-      if (sent.asks && !this.#states.get(from)?.heard[id]?.outcomes) return `${from} got no outcome of ${id}`;
+      if (sent.asks && !heard?.outcomes) return `${from} got no outcome of ${id}`;
     }
     for (const timer of this.#timers.values())
       if (this.#isOwed(timer)) return `${timer.id} of ${timer.agent} does not fire`;
@@ -210,6 +226,18 @@ export class DeskMessages {
       'anytime-timer-in-time',
       `${id} began at ${node} ${atMs - this.#wallMs(node)} ms before its time`,
     );
+  }
+
+  /** Checks that a message expires only after its deadline. A new host of the sender goes by its own wall clock. */
+  #judgeExpiry({ reply: id, error }: DeskReply): void {
+    const sent = this.#sentMessages.get(id);
+    if (sent === undefined || error?.code !== 'deadlineExceeded') return;
+    const { from, ttlMs, askedMs, starts } = sent;
+    if (ttlMs === undefined) throw new Violation(name, `${id} of ${from} expired, and has no deadline`);
+    const afterMs = this.#world.nowMs - askedMs;
+    // Deadlines are rounded to whole ms.
+    if ((afterMs + 1) * rateMax >= ttlMs || this.#clockFaults > 0 || this.#starts.get(from) !== starts) return;
+    throw new Violation(name, `${id} of ${from} expired after ${Math.round(afterMs)} of ${ttlMs} ms`);
   }
 
   #isOwed({ id, name: named, by, agent, atMs, everyMs }: Timer): boolean {

@@ -2,7 +2,7 @@ import type { Operation, Results } from '../../node/core/interface/operation.ts'
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { Address } from '../../node/core/tasks/agent-outputs.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { type DeskTask, type DeskTimer, readDesk } from '../agents/desk.ts';
+import { type DeskTask, type DeskTimer, type MessageOptions, readDesk } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
@@ -24,6 +24,8 @@ export interface DeskSettings {
   holders: number;
   /** Longest time between the answer of one task and the next task, ms. */
   thinkMsMax: number;
+  /** Probability that a message has a priority, and that it has a deadline; 0 when omitted. */
+  optionsChance?: number;
 }
 
 /** Knowledge about the world beyond what clients see. */
@@ -208,7 +210,17 @@ export class Desks {
     ];
     const [way, to] = random.pick(ways);
     const asks = way !== 'published' && this.#random.fork(`answer to ${by}`).chance(0.3);
-    return { send: this.#messages.send(`${way}-${by}`, by, agent, to, asks) };
+    return { send: this.#messages.send(`${way}-${by}`, by, agent, to, asks, this.#optionsOf(by)) };
+  }
+
+  /** The shortest deadline passes while the message is on its way, the others during faults. */
+  #optionsOf(by: string): MessageOptions {
+    const random = this.#random.fork(`options of ${by}`);
+    const { optionsChance = 0 } = this.#settings;
+    return {
+      ...(random.chance(optionsChance) && { priority: random.below(10) }),
+      ...(random.chance(optionsChance) && { ttlMs: random.pick([3, 200, 2_000]) }),
+    };
   }
 
   /**

@@ -40,6 +40,8 @@ export interface WorkloadSettings {
   sendChance: number;
   /** Probability that a client sends two tasks with the same id. */
   sharedIdChance: number;
+  /** Probability that a task reports progress, which its client follows. */
+  progressChance: number;
   /** The counters run in registrants, beside those of another workload. */
   remote?: true;
 }
@@ -60,6 +62,7 @@ export const defaultWorkload: WorkloadSettings = {
   cancelChance: 0,
   sendChance: 0,
   sharedIdChance: 0,
+  progressChance: 0,
 };
 
 /** Request of a client to an agent, and its result. */
@@ -92,6 +95,7 @@ export class Workload {
   readonly #log: ClientLog | undefined;
   readonly #limits: LoweredLimits;
   readonly #sharing: Random;
+  readonly #progress: Random;
   readonly #type: string;
   #serial = 0;
   #isStopping = false;
@@ -121,6 +125,7 @@ export class Workload {
     this.#log = log;
     this.#limits = limits;
     this.#sharing = this.#random.fork('shared ids');
+    this.#progress = this.#random.fork('progress');
     if (limits.isLowered('resultsMax')) world.watch(excusingRepeats(this.agents, limits, oracle, log));
   }
 
@@ -282,7 +287,7 @@ export class Workload {
   }
 
   #newTask(client: Client, agent: string, more: Partial<SentTask> = {}): SentTask {
-    const { poisonChance, cancelChance, sendChance } = this.#settings;
+    const { poisonChance, cancelChance, sendChance, progressChance } = this.#settings;
     const poison = client.random.chance(poisonChance) ? client.random.pick([0.8, 1]) : 0;
     return {
       client,
@@ -296,6 +301,7 @@ export class Workload {
       isAside: false,
       tries: 0,
       derived: client.random.chance(sendChance) ? this.#derive(client, agent) : {},
+      reports: this.#progress.chance(progressChance) ? this.#progress.pick([1, 2]) : 0,
       ...more,
     };
   }

@@ -411,6 +411,7 @@ function drawWorkload(random: Random): Partial<WorkloadSettings> {
     poisonChance: random.pick([0, 0, 0.01, 0.05]),
     cancelChance: random.pick([0, 0.05, 0.2]),
     sendChance: random.pick([0, 0.1, 0.3]),
+    progressChance: random.fork('progress').pick([0, 0, 0, 0.5]),
   };
 }
 
@@ -449,6 +450,7 @@ function drawDesks(random: Random): DeskSettings | undefined {
     clients: random.pick([1, 2]),
     holders: random.pick([1, 2, 3, 3]),
     thinkMsMax: random.pick([400, 1_500]),
+    optionsChance: random.fork('message options').pick([0, 0.5]),
   };
 }
 

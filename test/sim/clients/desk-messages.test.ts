@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { Address } from '../../../node/core/tasks/agent-outputs.ts';
 import type { DeskState, Heard } from '../../../sim/agents/desk.ts';
 import { DeskMessages, lastId } from '../../../sim/clients/desk-messages.ts';
@@ -102,6 +103,36 @@ describe('messages to one agent of a type', () => {
     const told = sent().learn({});
     told.lost.add('desk-1');
     expect(told.messages.missing()).toBeUndefined();
+  });
+});
+
+describe('messages with a deadline', () => {
+  const once = { deadLettered: 0, outcomes: 1, isReversed: false };
+  function sent(ttlMs?: number, asks = true): Told {
+    const told = new Told();
+    told.messages.send('a', 'by-a', 'desk-1', { type: 'booth' }, asks, ttlMs === undefined ? {} : { ttlMs });
+    return told;
+  }
+  function expire(told: Told, atMs: number): void {
+    told.nowMs = atMs;
+    const payload = toBytes(JSON.stringify({ reply: 'a', ok: false, error: { code: 'deadlineExceeded' } }));
+    for (const each of told.watching) each.decided?.('n1', { task: '~m:desk-1:1-1-0-0-r', payload } as never);
+  }
+
+  test('a sender that wants the answer is told if the message does not arrive', () => {
+    const missing = (a: Heard) =>
+      sent(200)
+        .learn({}, { 'desk-1': { heard: { a } } })
+        .messages.missing();
+    expect(missing({ ...once, isExpired: true })).toBeUndefined();
+    expect(missing(once)).toBe('a of desk-1 has come to nobody');
+    expect(sent(200, false).learn({}).messages.missing()).toBeUndefined();
+  });
+
+  test('an expiry before the deadline, or without one, is a violation', () => {
+    expire(sent(200), 200);
+    expect(() => expire(sent(200), 100)).toThrow('expired after 100 of 200 ms');
+    expect(() => expire(sent(), 100)).toThrow('has no deadline');
   });
 });
 

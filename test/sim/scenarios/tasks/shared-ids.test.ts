@@ -15,3 +15,12 @@ test('of two different tasks with one id one is done and the other refused, even
   expect(refusals.filter((code) => code === 'idReused').length).toBeGreaterThan(5);
   cluster.finish();
 });
+
+test('the client whose task is refused gets no progress of the other task', () => {
+  const workload = { agents: 1, sharedIdChance: 1, readChance: 0, progressChance: 1 };
+  const cluster = new Cluster('shared ids', {}, workload).begin();
+  let values = 0;
+  cluster.world.watch({ did: (_node, { type }) => void (values += Number(type === 'progress')) });
+  cluster.progress(40, 30_000);
+  expect(values).toBeGreaterThanOrEqual(30);
+});
