@@ -27,6 +27,8 @@ export interface Scene {
   random: Random;
   /** Duration of this strike, ms. */
   lastsMs: number;
+  /** As in the plan's strike. */
+  hasSlowClock?: boolean;
   /** Schedules the end of the fault, or its next step, unless all faults are over before. */
   mend(afterMs: number, mend: () => void): void;
   /** Calls back at the next critical moment of this kind, in the middle of a step: what follows is to be scheduled. */

@@ -2,10 +2,11 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { World } from '../world/world.ts';
 import { acceptLoss } from './accepting.ts';
+import { clockRateMin, setClockRate } from './clocks.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { switchLate } from './late-switch.ts';
 import { missMoves } from './missed-moves.ts';
-import { crashFor, hosted, isolate, soon } from './moves.ts';
+import { crashFor, hosted, isolate, separate, soon } from './moves.ts';
 import { outrun } from './outrun.ts';
 
 const { hostSilentMs } = defaultSettings;
@@ -32,7 +33,8 @@ function loseHolders(scene: Scene): void {
   // Two such faults at once would interfere with each other.
   if ((busy.get(world) ?? 0) > world.nowMs) return;
   for (const { agent, host, holders } of hosted(scene)) {
-    const others = random.shuffle(holders.filter((node) => node !== host));
+    const spared = scene.hasSlowClock ? losses.ledger.leader : undefined;
+    const others = random.shuffle(holders.filter((node) => node !== host && node !== spared));
     // Just enough holders that the rest is no majority.
     const away = [host, ...others.slice(0, Math.ceil(holders.length / 2) - 1)];
     const left = world.nodes.filter((node) => !away.includes(node));
@@ -40,11 +42,25 @@ function loseHolders(scene: Scene): void {
     world.act('fault', 'world', `${away.join(', ')}, most holders of ${agent}, are cut off with it`);
     const forMs = 2 * hostSilentMs + lastsMs;
     busy.set(world, world.nowMs + forMs);
-    const heal = isolate(scene, away, left, forMs);
-    for (let atMs = 0; atMs < hostSilentMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
+    const heal = scene.hasSlowClock ? isolateLate(scene, away, left, forMs) : isolate(scene, away, left, forMs);
+    if (scene.hasSlowClock) setClockRate(scene, host, clockRateMin, 2 * hostSilentMs);
+    const answersMs = scene.hasSlowClock ? hostSilentMs / clockRateMin : hostSilentMs;
+    for (let atMs = 0; atMs < answersMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
     decideSoon(scene, agent, left, heal);
     return;
   }
+}
+
+/**
+ * Like `isolate`, but until just before the leader gives up on the nodes only their replies to it are lost. So nobody
+ * declares them dead, which would restart the leader's wait, and a host with a slow clock answers past its end.
+ */
+function isolateLate(scene: Scene, away: readonly NodeId[], left: readonly NodeId[], forMs: number): () => void {
+  const oneWayMs = hostSilentMs - 300;
+  const leader = left.filter((node) => node === scene.losses.ledger.leader);
+  let heal = separate(scene, away, leader, oneWayMs);
+  scene.mend(oneWayMs, () => (heal = isolate(scene, away, left, forMs - oneWayMs)));
+  return () => heal();
 }
 
 /** An operator accepts the loss once the cluster says that the agent is stuck. */

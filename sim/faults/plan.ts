@@ -36,6 +36,8 @@ export interface Strike {
   lastsMs: number;
   /** Seed of the strike's random generator. */
   draw: number;
+  /** For `holdersLost`: the clock of the host that is cut off goes slow. */
+  hasSlowClock?: boolean;
 }
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
@@ -480,7 +482,8 @@ function drawStrikes(
     for (let atMs = firstMs; atMs < faultsMs; atMs += gap(drawn, everyMs)) {
       const lastsMs = Math.round(drawn.between(lastsMsMin, lastsMsMax));
       const early = fromStart && atMs < foundingMs;
-      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31) });
+      const slow = kind === 'holdersLost' && drawn.fork(`slow clock ${atMs}`).chance(0.4) && { hasSlowClock: true };
+      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...slow });
       if (early && !foundingKinds.has(kind)) strikes.pop();
       if (strikes.length >= strikesMax) break;
     }
