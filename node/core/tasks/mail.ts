@@ -375,11 +375,15 @@ export class Mail {
    * Whether a queued task of the agent's own is still needed. A timer may have been cancelled or reset since its task
    * was queued. If the step that set it was lost, another host may have given its id to a timer with another task or
    * time. An answer may have been received by another instance: if it says that the message was dead-lettered, this
-   * instance asks the receiver itself, since it has to remember the message.
+   * instance asks the receiver itself, since it has to remember the message. Another host may also have delivered the
+   * answer, so long ago that only the mailbox tells.
    */
   isWanted(task: string, payload: Uint8Array): boolean {
     const message = answeredBy(task);
-    if (message !== undefined) return this.#answers.has(message) || !isDeadLettered(payload);
+    if (message !== undefined) {
+      const isOpen = this.#instance.mailbox.letters.some(({ id }) => id === message);
+      return isOpen && (this.#answers.has(message) || !isDeadLettered(payload));
+    }
     if (!isTimerTask(task)) return true;
     const timer = this.#instance.mailbox.timers.find(({ id }) => id === task);
     return timer !== undefined && this.#isDue(timer) && JSON.stringify(timer.task) === fromBytes(payload);

@@ -408,3 +408,13 @@ test('a queued task with the id of a due timer is not wanted if it has another p
   const id = host.mailbox.timers[0]?.id ?? '';
   expect(['"lost"', '"kept"'].map((task) => host.mail.isWanted(id, toBytes(task)))).toEqual([false, true]);
 });
+
+test('a queued reply is not wanted once its message has left the mailbox', () => {
+  const host = new Host();
+  host.step('t1', { send: [{ to: 'b', task: 1, reply: 1 }] });
+  const id = `${host.mailbox.letters[0]?.id}-r`;
+  const payload = toBytes('{"reply":1,"ok":true,"result":1}');
+  expect(host.mail.isWanted(id, payload)).toBe(true);
+  host.step(id);
+  expect(host.mail.isWanted(id, payload)).toBe(false);
+});

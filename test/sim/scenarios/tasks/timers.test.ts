@@ -8,14 +8,14 @@ import { Cluster, deployment } from '../../cluster.ts';
 
 const agent = 'alarm';
 
-/** Sets the timers that a task names, and keeps the tasks of those that fire in its state. */
+/** Sets the timers and sends the messages that a task names. Keeps the tasks of timers and replies in its state. */
 const alarm: Program = {
   start(_context, first = toBytes('[]')) {
     let state = first;
     return {
       state,
       handle(payload, _cancelled, task = '') {
-        if (!task.startsWith('~t:')) return { ok: true, value: toBytes('null'), state, outputs: payload };
+        if (!task.startsWith('~')) return { ok: true, value: toBytes('null'), state, outputs: payload };
         state = toBytes(JSON.stringify([...JSON.parse(fromBytes(state)), JSON.parse(fromBytes(payload))]));
         return { ok: true, value: toBytes('null'), state };
       },
@@ -36,12 +36,20 @@ function deployAlarm(cluster: Cluster): string[] {
   return hosts;
 }
 
-/** The host hears nothing of the node that takes over, and takes steps that are lost. */
-function loseSteps({ world, simulation, leader }: Cluster, host: string, hosts: string[], timer: TimerSetting): void {
+function firedIn(cluster: Cluster): unknown {
+  const read = cluster.ask(cluster.leader, { type: 'state', agent, ttlMs: 10_000 });
+  return read.ok && JSON.parse(fromBytes((read.result as Results['state']).state));
+}
+
+/** The host hears nothing of the node that takes over. */
+function cutOff({ world, simulation, leader }: Cluster, host: string, hosts: string[]): void {
   const holders = simulation.ledger.agents.get(agent)?.active?.holders ?? [];
   // A remaining node still reaches the host, which is therefore not declared dead.
   for (const node of new Set([leader, ...holders, ...hosts])) if (node !== host) world.cut(node, host);
   world.runUntil(() => simulation.ledger.agents.get(agent)?.active?.host !== host, 20_000, 'another host');
+}
+
+function loseSteps({ world }: Cluster, host: string, timer: TimerSetting): void {
   // The next host records the start of its first task, so this step gives both timers the same step.
   world.request(host, setting('empty', []));
   world.request(host, setting('lost', [timer]));
@@ -71,14 +79,12 @@ test.each([
   const plan = { nodes: 6, clockOffsetMsMax: 0, settings: { compactEntries: 4, keptEntries: 0 } };
   const cluster = new Cluster('lost timer 2', plan, { agents: 1, clients: 0 }, { alarm }).begin();
   const { world } = cluster;
-  const fired = (): unknown => {
-    const read = cluster.ask(cluster.leader, { type: 'state', agent, ttlMs: 10_000 });
-    return read.ok && JSON.parse(fromBytes((read.result as Results['state']).state));
-  };
+  const fired = () => firedIn(cluster);
   const hosts = deployAlarm(cluster);
   expect(fired()).toEqual([]);
   const host = cluster.hostOf(agent);
-  loseSteps(cluster, host, hosts, { name: 'wake', afterMs: 0, task: lost });
+  cutOff(cluster, host, hosts);
+  loseSteps(cluster, host, { name: 'wake', afterMs: 0, task: lost });
   const kept = setting('kept', [{ name: 'wake', afterMs: 10_000, task: 'kept' }]);
   expect(cluster.ask(cluster.leader, kept)).toMatchObject({ ok: true });
   giveBack(cluster, host);
@@ -86,4 +92,23 @@ test.each([
   expect(fired()).toEqual([]);
   world.runFor(10_000);
   expect(fired()).toEqual(['kept']);
+});
+
+test('a host that missed two moves does not deliver a reply again whose result the agent has forgotten', () => {
+  const resultsMax = 16;
+  const plan = { nodes: 6, clockOffsetMsMax: 0, settings: { compactEntries: 4, keptEntries: 0, resultsMax } };
+  // With this seed the next leader places the agent before it suspects the old host.
+  const cluster = new Cluster('lost reply 5', plan, { agents: 1, clients: 0 }, { alarm }).begin();
+  const hosts = deployAlarm(cluster);
+  expect(firedIn(cluster)).toEqual([]);
+  const host = cluster.hostOf(agent);
+  // The reply comes at once, and the old host cannot replicate its step.
+  const payload = toBytes(JSON.stringify({ send: [{ to: { topic: 'nobody' }, task: 1, reply: 'once' }] }));
+  expect(cluster.ask(host, { ...setting('ask', []), payload })).toMatchObject({ ok: true });
+  cutOff(cluster, host, hosts);
+  for (let step = 0; step < 2 * resultsMax; step++) cluster.ask(cluster.leader, setting(`other-${step}`, []));
+  expect(firedIn(cluster)).toMatchObject([{ reply: 'once' }]);
+  giveBack(cluster, host);
+  cluster.world.runFor(500);
+  expect(firedIn(cluster)).toMatchObject([{ reply: 'once' }]);
 });
