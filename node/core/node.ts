@@ -551,9 +551,10 @@ export class Node {
       if (reason !== undefined) {
         this.#context.out.reply(request, refusal(errors.bodyMalformed({ reason })));
       } else {
+        const reply: Done = (outcome) => this.#context.out.reply(request, outcome, isUrgent(operation));
         this.#requests.ask(
           operation,
-          (outcome) => this.#context.out.reply(request, outcome, isUrgent(operation)),
+          this.#hold.ifForBlobs(operation, reply),
           (number, value) => this.#context.out.push({ type: 'progress', request, number, value }),
           trace,
           requester,

@@ -3,6 +3,7 @@ import type { Done, OperationOf } from '../interface/operation.ts';
 import type { MissingAgent } from '../model/backup/contents.ts';
 import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, toErrorBody } from '../model/errors.ts';
+import { blobOfSource } from '../model/flows/blob-references.ts';
 import { isStranded } from '../placement/placement.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -27,6 +28,14 @@ type Answers = ReadonlyMap<NodeId, CutAnswer>;
 function whichAreAway(state: ClusterState, { active }: AgentRecord): string {
   const away = (active?.holders ?? []).filter((node) => !state.isAlive(node));
   return `its holders ${away.map((node) => nameOf(state, node)).join(', ')} are away`;
+}
+
+const blobsOf = (type: TypeRecord | undefined): string[] =>
+  type === undefined ? [] : [type, ...(type.others ?? [])].flatMap(({ source }) => blobOfSource(source) ?? []);
+
+function hasNewBlob(type: TypeRecord, before: TypeRecord | undefined): boolean {
+  const known = blobsOf(before);
+  return blobsOf(type).some((blob) => !known.includes(blob));
 }
 
 /**
@@ -183,6 +192,9 @@ export class CutAttempt {
     // A checkpoint from before a rollback can only be restored with the code that wrote it.
     const pruned = [...state.types.values()].find((type) => hasDroppedCode(type, this.#types.get(type.type)));
     if (pruned !== undefined) return this.#fail(`a version of type ${pruned.type} was dropped meanwhile`);
+    // The code may have been uploaded after the release, and so after the capture of its shard.
+    const grown = [...state.types.values()].find((type) => hasNewBlob(type, this.#types.get(type.type)));
+    if (grown !== undefined) return this.#fail(`type ${grown.type} got new code meanwhile`);
     const { agents, missing, isFinal } = this.#choose(answers);
     const { index, logVersion } = state;
     const head = { backup: this.id, cluster: context.out.cluster, index, logVersion, takenMs: this.#takenMs };
