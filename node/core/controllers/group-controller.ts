@@ -58,7 +58,15 @@ export class GroupController {
       for (const { id } of agents.ofGroup(group.group).slice(missing).slice(-inFlightMax)) {
         this.#propose(id, { kind: 'agentDelete', agent: id, surplusOf: group.group });
       }
-    } else if (agents.countDeclaredAt(group.since) < group.replicas) this.#renew(group, agents.ofGroup(group.group));
+    } else if (group.isLeaving === true) this.#forget(group);
+    else if (agents.countDeclaredAt(group.since) < group.replicas) this.#renew(group, agents.ofGroup(group.group));
+  }
+
+  /** A deleted group ends with the deletion of its last agent, but not if a restore has replaced that agent. */
+  #forget({ group }: GroupRecord): void {
+    const { state, raft } = this.#decisions;
+    // An entry that is not applied yet may declare the group anew, and the command would delete that one.
+    if (state.raftIndex === raft.lastIndex) this.#propose(group, { kind: 'groupDelete', group });
   }
 
   #create(group: GroupRecord, missing: number): void {

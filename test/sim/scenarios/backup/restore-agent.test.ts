@@ -6,6 +6,7 @@ import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { counter } from '../../../../sim/agents/counter.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -35,7 +36,7 @@ class Scene {
   #tasks = 1_000;
 
   constructor(seed: string, plan: Partial<Plan> = {}) {
-    this.cluster = new Cluster(seed, { nodes: 3, ...plan }, { agents: 1, clients: 0 }).begin();
+    this.cluster = new Cluster(seed, { nodes: 3, ...plan }, { agents: 1, clients: 0 }, { other: counter }).begin();
   }
 
   ask<T extends Operation['type']>(operation: Operation & { type: T }): Outcome<T> {
@@ -145,6 +146,25 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.restore(replacing)).toBeUndefined();
     expect(scene.total(undefined, 'team-1')).toBe(502);
     expect(scene.result({ type: 'group', group: 'team' })).toMatchObject({ agents: ['team-1'], outdated: 0 });
+  });
+
+  test.each([false, true])('ends a deleted group whose last agent it replaces, declared anew: %s', (isDeclared) => {
+    const scene = new Scene('restore-7');
+    const { world, leader } = scene.cluster;
+    const { type: _, name: __, count: ___, ...spec } = deployment('any', { agentType: 'other', source: 'simulated' });
+    scene.result({ type: 'setGroup', ...spec, group: 'team', replicas: 1 });
+    // The first restore raises the log's version and index, so that the second one needs only one entry.
+    expect(scene.restore()).toBeUndefined();
+    const replacing = declaration({ id: 'second', replaces: scene.created('team-1') }, 'team-1');
+    world.request(leader, { type: 'deleteGroup', group: 'team' });
+    const asked = world.request(leader, replacing);
+    world.runFor(1);
+    if (isDeclared) world.request(leader, { type: 'setGroup', ...spec, group: 'team', replicas: 0 });
+    world.runUntil(() => asked.state !== 'waiting', 5_000, 'the declaration');
+    expect(asked.outcome).toMatchObject({ ok: true });
+    expect(scene.restore(replacing)).toBeUndefined();
+    expect(scene.total(undefined, 'team-1')).toBe(501);
+    expect(scene.result({ type: 'groups' })).toMatchObject(isDeclared ? [{ isLeaving: false }] : []);
   });
 
   test('holds up the drains of holders that it needs while no node can run it, and they say so', () => {
