@@ -1,4 +1,4 @@
-import type { KeyObject } from 'node:crypto';
+import { createHash, type KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
 import { roles } from '../core/model/access/listed-token.ts';
 import { errors } from '../core/model/errors.ts';
@@ -23,12 +23,21 @@ const expected = {
 
 interface Keyring {
   pem: string;
-  keys: readonly KeyObject[];
+  /** By an id that is the same on all nodes. */
+  keys: ReadonlyMap<string, KeyObject>;
   /** The callers of tokens with a verified signature. Each signature is verified only once. */
   good: Map<string, Caller>;
 }
 
-const keyringOf = (pem: string): Keyring => ({ pem, keys: tokenKeysOf(pem), good: new Map() });
+const idOf = (key: KeyObject): string =>
+  createHash('sha256')
+    .update(key.export({ type: 'spki', format: 'der' }))
+    .digest('base64url')
+    .slice(0, 22);
+
+function keyringOf(pem: string): Keyring {
+  return { pem, keys: new Map(tokenKeysOf(pem).map((key) => [idOf(key), key])), good: new Map() };
+}
 
 /** Checks the bearer tokens of the HTTP API against the public keys of the cluster. */
 export class BearerCheck {
@@ -48,6 +57,11 @@ export class BearerCheck {
     return this.#keyring;
   }
 
+  /** Whether the key with this `Caller.keyId` verifies no tokens any more. */
+  isRetired(keyId: string): boolean {
+    return !this.#current.keys.has(keyId);
+  }
+
   /** The caller of an `Authorization` header whose token was verified before and has not expired since. */
   known(header: string | undefined): Caller | undefined {
     const caller = this.#current.good.get(tokenOf(header) ?? '');
@@ -63,17 +77,18 @@ export class BearerCheck {
     if (token === undefined) throw errors.tokenMissing({});
     const { keys, good } = this.#current;
     good.delete(token);
-    const caller = callerOf(await this.#claimsOf(token, keys));
+    const { claims, keyId } = await this.#verify(token, keys);
+    const caller = { ...callerOf(claims), keyId };
     if (good.size >= tokensRememberedMax) good.clear();
     good.set(token, caller);
     return caller;
   }
 
-  async #claimsOf(token: string, keys: readonly KeyObject[]): Promise<JWTPayload> {
+  async #verify(token: string, keys: Keyring['keys']): Promise<{ claims: JWTPayload; keyId: string }> {
     let refusal: unknown;
-    for (const key of keys) {
+    for (const [keyId, key] of keys) {
       try {
-        return (await jwtVerify(token, key, expected)).payload;
+        return { claims: (await jwtVerify(token, key, expected)).payload, keyId };
       } catch (error) {
         refusal = error;
         if (!(error instanceof joseErrors.JWSSignatureVerificationFailed)) break;

@@ -1,9 +1,9 @@
 import type { FastifyRequest, onRequestHookHandler } from 'fastify';
 import type { Outcome } from '../core/interface/operation.ts';
-import { ConclaveError, errors } from '../core/model/errors.ts';
+import { ConclaveError } from '../core/model/errors.ts';
 import { validate } from '../core/requests/operation-table.ts';
 import type { BearerCheck } from './bearer.ts';
-import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope } from './routes/access.ts';
+import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope, type TokenIds } from './routes/access.ts';
 import type { Api, Route } from './routes/route.ts';
 
 /** The type of an agent; undefined when there is none of that name. Throws when the cluster cannot tell. */
@@ -19,12 +19,13 @@ async function typeOf(api: Api, agent: string): Promise<string | undefined> {
 
 /** Returns the hook that refuses a request unless its token, or its ticket, allows the route. */
 export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHookHandler {
-  const checkTokenId = (id: string | undefined, request: FastifyRequest): void => {
-    if (id !== undefined && api.isRevoked(id)) throw errors.tokenInvalid({ reason: 'it was revoked' });
-    request.tokenId = id;
+  const checkTokenIds = (ids: TokenIds, request: FastifyRequest): void => {
+    const refusal = api.whyWithdrawn(ids);
+    if (refusal !== undefined) throw refusal;
+    request.tokenIds = ids;
   };
   const checkCaller = (caller: Caller, request: FastifyRequest): void => {
-    checkTokenId(caller.id, request);
+    checkTokenIds(caller, request);
     checkRole(caller, route);
     checkInboxAccess(caller, route, request.params as object);
   };
@@ -32,7 +33,7 @@ export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHoo
     const { authorization } = request.headers;
     const { ticket } = request.query as { ticket?: string };
     if (route.takesTicket && authorization === undefined && ticket !== undefined)
-      return checkTokenId(await api.tickets.check(ticket), request);
+      return checkTokenIds(await api.tickets.check(ticket), request);
     const caller = bearer.known(authorization) ?? (await bearer.check(authorization));
     checkCaller(caller, request);
     const keepsScope = route.isForAnyScope || (route.isForFlowScope && caller.type !== undefined);

@@ -32,12 +32,14 @@ import { EventTickets } from './streams/event-tickets.ts';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from './streams/run-stream.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 
-export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' | 'reports' | 'ready' | 'metrics'> {
+export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {
   /** Id of this node, which every response names. */
   self: NodeId;
   /** The leader that this node knows of, which every response names. */
   leader(): LeaderView | undefined;
   keys: Api['keys'];
+  /** Whether the token with this id is revoked, as far as this node has applied the log. */
+  isRevoked(id: string): boolean;
   backups: Api['backups'];
   sealSecret: Api['sealSecret'];
   protocols: Api['protocols'];
@@ -75,7 +77,7 @@ export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'isRevoked' |
  */
 export async function createServer(init: ServerInit, httpServer?: Server): Promise<FastifyInstance> {
   const bearer = new BearerCheck(() => init.keys.tokenKeysPem());
-  const api = servicesOf(init);
+  const api = servicesOf(init, bearer);
   const { events, taskStreams, headers } = api;
   const server = Fastify({
     serverFactory: (handler) => httpServer ?? createHttpServer(init.credentials).on('request', handler),
@@ -96,7 +98,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
   });
   server.decorateRequest('contentHash', 0);
   server.decorateRequest('caller', null);
-  server.decorateRequest('tokenId', undefined);
+  server.decorateRequest('tokenIds', undefined);
   server.removeContentTypeParser('text/plain');
   readJsonBodies(server);
   server.setReplySerializer(toSafeJson);
@@ -134,7 +136,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
   return server;
 }
 
-function servicesOf(init: ServerInit): Api {
+function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
   const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, discovery = noDiscovery } = init;
   const headers = (): Record<string, string> => commonHeaders(init.self, init.leader());
   const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
@@ -145,7 +147,11 @@ function servicesOf(init: ServerInit): Api {
     ask,
     nodeName,
     settling: new Settling(init.self, ask),
-    isRevoked,
+    whyWithdrawn({ id, keyId }) {
+      if (id !== undefined && isRevoked(id)) return errors.tokenInvalid({ reason: 'it was revoked' });
+      const isRetired = keyId !== undefined && bearer.isRetired(keyId);
+      return isRetired ? errors.tokenInvalid({ reason: 'its key was retired' }) : undefined;
+    },
     reports,
     ready,
     metrics,

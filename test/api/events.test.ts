@@ -1,3 +1,4 @@
+import { generateKeyPairSync } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
 import { connect } from 'node:net';
 import { createParser } from 'eventsource-parser';
@@ -5,18 +6,20 @@ import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ServerInit } from '../../node/api/server.ts';
 import { ReportLog } from '../../node/api/streams/report-log.ts';
-import { FakeNode, leader, makeToken, nodeView } from './fake-node.ts';
+import { FakeNode, leader, makeToken, nodeView, publicKeyPem } from './fake-node.ts';
 
 const path = '/api/v1/cluster/events';
 let node: FakeNode;
 let server: FastifyInstance;
 let token: string;
 const revoked = new Set<string>();
+let keysPem: string;
 const aborts: AbortController[] = [];
 
 beforeEach(async () => {
   node = new FakeNode();
   token = await makeToken();
+  keysPem = publicKeyPem;
 });
 afterEach(async () => {
   vi.useRealTimers();
@@ -26,7 +29,8 @@ afterEach(async () => {
 });
 
 async function listen(eventStream: NonNullable<ServerInit['eventStream']> = {}): Promise<string> {
-  server = await node.serve({ eventStream, isRevoked: (id) => revoked.has(id) });
+  const keys = { ...node.services().keys, tokenKeysPem: () => keysPem };
+  server = await node.serve({ eventStream, keys, isRevoked: (id) => revoked.has(id) });
   await server.listen({ host: '127.0.0.1', port: 0 });
   return `http://127.0.0.1:${(server.server.address() as AddressInfo).port}`;
 }
@@ -256,6 +260,25 @@ describe('the token of an open stream', () => {
     node.report(2, 'memberDead');
     await expect.poll(() => other.events).toHaveLength(1);
     expect(stream.events).toEqual([]);
+    expect((await follow(url)).response.status).toBe(401);
+  });
+
+  it.each(['token', 'ticket'])('the retirement of its key ends the stream of a %s, and no other', async (kind) => {
+    token = await makeToken();
+    const plain = `${await listen()}${path}?level=warn`;
+    const url = kind === 'ticket' ? await withTicket(plain) : plain;
+    const stream = await follow(url);
+    const { publicKey, privateKey: key } = generateKeyPairSync('ed25519');
+    const newPem = publicKey.export({ type: 'spki', format: 'pem' }).toString();
+    keysPem = newPem + publicKeyPem;
+    const other = await follow(plain, { authorization: `Bearer ${await makeToken({ key })}` });
+    node.report(1, 'memberDead');
+    await expect.poll(() => stream.events).toHaveLength(1);
+    keysPem = newPem;
+    node.report(2, 'memberDead');
+    await expect.poll(stream.hasEnded).toBe(true);
+    await expect.poll(() => other.events).toHaveLength(2);
+    expect(stream.events).toHaveLength(1);
     expect((await follow(url)).response.status).toBe(401);
   });
 

@@ -7,6 +7,8 @@ import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 export interface Caller {
   /** The id under which the cluster may list the token. */
   id?: string;
+  /** Names the key that signed the token. */
+  keyId?: string;
   name: string;
   role: Role;
   /** The only agent, or the only type with its agents, for which the token is valid. */
@@ -14,6 +16,12 @@ export interface Caller {
   type?: string;
   /** End of the token, ms since 1970. */
   expiresMs: number;
+}
+
+/** The ids by which a token is taken back before its end. */
+export interface TokenIds {
+  id?: string | undefined;
+  keyId?: string | undefined;
 }
 
 export interface AccessRules {

@@ -19,7 +19,7 @@ export const eventRoutes: readonly Route[] = [
       'and before that the changes of members and voters. With the header `Last-Event-ID`, which browsers send, it resumes at ' +
       'any node without gap or repetition of what the log holds. A comment every 15 s keeps proxies from closing the ' +
       'connection, and `X-Accel-Buffering` keeps nginx from buffering. A node has at most 64 followers, and disconnects those ' +
-      'that do not read. The stream ends when its token is revoked, and continues when the token expires.',
+      'that do not read. The stream ends when its token is revoked or its key retired, and continues when the token expires.',
     answer: list(EventAnswer),
     streams: true,
     errors: ['backlogFull'],
@@ -39,12 +39,12 @@ export const eventRoutes: readonly Route[] = [
       const headers = rawHeaders(api, reply);
       reply.hijack();
       if (isHead) return void reply.raw.writeHead(200, { ...headers, ...streamHeaders }).end();
-      const { tokenId } = request;
+      const { tokenIds = {} } = request;
       api.events.follow(reply.raw, headers, {
         since: Number(since),
         level,
         isNamed: query.named !== 'false',
-        isRevoked: () => tokenId !== undefined && api.isRevoked(tokenId),
+        isWithdrawn: () => api.whyWithdrawn(tokenIds) !== undefined,
       });
       return undefined;
     },
@@ -56,8 +56,8 @@ export const eventRoutes: readonly Route[] = [
     summary: 'Issues a ticket, with which a browser can read the events without a token',
     description:
       'The ticket works at any node as `?ticket=` of the events, and for nothing else. It expires soon, because proxies ' +
-      'write URLs to their logs. An open stream continues until the token that asked for the ticket is revoked.',
+      'write URLs to their logs. An open stream continues until the token that asked for the ticket is revoked, or its key retired.',
     answer: Type.Object({ ticket: text(), ttl_ms: number() }),
-    handle: (api, { tokenId }) => api.tickets.issue(tokenId),
+    handle: (api, { tokenIds = {} }) => api.tickets.issue(tokenIds),
   },
 ];

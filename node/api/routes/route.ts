@@ -19,7 +19,7 @@ import type { EventTickets } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
 import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
-import type { AccessRules, Caller } from './access.ts';
+import type { AccessRules, Caller, TokenIds } from './access.ts';
 import type { Hub } from './hub/hub.ts';
 import type { Settling } from './orchestration/settling.ts';
 import type { Protocols } from './protocols/exchange.ts';
@@ -69,8 +69,8 @@ export interface Api {
   sealSecret(name: SecretName, value: string): Promise<SealedSecret>;
   settling: Settling;
   keys: ApiKeys;
-  /** Whether the token with this id is revoked, as far as this node has applied the log. */
-  isRevoked(id: string): boolean;
+  /** Why a token that was accepted is revoked or its key retired, as far as this node knows; undefined if neither. */
+  whyWithdrawn(token: TokenIds): Error | undefined;
   ready(): { ready: boolean; reason: string };
   /** The metrics of this process. */
   metrics(): readonly Metric[];
@@ -83,8 +83,8 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** Null for a route that is `open`, and for a request with a ticket. */
     caller: Caller | null;
-    /** The id of the request's token, or of the token that asked for its ticket. */
-    tokenId: string | undefined;
+    /** The ids of the request's token, or of the token that asked for its ticket. */
+    tokenIds: TokenIds | undefined;
   }
 }
 

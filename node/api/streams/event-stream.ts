@@ -24,9 +24,10 @@ export interface SubscriberOptions {
    */
   isNamed: boolean;
   /**
-   * Whether the subscriber's token was revoked. Its expiry ends no stream: a client with a fixed token could not resume.
+   * Whether the subscriber's token was revoked, or its key retired. Its expiry ends no stream: a client with a fixed
+   * token could not resume.
    */
-  isRevoked(): boolean;
+  isWithdrawn(): boolean;
 }
 
 export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartbeatMs: 15_000, queueMax: 1_000 };
@@ -55,7 +56,7 @@ export class EventStream {
 
   /**
    * Sends the stored reports after log index `since`, then new ones, until either side closes the connection or the
-   * token is revoked. Reports below the wanted level are left out.
+   * token is withdrawn. Reports below the wanted level are left out.
    */
   follow(response: ServerResponse, headers: Record<string, string>, wanted: SubscriberOptions): void {
     // The client may have disconnected while its token was checked.
@@ -66,12 +67,12 @@ export class EventStream {
     const follower = new Follower(response, wanted, stored, this.#limits.queueMax);
     const unsubscribe = this.#reports.subscribe((report) => {
       // No event says why, since clients take every event for a report. They learn it when they reconnect.
-      if (wanted.isRevoked()) follower.end();
+      if (wanted.isWithdrawn()) follower.end();
       else if (isAtLeast(report.kind, level)) follower.offer(report);
     });
     const heartbeat = setInterval(() => {
-      // A revocation that comes with a snapshot may have no report.
-      if (wanted.isRevoked()) follower.end();
+      // A revocation that comes with a snapshot may have no report, and keys may change after theirs.
+      if (wanted.isWithdrawn()) follower.end();
       follower.beat();
     }, this.#limits.heartbeatMs).unref();
     this.#followers.add(follower);

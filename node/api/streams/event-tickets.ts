@@ -1,5 +1,6 @@
 import { jwtVerify, SignJWT } from 'jose';
 import { errors } from '../../core/model/errors.ts';
+import type { TokenIds } from '../routes/access.ts';
 
 const ticketMs = 60_000;
 const algorithm = 'HS256';
@@ -19,9 +20,9 @@ export class EventTickets {
     this.#keys = keys;
   }
 
-  /** `tokenId`: the id of the token that asks, so that its revocation also ends the ticket. */
-  async issue(tokenId: string | undefined): Promise<{ ticket: string; ttl_ms: number }> {
-    const ticket = await new SignJWT(tokenId === undefined ? {} : { sub: tokenId })
+  /** The ticket has the ids of the token that asks, so that it ends with a revocation or with the token's key. */
+  async issue({ id, keyId }: TokenIds): Promise<{ ticket: string; ttl_ms: number }> {
+    const ticket = await new SignJWT({ ...(id !== undefined && { sub: id }), key: keyId })
       .setProtectedHeader({ alg: algorithm, typ: named.typ })
       .setIssuer(named.issuer)
       .setAudience(named.audience)
@@ -31,14 +32,14 @@ export class EventTickets {
   }
 
   /**
-   * Returns the id of the token that asked for the ticket, if the ticket has one. Throws `tokenInvalid`; the error does
+   * Returns the ids of the token that asked for the ticket, if the ticket has any. Throws `tokenInvalid`; the error does
    * not contain the ticket.
    */
-  async check(ticket: string): Promise<string | undefined> {
+  async check(ticket: string): Promise<TokenIds> {
     try {
       const expected = { ...named, algorithms: [algorithm], requiredClaims: ['exp'] };
       const { payload } = await Promise.any(this.#keys().map((key) => jwtVerify(ticket, key, expected)));
-      return payload.sub;
+      return { id: payload.sub, keyId: payload['key'] as string | undefined };
     } catch {
       throw errors.tokenInvalid({
         reason: `the ticket in the URL is invalid or has expired; "POST /api/v1/cluster/events/ticket" gives another one`,

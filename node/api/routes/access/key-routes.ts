@@ -104,7 +104,7 @@ export const keyRoutes: readonly Route[] = [
     role: 'admin',
     summary: 'Retires all generations of a key but the newest',
     description:
-      'Tokens of a retired signing key are refused; an open stream of events continues. A node that has only retired ' +
+      'Tokens of a retired signing key are refused, and their streams of events end. A node that has only retired ' +
       'network keys needs new key files.',
     body: RetireBody,
     answer: KeysAnswer,

@@ -20,8 +20,9 @@ const url = `${flowsBase}/:flow/runs/:run/events`;
 
 /** Why the token of an answer that goes on is no longer valid; undefined while it is. */
 export function endOfToken(api: Api, { caller }: FastifyRequest): Error | undefined {
-  if (caller?.id !== undefined && api.isRevoked(caller.id)) return errors.tokenInvalid({ reason: 'it was revoked' });
-  return caller && Date.now() >= caller.expiresMs ? errors.tokenInvalid({ reason: 'it has expired' }) : undefined;
+  if (caller === null) return undefined;
+  const isOver = Date.now() >= caller.expiresMs;
+  return api.whyWithdrawn(caller) ?? (isOver ? errors.tokenInvalid({ reason: 'it has expired' }) : undefined);
 }
 
 /** A browser that reconnects repeats the URL, and names its position in the header. */
