@@ -6,6 +6,8 @@ import { type Home, openHome, othersText } from './home.ts';
 export const validMsDefault = 12 * 3_600_000;
 /** Age at which a token is replaced, because some commands run for days. */
 const signAfterMs = 3_600_000;
+/** The key file is read at most this often. A client pauses longer before it opens a stream again. */
+const readKeyAfterMs = 100;
 
 export interface TokenClaims {
   /** The id under which the cluster lists the token, so that it can be revoked. */
@@ -53,18 +55,31 @@ export async function signToken(home: Home | string, claims: TokenClaims = {}): 
 }
 
 /**
- * Returns a function that returns a valid token, and signs a new one each hour. Throws `FleetError` at once when there
- * is no key.
+ * Returns a function that returns a valid token, and signs a new one each hour and after a rotation of the key. Throws
+ * `FleetError` at once when there is no key.
  */
 export async function signer(home: Home): Promise<() => Promise<string>> {
+  let key = await home.tokenPrivateKey();
   let token = await signToken(home);
   // The wall clock decides when the token expires, and goes on while a machine sleeps.
   let signedMs = Date.now();
+  let readMs = signedMs;
+  const renew = async (): Promise<void> => {
+    const before = key;
+    key = await home.tokenPrivateKey().catch(() => before);
+    // A rotation replaces the file. A key that appears after the file was removed belongs to another cluster.
+    const isRotated = before !== undefined && key !== undefined && key !== before;
+    if (!isRotated && Math.abs(Date.now() - signedMs) <= signAfterMs) return;
+    token = await signToken(home);
+    signedMs = Date.now();
+  };
+  let renewal = Promise.resolve();
   return async () => {
-    if (Math.abs(Date.now() - signedMs) > signAfterMs) {
-      token = await signToken(home);
-      signedMs = Date.now();
+    if (Math.abs(Date.now() - readMs) > readKeyAfterMs) {
+      readMs = Date.now();
+      renewal = renew();
     }
+    await renewal;
     return token;
   };
 }
