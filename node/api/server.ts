@@ -150,7 +150,7 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
     whyWithdrawn({ id, keyId }) {
       if (id !== undefined && isRevoked(id)) return errors.tokenInvalid({ reason: 'it was revoked' });
       const isRetired = keyId !== undefined && bearer.isRetired(keyId);
-      return isRetired ? errors.tokenInvalid({ reason: 'its key was retired' }) : undefined;
+      return isRetired ? errors.tokenInvalid({ reason: 'its key was retired, or is unknown to this node' }) : undefined;
     },
     reports,
     ready,
