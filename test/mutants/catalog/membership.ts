@@ -136,7 +136,7 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
-    foundAfter: 72,
+    foundAfter: 11,
   },
   {
     name: 'older-disk-accepted',
