@@ -18,7 +18,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'An agent does not learn which tasks both sides did, so its merge counts them twice.',
     file: 'node/core/hosting/branch-copy.ts',
     edits: [{ from: '?.sequence ?? 0) > copy.base.sequence);', to: '?.sequence ?? 0) < 0);' }],
-    foundAfter: 5,
+    foundAfter: 2,
   },
   {
     name: 'fork-deleted',

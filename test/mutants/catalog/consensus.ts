@@ -164,6 +164,6 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 13,
+    foundAfter: 12,
   },
 ];

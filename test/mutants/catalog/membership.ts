@@ -41,7 +41,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 71,
+    foundAfter: 43,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -83,7 +83,7 @@ export const membership: readonly Mutant[] = [
     what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
     file: 'node/core/state-machine/access/removal-apply.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
-    foundAfter: 11,
+    foundAfter: 13,
   },
   {
     name: 'uses-checked-before-the-log',
@@ -123,7 +123,7 @@ export const membership: readonly Mutant[] = [
         to: 'if (rumor.incarnation > known + 1_000) this.onIntroduced',
       },
     ],
-    foundAfter: 20,
+    foundAfter: 2,
   },
   {
     name: 'voter-removed-without-a-majority',
@@ -163,6 +163,6 @@ export const membership: readonly Mutant[] = [
     what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
     file: 'node/core/requests/tokens.ts',
     edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
-    foundAfter: 18,
+    foundAfter: 19,
   },
 ];

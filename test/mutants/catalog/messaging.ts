@@ -36,7 +36,7 @@ export const messaging: readonly Mutant[] = [
         to: 'this.#end(pending, refusal(errors.taskFailed({ agent, task, reason: code })));\n    }\n  }\n\n  onTaskProgress',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'unsettled-messages-reported-as-settled',
@@ -44,7 +44,7 @@ export const messaging: readonly Mutant[] = [
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
     file: 'node/core/tasks/message-marks.ts',
     edits: [{ from: 'Math.min(step, lowest.get(key) ?? step)', to: 'Math.max(step, lowest.get(key) ?? step)' }],
-    foundAfter: 22,
+    foundAfter: 11,
   },
   {
     name: 'published-message-has-one-id',

@@ -23,7 +23,7 @@ export const placement: readonly Mutant[] = [
         to: 'state.changeAgent(agent, { placement, active: agent.active && agent.placement, ...needs,',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 7,
   },
   {
     name: 'late-report-activates-a-newer-epoch',
@@ -57,7 +57,7 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
-    foundAfter: 3,
+    foundAfter: 10,
   },
   {
     name: 'placed-in-an-inactive-registrant',
@@ -65,6 +65,6 @@ export const placement: readonly Mutant[] = [
     what: 'The log takes a placement without looking at its registrant, which may have ended since the leader chose it.',
     file: 'node/core/state-machine/apply.ts',
     edits: [{ from: 'return whyNotRegistrant(state, agent, wanted.remote, command);', to: 'return undefined;' }],
-    foundAfter: 10,
+    foundAfter: 3,
   },
 ];
