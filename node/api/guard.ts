@@ -3,8 +3,9 @@ import type { Outcome } from '../core/interface/operation.ts';
 import { ConclaveError } from '../core/model/errors.ts';
 import { validate } from '../core/requests/operation-table.ts';
 import type { BearerCheck } from './bearer.ts';
-import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope, type TokenIds } from './routes/access.ts';
+import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope } from './routes/access.ts';
 import type { Api, Route } from './routes/route.ts';
+import type { TokenIds } from './streams/event-tickets.ts';
 
 /** The type of an agent; undefined when there is none of that name. Throws when the cluster cannot tell. */
 async function typeOf(api: Api, agent: string): Promise<string | undefined> {

@@ -18,12 +18,6 @@ export interface Caller {
   expiresMs: number;
 }
 
-/** The ids by which a token is taken back before its end. */
-export interface TokenIds {
-  id?: string | undefined;
-  keyId?: string | undefined;
-}
-
 export interface AccessRules {
   method: string;
   /** The lowest role that may use the route: `read` for `GET`, and `operate` otherwise, when omitted. */

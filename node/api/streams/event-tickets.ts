@@ -1,6 +1,11 @@
 import { jwtVerify, SignJWT } from 'jose';
 import { errors } from '../../core/model/errors.ts';
-import type { TokenIds } from '../routes/access.ts';
+
+/** The ids by which a token is revoked, or retired with its key. */
+export interface TokenIds {
+  id?: string | undefined;
+  keyId?: string | undefined;
+}
 
 const ticketMs = 60_000;
 const algorithm = 'HS256';
