@@ -167,7 +167,7 @@ export class Administrator implements Participant {
     if (this.#world.nowMs >= this.#untilMs) return;
     const node = this.#anyNode();
     const { set, remove, isOpaque } = model.subject;
-    // What does not exist is removed, too: the leader has shortcuts for that.
+    // A subject that does not exist is removed, too, since the leader handles that case separately.
     const number = random.chance(0.5) ? 0 : ++this.#count;
     const operation = number === 0 ? remove : set(number, { node, exists: model.value > 0 });
     const value = isOpaque ? Math.min(number, 1) : number;

@@ -5,9 +5,9 @@ import type { NodeId } from '../../node/core/wire/message.ts';
  * order in which they stand here. Unlike a workload, a participant has no agents that must run all the time.
  */
 export interface Participant {
-  /** Nodes to which it connects; all nodes when undefined. The run sets this while only a majority is healed. */
+  /** The participant's entry nodes; all nodes when undefined. The run sets them while only a majority is healed. */
   entryNodes?: readonly NodeId[] | undefined;
-  /** Agents that it creates and deletes as it likes, so that the run does not wait for them. */
+  /** Agents that the participant creates and deletes at any time. The run does not wait for them. */
   readonly agents?: readonly string[];
   /** Begins with the faults, which last until `untilMs`. */
   begin(untilMs: number): void;

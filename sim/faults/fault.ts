@@ -27,7 +27,7 @@ export interface Scene {
   random: Random;
   /** Duration of this strike, ms. */
   lastsMs: number;
-  /** As in the plan's strike. */
+  /** For `holdersLost`: the clock of the host that is cut off goes slow. */
   hasSlowClock?: boolean;
   /** Schedules the end of the fault, or its next step, unless all faults are over before. */
   mend(afterMs: number, mend: () => void): void;

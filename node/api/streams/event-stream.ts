@@ -71,7 +71,7 @@ export class EventStream {
       else if (isAtLeast(report.kind, level)) follower.offer(report);
     });
     const heartbeat = setInterval(() => {
-      // A revocation that comes with a snapshot may have no report, and keys may change after theirs.
+      // A revocation in a snapshot has no event, and a node may drop a key only after the event of its retirement.
       if (wanted.isWithdrawn()) follower.end();
       follower.beat();
     }, this.#limits.heartbeatMs).unref();

@@ -180,7 +180,7 @@ class SimCommand {
     if (!wishes.faults?.length || this.#possibleFaults.length > 0) return;
     const option = sites ? '--sites' : '--consensus';
     this.#console.err.write(
-      `None of the chosen faults occurs with ${option}, so this runs without them. Choose others, or leave ${option} out.\n`,
+      `None of the chosen faults occurs with ${option}, so the simulation has none. Choose others, or leave ${option} out.\n`,
     );
   }
 

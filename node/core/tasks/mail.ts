@@ -376,7 +376,7 @@ export class Mail {
    * was queued. If the step that set it was lost, another host may have given its id to a timer with another task or
    * time. An answer may have been received by another instance: if it says that the message was dead-lettered, this
    * instance asks the receiver itself, since it has to remember the message. Another host may also have delivered the
-   * answer, so long ago that only the mailbox tells.
+   * answer before the deduplication window began; then the message is no longer in the mailbox.
    */
   isWanted(task: string, payload: Uint8Array): boolean {
     const message = answeredBy(task);
