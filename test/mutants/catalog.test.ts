@@ -21,6 +21,10 @@ describe('the catalogue of planted defects', () => {
     for (const area of areas) expect(defects.filter((mutant) => mutant.area === area).length, area).toBeGreaterThan(1);
   });
 
+  test('the catalogue stays small enough to run whole: a new defect replaces an easy one', () => {
+    expect(defects.length).toBeLessThanOrEqual(50);
+  });
+
   test('every mutant has a name of its own', () => {
     const names = [unchanged, ...mutants].map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);

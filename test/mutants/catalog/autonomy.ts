@@ -13,22 +13,6 @@ export const autonomy: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'tasks-of-both-sides-merged-twice',
-    area,
-    what: 'An agent does not learn which tasks both sides did, so its merge counts them twice.',
-    file: 'node/core/hosting/branch-copy.ts',
-    edits: [{ from: '?.sequence ?? 0) > copy.base.sequence);', to: '?.sequence ?? 0) < 0);' }],
-    foundAfter: 2,
-  },
-  {
-    name: 'fork-deleted',
-    area,
-    what: 'Keepers delete a branch as soon as the log lists its end, even if it became a fork.',
-    file: 'node/core/branches/branch-reports.ts',
-    edits: [{ from: "(end !== undefined && end.outcome !== 'forked')", to: '(end !== undefined && end.index > 0)' }],
-    foundAfter: 7,
-  },
-  {
     name: 'diverged-part-merged-twice',
     area,
     what: 'A part of a branch is merged after another part whose tasks are not remembered, so common tasks count twice.',

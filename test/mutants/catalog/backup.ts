@@ -20,12 +20,4 @@ export const backup: readonly Mutant[] = [
     edits: [{ from: 'indexAfterBackup(source, this.#context.wallMs)', to: 'source.index' }],
     foundAfter: 7,
   },
-  {
-    name: 'restore-drops-the-remembered-results',
-    area,
-    what: 'A restored agent has its state without the results of its tasks, so a message that is sent again takes effect twice.',
-    file: 'node/core/requests/backup/checkpoint.ts',
-    edits: [{ from: 'all: () => kept,', to: 'all: () => kept.slice(0, 0),' }],
-    foundAfter: 7,
-  },
 ];

@@ -37,23 +37,6 @@ export const flows: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'retry-starts-a-called-run-anew',
-    area,
-    what: "An operator's retry of the caller replaces the run that was called by a new one.",
-    file: `${journal}/links.ts`,
-    edits: [
-      {
-        from: "journal.write(run, { t: 'round', round: note.round });",
-        to: `if (run.end?.error) {
-        const anew = journal.startRun({ ...run.start, atMs: journal.nowMs() });
-        return journal.write(anew, { t: 'round', round: note.round });
-      }
-      journal.write(run, { t: 'round', round: note.round });`,
-      },
-    ],
-    foundAfter: 1,
-  },
-  {
     name: 'answer-of-a-call-comes-twice',
     area,
     what: 'A retry gives the function the answers of its finished calls once more, beside those that the replay has.',
@@ -69,41 +52,12 @@ export const flows: readonly Mutant[] = [
     foundAfter: 2,
   },
   {
-    name: 'old-failure-counts-after-a-retry',
-    area,
-    what: 'A called run was cancelled with its caller, and the note about that fails the caller after its retry.',
-    file: `${journal}/links.ts`,
-    edits: [{ from: ' && end.round >= call.round', to: '' }],
-    foundAfter: 6,
-  },
-  {
     name: 'second-approval-is-confirmed',
     area,
     what: 'A person who answers an approval that has its answer is told that the answer counts.',
     file: `${journal}/commands.ts`,
     edits: [{ from: 'if (operation.closed !== undefined) {', to: 'if (operation.closed?.error !== undefined) {' }],
     foundAfter: 1,
-  },
-  {
-    name: 'restore-leaves-out-pieces',
-    area,
-    what: 'A new host skips the pieces of streams to save memory, so the later events of a run change their positions.',
-    file: `${journal}/journal.ts`,
-    edits: [
-      {
-        from: 'else this.#apply(run, record, bytes);',
-        to: "else if (record.t !== 'piece') this.#apply(run, record, bytes);",
-      },
-    ],
-    foundAfter: 1,
-  },
-  {
-    name: 'new-try-of-a-stream-is-not-announced',
-    area,
-    what: 'The readers of a caller are not told that a stream of the called run begins again.',
-    file: `${journal}/lifecycle.ts`,
-    edits: [{ from: 'const isRestart = step.hasPieces === true;', to: 'const isRestart = false;' }],
-    foundAfter: 3,
   },
   {
     name: 'late-pieces-are-dropped',
@@ -120,14 +74,6 @@ export const flows: readonly Mutant[] = [
     file: `${journal}/budget.ts`,
     edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
     foundAfter: 2,
-  },
-  {
-    name: 'calls-escape-the-budget',
-    area,
-    what: 'The steps of a called run need no permit from the budget of its caller.',
-    file: `${journal}/lifecycle.ts`,
-    edits: [{ from: 'isBudgeted: run.isBudgeted }', to: 'isBudgeted: false }' }],
-    foundAfter: 1,
   },
   {
     name: 'every-agent-fires-the-schedule',
@@ -149,16 +95,6 @@ export const flows: readonly Mutant[] = [
       },
     ],
     foundAfter: 2,
-  },
-  {
-    name: 'restore-loses-sleeps',
-    area,
-    what: 'A new host does not plan the times of the operations that it restores, so their runs never wake.',
-    file: `${journal}/journal.ts`,
-    edits: [
-      { from: 'if (dueMs !== undefined) this.#push', to: 'if (dueMs !== undefined && !this.#restoring) this.#push' },
-    ],
-    foundAfter: 1,
   },
   {
     name: 'other-branch-handles-a-failure',

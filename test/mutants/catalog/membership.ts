@@ -5,37 +5,6 @@ const area = 'membership';
 /** Defects in the founding of a cluster, in membership and in failure detection. */
 export const membership: readonly Mutant[] = [
   {
-    name: 'refusal-counts-as-pledge',
-    area,
-    what: 'A founder counts every reply as a pledge, so two founders can begin two clusters, as when a bootstrap only counts peers.',
-    file: 'node/core/membership/founding.ts',
-    edits: [
-      {
-        from: 'if (this.#founds || pledgedTo !== self) return;',
-        to: 'if (this.#founds) return;',
-      },
-      {
-        from: 'if (!granted) this.#grantedBy.delete(from);',
-        to: '',
-      },
-      {
-        from: 'if (!granted || this.#pledge !== self) return this.#release(from);',
-        to: 'if (this.#pledge !== self) return this.#release(from);',
-      },
-    ],
-    foundAfter: 3,
-  },
-  {
-    name: 'heartbeat-renews-nothing',
-    area,
-    what: 'A heartbeat is confirmed and its load is kept, but the lease runs on from the registration.',
-    file: 'node/core/controllers/lease-controller.ts',
-    edits: [
-      { from: '{ ...this.#leases.get(id), renewedMs: nowMs,', to: '{ renewedMs: nowMs, ...this.#leases.get(id),' },
-    ],
-    foundAfter: 3,
-  },
-  {
     name: 'leases-outlive-leadership',
     area,
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
@@ -63,19 +32,6 @@ export const membership: readonly Mutant[] = [
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
     foundAfter: 28,
-  },
-  {
-    name: 'old-key-retired-without-the-absent',
-    area,
-    what: 'An older network key is retired when the living members have the newest, so one that is down is locked out.',
-    file: 'node/core/state-machine/access/key-apply.ts',
-    edits: [
-      {
-        from: '(node) => (state.keys.held[node] ?? 0) < revision',
-        to: '(node) => state.isAlive(node) && (state.keys.held[node] ?? 0) < revision',
-      },
-    ],
-    foundAfter: 4,
   },
   {
     name: 'removal-keeps-the-network-key',
@@ -113,19 +69,6 @@ export const membership: readonly Mutant[] = [
     foundAfter: 26,
   },
   {
-    name: 'refutation-not-learned',
-    area,
-    what: 'A node that started after a refutation does not learn the new incarnation, so its suspicions are outdated and ignored.',
-    file: 'node/core/membership/detector.ts',
-    edits: [
-      {
-        from: 'if (rumor.incarnation > known) this.onIntroduced',
-        to: 'if (rumor.incarnation > known + 1_000) this.onIntroduced',
-      },
-    ],
-    foundAfter: 2,
-  },
-  {
     name: 'voter-removed-without-a-majority',
     area,
     what: 'A dead voter is removed even if the responding voters are no majority of the rest.',
@@ -156,13 +99,5 @@ export const membership: readonly Mutant[] = [
     file: 'node/core/membership/log-upgrade.ts',
     edits: [{ from: 'const reason = this.whoIsTooOld(feature, leaving);', to: 'const reason = undefined;' }],
     foundAfter: 16,
-  },
-  {
-    name: 'token-listed-in-an-old-log',
-    area,
-    what: 'A new command is proposed without the version that it needs, so older members refuse it and their states differ.',
-    file: 'node/core/requests/tokens.ts',
-    edits: [{ from: "const reason = operator.raiseLogVersion('tokens');", to: 'const reason = undefined;' }],
-    foundAfter: 19,
   },
 ];

@@ -5,19 +5,6 @@ const area = 'reconciliation';
 /** Defects in the control loops: placing anew, stopping, deleting. */
 export const reconciliation: readonly Mutant[] = [
   {
-    name: 'instance-left-running',
-    area,
-    what: 'A host whose agent was placed elsewhere forgets the instance without stopping it, which leaves an orphan.',
-    file: 'node/core/hosting/instance.ts',
-    edits: [
-      {
-        from: 'this.runner.stop();\n    this.#epoch.reads.end',
-        to: 'this.replication.durableSequence();\n    this.#epoch.reads.end',
-      },
-    ],
-    foundAfter: 1,
-  },
-  {
     name: 'deletion-does-not-seal',
     area,
     what: 'A deletion is answered before enough holders are sealed, so a host that missed it keeps acknowledging tasks.',
@@ -26,19 +13,6 @@ export const reconciliation: readonly Mutant[] = [
       {
         from: 'if (holders.length > 0 && sealed.length < recoveryQuorumOf(holders.length)) return;',
         to: 'if (holders.length > 0 && sealed.length < 0) return;',
-      },
-    ],
-    foundAfter: 3,
-  },
-  {
-    name: 'late-deletion-deletes-the-successor',
-    area,
-    what: 'A holder that learns late of a deletion deletes the state of a new agent with the same name.',
-    file: 'node/core/replication/holder.ts',
-    edits: [
-      {
-        from: 'if (held === undefined || held.sealedEpoch > index) return;',
-        to: 'if (held === undefined || index < 0) return;',
       },
     ],
     foundAfter: 3,

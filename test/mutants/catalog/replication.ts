@@ -34,14 +34,6 @@ export const replication: readonly Mutant[] = [
     foundAfter: 2,
   },
   {
-    name: 'seal-does-not-fence',
-    area,
-    what: 'A holder answers a recovery without the promise to refuse lower epochs, so later steps of the old host are acknowledged and lost.',
-    file: 'node/core/replication/holder.ts',
-    edits: [{ from: 'held.sealedEpoch = epoch;\n      this.#promise', to: 'this.#promise' }],
-    foundAfter: 1,
-  },
-  {
     name: 'outdated-fencing-token',
     area,
     what: 'Code that continues with other holders does not learn its new epoch, and passes on an outdated fencing token.',

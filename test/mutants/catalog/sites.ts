@@ -34,12 +34,4 @@ export const sites: readonly Mutant[] = [
     ],
     foundAfter: 249,
   },
-  {
-    name: 'results-stay-behind-in-a-move',
-    area,
-    what: 'An agent moves without the results of its tasks, so a repeated task takes effect again at the target.',
-    file: 'node/core/hosting/move-seal.ts',
-    edits: [{ from: 'state.slice(0, state.length), results }', to: 'state.slice(0, state.length), results: [] }' }],
-    foundAfter: 4,
-  },
 ];

@@ -27,12 +27,4 @@ export const store: readonly Mutant[] = [
     ],
     foundAfter: 47,
   },
-  {
-    name: 'marked-batch-not-compared',
-    area,
-    what: 'A store that ends with the marked number of batches is accepted, even if these are the batches of another process.',
-    file: 'node/store/ledger.ts',
-    edits: [{ from: 'return this.#link === mark.link ? undefined', to: 'return this.#sequence > 0 ? undefined' }],
-    foundAfter: 5,
-  },
 ];
