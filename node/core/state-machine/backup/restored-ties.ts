@@ -18,6 +18,20 @@ export function* tiesOf({ sites, home }: ClusterState): Generator<RestoredTie> {
   if (record !== undefined) yield { kind: 'home', record, agents, groups, types, eventsFrom: home.lastEvent + 1 };
 }
 
+/**
+ * Why these ties must not be taken over; undefined if they may. The name of an agent at a site would hide an agent that
+ * has got the same name here since the restore.
+ */
+export function whyNotTakeOver(state: ClusterState, ties: readonly RestoredTie[]): string | undefined {
+  const { sites } = state;
+  for (const tie of ties) {
+    if (tie.kind !== 'site' || (sites.withId(tie.site.id) ?? sites.removedWithId(tie.site.id))) continue;
+    const taken = tie.site.named?.find(({ id }) => state.isNameTaken(id));
+    if (taken !== undefined) return `this cluster and the site ${tie.site.name} both have an agent ${taken.id}`;
+  }
+  return undefined;
+}
+
 /** Each may be repeated. Returns why it is not possible. */
 function restoreTie({ sites, home, agents }: ClusterState, tie: RestoredTie, atMs: number): string | undefined {
   if (tie.kind === 'home') {

@@ -89,6 +89,24 @@ describe('the restore of a whole cluster', () => {
     expect(result(cluster, { type: 'sites' })).toMatchObject([{ name: 'eu-1', pending: 1 }]);
   });
 
+  test('takes no site over whose agent has the name of one that was deployed since the restore', () => {
+    const cluster = newCluster('namesake');
+    expect(restore(cluster)).toBeUndefined();
+    const named = [{ id: 'web-1', type: 'counter' }];
+    const ties = tieBatches(backup)
+      .flat()
+      .map((tie) => (tie.kind === 'site' ? { ...tie, site: { ...tie.site, named } } : tie));
+    const takeOver = () => cluster.ask('n1', { type: 'restoreTies', id, ties });
+    result(cluster, deployment('web-1'));
+    const outcome = takeOver();
+    expect(result(cluster, { type: 'state', agent: 'web-1', ttlMs: 5_000 })).toBeDefined();
+    expect(outcome).toMatchObject({ error: { code: 'restoreRefused', message: expect.stringContaining('web-1') } });
+
+    result(cluster, { type: 'delete', agent: 'web-1' });
+    cluster.world.runFor(2_000);
+    expect([takeOver().ok, takeOver().ok]).toEqual([true, true]);
+  });
+
   test('is refused by a cluster that is not empty, whose log neither skips nor changes its version', () => {
     const cluster = newCluster('full');
     result(cluster, { type: 'kvPut', key: 'own', value: toBytes('') });
