@@ -52,6 +52,11 @@ export class Sessions<R> {
     return this.#sessions.has(session);
   }
 
+  /** Whether a command was applied, and its result is still kept. Changes nothing. */
+  isDone({ session, serial }: Serial): boolean {
+    return this.#sessions.get(session)?.results.has(serial) === true;
+  }
+
   /** Opens a session at a log index; an open session keeps its results. */
   open(session: string, index: number): void {
     this.#expire(index);

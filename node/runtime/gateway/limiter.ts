@@ -67,9 +67,10 @@ export class Limiter {
     const borrowing = this.#allowance.next(waiting, nowMs);
     if (borrowing === undefined) return;
     this.#isAsking = true;
-    void ask({ type: 'borrow', provider, node, ...borrowing }).then((outcome) =>
-      this.#onAnswer(outcome as Outcome<'borrow'>, nowMs, waiting.length > 0),
-    );
+    void ask({ type: 'borrow', provider, node, ...borrowing }).then((outcome) => {
+      if (!outcome.ok) this.#allowance.owe(borrowing.excessTokens);
+      this.#onAnswer(outcome as Outcome<'borrow'>, nowMs, waiting.length > 0);
+    });
   }
 
   #onAnswer(outcome: Outcome<'borrow'>, askedMs: number, wasNeeded: boolean): void {

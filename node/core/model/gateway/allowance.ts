@@ -40,6 +40,11 @@ export class Allowance {
     this.#held.push({ id, lent, used: noShare, untilMs: askedMs + loanMs });
   }
 
+  /** Takes back the excess of a request that failed. If the log has it after all, it counts twice, which is safe. */
+  owe(excessTokens: number): void {
+    this.#excessTokens += excessTokens;
+  }
+
   /**
    * What to tell the leader now; undefined if there is nothing. `waiting`: the tokens of the calls that `take` has refused.
    * The returned loans are given up by this call.

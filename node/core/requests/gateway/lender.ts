@@ -37,7 +37,9 @@ export class Lender {
     const { expired } = this.#ages;
     const borrowing = { ...asked, most: this.#mostFor(asked, limits) };
     const hasNews = asked.returned.length > 0 || asked.excessTokens > 0;
-    if (!hasNews && book.offer(borrowing, limits, expired).requests === 0) return this.#putOff(asked, limits, done);
+    // A retry may find no room because of its own loan, which the node could then neither use nor return.
+    const needsLog = hasNews || this.#decisions.state.sessions.isDone(by);
+    if (!needsLog && book.offer(borrowing, limits, expired).requests === 0) return this.#putOff(asked, limits, done);
     this.#decisions.propose({ kind: 'shareLend', borrowing, expired, by }, (result) => {
       if (!result.ok) return done(result);
       const share = book.shareOf(result.index);
