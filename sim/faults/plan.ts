@@ -6,6 +6,7 @@ import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-ch
 import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
+import { drawGateways, type GatewaySettings } from '../clients/gateways.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
@@ -150,6 +151,8 @@ export interface Plan {
   upgrades?: UpgradeSettings;
   /** An operator who sets and removes accounts, secrets and the like; none when omitted. */
   administrator?: AdministratorSettings;
+  /** Model gateways that borrow from a provider's limit and report usage; none when omitted. */
+  gateways?: GatewaySettings;
   /** An operator who reads views and applies plans; none when omitted. */
   inspector?: InspectorSettings;
   /** An operator who uses one name for agent after agent; none when omitted. */
@@ -314,6 +317,8 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
   const admissions = mayRemove ? drawAdmissions(random.fork('admissions')) : undefined;
   const keyChanges = drawKeyChanges(random.fork('key changes'));
   const administrator = drawAdministrator(random.fork('administrator'));
+  // The gateways take the administrator's place, so that a run has no more commands than without them.
+  const gateways = administrator && drawGateways(random.fork('gateways'));
   const inspector = drawInspector(random.fork('inspector'));
   const namesakes = drawNamesakes(random.fork('namesakes'));
   const register = drawRegister(random.fork('register'));
@@ -321,7 +326,7 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
     ...(register && { register }),
     ...(admissions && { admissions }),
     ...(keyChanges && { keyChanges }),
-    ...(administrator && { administrator }),
+    ...(gateways ? { gateways } : administrator && { administrator }),
     ...(inspector && { inspector }),
     ...(namesakes && { namesakes }),
   };

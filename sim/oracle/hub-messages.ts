@@ -1,4 +1,4 @@
-import { inboxOf, isCommandTask, isInbox } from '../../node/core/hub/inbox-name.ts';
+import { containerOf, inboxOf, isCommandTask, isInbox } from '../../node/core/hub/inbox-name.ts';
 import type { InboxState, Sent } from '../../node/core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Priority } from '../../node/core/hub/message.ts';
 import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
@@ -28,6 +28,9 @@ export interface HubMessage {
   acknowledgedMs?: number;
   replies: Reply[];
 }
+
+/** The id of a further copy of a broadcast. The first copy has the id of the post. */
+export const copyIdOf = (post: string, container: string): string => `${post}/${container}`;
 
 /** Errors that tell a sender why its message did not arrive: the container had deregistered, or faults crashed the inbox. */
 const undeliverable: readonly string[] = ['agentUnknown', 'taskSetAside', 'taskCancelled'];
@@ -74,7 +77,11 @@ export class HubMessages {
 
   /** Judges a read of an inbox that began at `askedMs`, and returns the messages that wait. */
   listed(inbox: string, { sent, waiting }: InboxState, askedMs: number): HubMessage[] {
-    for (const { id, receivers } of sent) this.replied(id.slice(id.indexOf('-') + 1), receivers.flatMap(repliesOf));
+    for (const { id, receivers } of sent) {
+      const post = id.slice(id.indexOf('-') + 1);
+      for (const [i, receiver] of receivers.entries())
+        this.replied(i === 0 ? post : copyIdOf(post, containerOf(receiver.to) ?? ''), repliesOf(receiver));
+    }
     return waiting.map(({ receipt, message: { content } }) => {
       const message = this.all.get(String(payloadOf(content)));
       const fail = (what: string): Violation =>

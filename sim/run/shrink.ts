@@ -111,6 +111,7 @@ const simpler: readonly Candidate[] = [
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ register, ...plan }) => register && plan,
   ({ administrator, ...plan }) => administrator && plan,
+  ({ gateways, ...plan }) => gateways && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),

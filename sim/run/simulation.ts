@@ -29,6 +29,7 @@ import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
+import { Gateways } from '../clients/gateways.ts';
 import { Guests } from '../clients/guests.ts';
 import { Inspector } from '../clients/inspector.ts';
 import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
@@ -200,6 +201,7 @@ export class Simulation {
     return [
       new Notes(world),
       plan.administrator && new Administrator(world, ledger, plan.administrator),
+      plan.gateways && new Gateways(world, plan.gateways),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       plan.register && new Register(world, plan.register),

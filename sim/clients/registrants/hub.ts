@@ -9,7 +9,7 @@ import { correspondentName, readCorrespondence } from '../../agents/corresponden
 import { readInbox } from '../../agents/inbox.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { type HubMessage, HubMessages, hubChecker } from '../../oracle/hub-messages.ts';
+import { copyIdOf, type HubMessage, HubMessages, hubChecker } from '../../oracle/hub-messages.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
@@ -22,6 +22,8 @@ import type { RegistrantProgram } from './program.ts';
 export interface HubSettings {
   /** Longest pause between two posts of a sender, and between two reads of a container, ms. */
   thinkMsMax: number;
+  /** Probability that a client's post is a broadcast; 0 when omitted. */
+  broadcastChance?: number;
 }
 
 /** The parts of a simulation that the users of the hub need. */
@@ -39,7 +41,8 @@ const lookMs = 300;
 
 export function drawHub(random: Random): HubSettings | undefined {
   if (!random.chance(0.55)) return undefined;
-  return { thinkMsMax: random.pick([800, 2_500]) };
+  const hasBroadcasts = random.fork('broadcasts').chance(0.5);
+  return { thinkMsMax: random.pick([800, 2_500]), ...(hasBroadcasts && { broadcastChance: 0.4 }) };
 }
 
 /** Clients and an agent that send messages to the registrants, which answer them. Clients do what the API does. */
@@ -50,6 +53,7 @@ export class Hub implements Participant {
   readonly #programs: readonly RegistrantProgram[];
   readonly #settings: HubSettings;
   readonly #random: Random;
+  readonly #broadcastRandom: Random;
   readonly #client: PatientClient;
   readonly #messages: HubMessages;
   /** Messages that their containers leave in the inbox until the faults are over. */
@@ -65,6 +69,7 @@ export class Hub implements Participant {
     this.#programs = programs;
     this.#settings = settings;
     this.#random = world.random.fork('hub');
+    this.#broadcastRandom = world.random.fork('hub broadcasts');
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#messages = new HubMessages(world);
   }
@@ -122,10 +127,23 @@ export class Hub implements Participant {
     if (container === undefined || this.#messages.all.size >= messagesMax) return undefined;
     const id = `post-${this.#messages.all.size + 1}`;
     const drawn = { priority: random.pick(['low', 'high'] as const), ttlMs: random.pick(ttlsMs) };
-    const message = { id, from, container, asks, ...drawn, postedMs: this.#world.nowMs, replies: [] };
-    this.#messages.all.set(id, message);
+    return this.#add({ id, from, container, asks, ...drawn, postedMs: this.#world.nowMs, replies: [] }, random);
+  }
+
+  #add(message: HubMessage, random: Random): HubMessage {
+    this.#messages.all.set(message.id, message);
     if (random.chance(0.25)) this.#ignored.add(message);
     return message;
+  }
+
+  /** Makes a broadcast of some posts: returns the message, and then a copy for each further program. */
+  #drawCopies(message: HubMessage): HubMessage[] {
+    const random = this.#broadcastRandom;
+    if (!random.chance(this.#settings.broadcastChance ?? 0)) return [message];
+    const others = this.#programs.flatMap(({ id }) => (id === undefined || id === message.container ? [] : [id]));
+    const copyFor = (container: string): HubMessage =>
+      this.#add({ ...message, id: copyIdOf(message.id, container), container, replies: [] }, random);
+    return [message, ...others.map(copyFor)];
   }
 
   #postByAgent(done: () => void): void {
@@ -145,14 +163,16 @@ export class Hub implements Participant {
     const { id: sender } = this.#random.pick(this.#programs);
     const message = this.#draw(sender === undefined ? operatorsInbox : inboxOf(sender), true);
     if (message === undefined) return done();
-    const { id, container, priority } = message;
+    const { id, priority } = message;
     const wallMs = world.host(this.#random.pick(world.nodes)).clock.wallMs(world.nowMs);
     const from = sender === undefined ? { token: 'operator' } : { container: sender };
     const envelope = { id: `${wallMs}-${id}`, from, priority, expiresMs: wallMs + message.ttlMs };
-    const copies = [{ to: inboxOf(container), content: { payload: id } }];
+    const messages = this.#drawCopies(message);
+    // Each copy has a content of its own, as in an encrypted broadcast.
+    const copies = messages.map((copy) => ({ to: inboxOf(copy.container), content: { payload: copy.id } }));
     const post = (): void =>
       this.#command(message.from, { kind: 'send', message: envelope, by: '', digest: id, copies }, (status) => {
-        if (status === 'done' || status === 'repeated') message.acceptedMs ??= world.nowMs;
+        if (status === 'done' || status === 'repeated') for (const copy of messages) copy.acceptedMs ??= world.nowMs;
         if (this.#random.chance(0.3)) post();
         else done();
       });

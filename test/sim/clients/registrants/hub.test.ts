@@ -11,7 +11,7 @@ import { type HubMessage, HubMessages } from '../../../../sim/oracle/hub-message
 import { runPlan } from '../../../../sim/run/run.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';
 
-const hub = { thinkMsMax: 300 };
+const hub = { thinkMsMax: 300, broadcastChance: 0.5 };
 const plan = calmPlan('hub', {
   nodes: 1,
   faultsMs: 1_000,
@@ -38,6 +38,11 @@ test('an inbox that takes a repeated post for a new message is a violation', () 
   let count = 0;
   const renamed = changed((task) => task.replace(/"send","message":\{"id":"\d+-/, `$&${++count}`));
   expect(violationWith(renamed)?.what).toContain('with two receipts');
+});
+
+test('a broadcast that reaches only its first receiver is a violation', () => {
+  const narrow = changed((task) => task.replace(/("copies":\[.*?\}\}),.*\]/, '$1]'));
+  expect(violationWith(narrow)?.what).toMatch(/post-\d+\/.* has not arrived/);
 });
 
 test('a message that can neither be answered nor expires is a violation', () => {

@@ -1,0 +1,36 @@
+import { afterEach, expect, test, vi } from 'vitest';
+import { LoanBook, noShare } from '../../../node/core/model/gateway/loans.ts';
+import { UsageLedger } from '../../../node/core/model/gateway/usage-ledger.ts';
+import { calmPlan } from '../../../sim/faults/plan.ts';
+import { runPlan } from '../../../sim/run/run.ts';
+
+const plan = calmPlan('gateways', {
+  nodes: 3,
+  faultsMs: 2_000,
+  workload: { agents: 1, clients: 0 },
+  gateways: { thinkMsMax: 100, limit: { requestsPerMinute: 8 } },
+});
+
+afterEach(() => void vi.restoreAllMocks());
+
+test('the gateways of a sound cluster pass', () => {
+  expect(runPlan(plan).violation).toBeUndefined();
+});
+
+test('a leader that overlooks earlier loans is a violation', () => {
+  vi.spyOn(LoanBook.prototype, 'lent').mockReturnValue(noShare);
+  expect(runPlan(plan).violation?.what).toContain('9 calls');
+});
+
+test('a batch of usage that counts again when it is repeated is a violation', () => {
+  const { count } = UsageLedger.prototype;
+  vi.spyOn(UsageLedger.prototype, 'count').mockImplementation(function (this: UsageLedger, batch) {
+    count.call(this, batch, () => false);
+  });
+  expect(runPlan(plan).violation?.what).toMatch(/is counted [2-9] times/);
+});
+
+test('a confirmed batch of usage that does not count is a violation', () => {
+  vi.spyOn(UsageLedger.prototype, 'count').mockReturnValue();
+  expect(runPlan(plan).violation?.what).toContain('is counted 0 times');
+});
