@@ -2,6 +2,7 @@ import { AccountInOrder } from '../../checkers/anytime/sites/account-in-order.ts
 import { AsAllowed } from '../../checkers/anytime/sites/as-allowed.ts';
 import { IntentOnce } from '../../checkers/anytime/sites/intent-once.ts';
 import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
+import { SealedSource } from '../../checkers/anytime/sites/sealed-source.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
 import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
@@ -55,11 +56,15 @@ export class SitesSimulation {
     this.callers = new Callers(all, this.#linearizable.clients, all.home.limits);
     this.#operators = new SitesOperators(all, settings);
     this.#moments = new SitesMoments(all);
-    const ledgers = new Map(all.clusters.map(({ name, ledger }) => [name, ledger]));
+    const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
       this.#intents,
       this.#accounts,
-      new OnePlace({ nowMs: () => this.world.nowMs, ledgerOf: (name) => ledgers.get(name) ?? all.home.ledger }),
+      new OnePlace({ nowMs: () => this.world.nowMs, ledgerOf: (name) => named(name).ledger }),
+      new SealedSource({
+        activeEpoch: (name, agent) => named(name).ledger.agents.get(agent)?.active?.epoch,
+        instances: (name) => named(name).world.instances(),
+      }),
       new AsAllowed(generous),
       new SitesApart(all.sites.map(({ cluster }) => cluster.name)),
     ];
