@@ -58,6 +58,8 @@ export class Hub implements Participant {
   readonly #messages: HubMessages;
   /** Messages that their containers leave in the inbox until the faults are over. */
   readonly #ignored = new Set<HubMessage>();
+  /** Messages with an answer under way. */
+  readonly #answering = new Set<HubMessage>();
   #taskCount = 0;
   #phase: 'posting' | 'emptying' | 'over' = 'posting';
   entryNodes: readonly NodeId[] | undefined;
@@ -198,8 +200,12 @@ export class Hub implements Participant {
   /** Answers or acknowledges a message. The inbox refuses an answer that comes too late, or for the second time. */
   #answer(message: HubMessage): void {
     const { id, container, receipt = 0 } = message;
+    // The last reads follow each other closely, and an answer for each would keep a short queue full for ever.
+    if (this.#phase === 'emptying' && this.#answering.has(message)) return;
+    this.#answering.add(message);
     if (message.answer === undefined) message.answer = this.#random.chance(0.7) ? `answer to ${id}` : null;
     this.#command(inboxOf(container), { kind: 'answer', receipt, content: { payload: message.answer } }, (status) => {
+      this.#answering.delete(message);
       if (status === 'done') message.acknowledgedMs ??= this.#world.nowMs;
     });
   }
