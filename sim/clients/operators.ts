@@ -1,7 +1,7 @@
 import type { Operation, OperationOf, Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { anyCode, sourceOf } from '../agents/counter-code.ts';
+import { anyCode, type CounterCode, sourceOf } from '../agents/counter-code.ts';
 import { constraintsOf, type Needs, needsOf } from '../agents/picky.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
@@ -158,13 +158,26 @@ export class Operators {
   }
 
   upgrade(random: Random): void {
-    const agentType = 'counter';
     const rules = { maxFailures: random.pick([0, 1, 3]), settleMs: random.pick([20, 300, 2_000]) };
     const isBack = random.chance(0.15);
     const code = anyCode(random, ++this.#versions);
-    const text = isBack ? 'the version before' : JSON.stringify(code);
+    this.#rollOut(isBack ? undefined : code, rules);
+  }
+
+  /**
+   * Rolls out a version whose tasks hang. Each agent is watched until a task is likely to have reached it. No failure is
+   * tolerated, since the faults end, and the version works, before a task has timed out several times.
+   */
+  upgradeToHanging(random: Random): void {
+    this.#rollOut({ ...anyCode(random, ++this.#versions), breaks: 'hangs' }, { maxFailures: 0, settleMs: 2_000 });
+  }
+
+  /** Without `code`, the previous version is rolled out. */
+  #rollOut(code: CounterCode | undefined, rules: { maxFailures: number; settleMs: number }): void {
+    const text = code === undefined ? 'the version before' : JSON.stringify(code);
+    const version = code === undefined ? { previous: true as const } : { source: sourceOf(code) };
     this.#world.act('fault', 'world', `an operator rolls out ${text} with ${JSON.stringify(rules)}`);
-    this.ask({ type: 'upgrade', agentType, ...(isBack ? { previous: true } : { source: sourceOf(code) }), ...rules });
+    this.ask({ type: 'upgrade', agentType: 'counter', ...version, ...rules });
   }
 
   cancelUpgrade(): void {

@@ -42,7 +42,7 @@ export class Director {
     this.#over = true;
   }
 
-  strike({ kind, lastsMs, draw, hasSlowClock = false }: Strike): void {
+  strike({ kind, lastsMs, draw, hasSlowClock = false, hasHangingTasks = false }: Strike): void {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     const world = this.#world;
     faults[kind].strike({
@@ -52,6 +52,7 @@ export class Director {
       random: world.random.fork(`strike ${draw}`),
       lastsMs,
       hasSlowClock,
+      hasHangingTasks,
       next: (moment, onMoment) => this.#moments.next(moment, onMoment),
       isOver: () => this.#over,
       poke: this.#poke,

@@ -29,6 +29,8 @@ export interface Scene {
   lastsMs: number;
   /** For `holdersLost`: the clock of the host that is cut off goes slow. */
   hasSlowClock?: boolean;
+  /** For `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
+  hasHangingTasks?: boolean;
   /** Schedules the end of the fault, or its next step, unless all faults are over before. */
   mend(afterMs: number, mend: () => void): void;
   /** Calls back at the next critical moment of this kind, in the middle of a step: what follows is to be scheduled. */

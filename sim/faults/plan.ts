@@ -39,6 +39,8 @@ export interface Strike {
   draw: number;
   /** For `holdersLost`: the clock of the host that is cut off goes slow. */
   hasSlowClock?: boolean;
+  /** For `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
+  hasHangingTasks?: boolean;
 }
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
@@ -493,7 +495,19 @@ function drawStrikes(
       if (strikes.length >= strikesMax) break;
     }
   }
+  if (kinds.includes('upgrade') && !fromStart && faultsMs > 0)
+    strikes.push(...drawHangingUpgrade(random.fork('hanging upgrade')));
   return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
+}
+
+/**
+ * Draws a rollout of a version whose tasks hang, in few runs. It comes first: a task takes long to time out, and other
+ * faults would hold the rollout up until the version is mended.
+ */
+function drawHangingUpgrade(random: Random): Strike[] {
+  if (!random.chance(0.2)) return [];
+  const lastsMs = faults.upgrade.lastsMsMin;
+  return [{ atMs: 0, kind: 'upgrade', lastsMs, draw: random.below(2 ** 31), hasHangingTasks: true }];
 }
 
 const plotWithinMs = 500;

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ambientKinds, type FaultKind, faultKinds, faultNames, faults } from '../../../sim/faults/catalog.ts';
 import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
+import { Marks } from '../../../sim/marks/marks.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 import { Stage } from './stage.ts';
 
@@ -158,6 +159,16 @@ describe('the names of faults', () => {
   test('a kind with the name of a group belongs to it', () => {
     for (const kind of kinds) if (kinds.some((other) => all[other].group === kind)) expect(all[kind].group).toBe(kind);
   });
+});
+
+test('a rollout of a version whose tasks hang is rolled back for that reason', () => {
+  const strikes = [{ atMs: 0, kind: 'upgrade', lastsMs: 200, draw: 1, hasHangingTasks: true } as const];
+  const workload = { agents: 1, clients: 2, ttlMs: 500 };
+  const simulation = new Simulation(calmPlan('hangs', { faultsMs: 12_000, taskTimeoutMs: 1_000, workload, strikes }));
+  const marks = new Marks(simulation.world);
+  simulation.world.watch(marks);
+  simulation.run();
+  expect(marks.hit.get('rolled-back-as-its-tasks-had-no-end')).toBe(1);
 });
 
 test('a power loss stops every node on the machine, and no other', () => {
