@@ -440,6 +440,8 @@ const drawTrials = (random: Random, faultsMs: number, limits: LoweredLimits): Pa
   flood: drawFlood(random.fork('flood'), faultsMs),
   // A branch sends no messages, so a small mailbox may be full and refuse every task.
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2) && !limits.isLowered('messagesMax'),
+  // Only a small deduplication window is outgrown with few tasks.
+  isSplitAtEnd: limits.isLowered('resultsMax'),
   timers: drawTallyTimers(random.fork('tally timers')),
   cancelChance: drawCancelChance(random.fork('tally cancellations')),
   forkOperator: drawForkOperator(random.fork('fork operator')),

@@ -52,6 +52,7 @@ import type { Program } from '../engine/program.ts';
 import { Director } from '../faults/director.ts';
 import { Healing } from '../faults/healing.ts';
 import { type Plan, worldOf } from '../faults/plan.ts';
+import { staggerReturn } from '../faults/staggered-return.ts';
 import { Flows } from '../flows/flows.ts';
 import { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
@@ -505,6 +506,10 @@ export class Simulation {
     if (this.#healing.awaitRestarts()) this.#settleAll();
     if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
       expectAutonomy(world, losses, this.tallies, settleWithinMs);
+      this.#settleAll();
+    }
+    if (this.tallies !== undefined && this.plan.tallies?.isSplitAtEnd) {
+      staggerReturn(world, losses, this.tallies, this.limits.values.resultsMax);
       this.#settleAll();
     }
     this.#prompt.begin();

@@ -43,6 +43,8 @@ export interface TallySettings {
   flood?: FloodSettings;
   /** Whether a holder is cut off once more after the faults, and must go on alone. */
   isCutOffAtEnd?: boolean;
+  /** Whether a branch is split after the faults, and its parts return one after the other. */
+  isSplitAtEnd?: boolean;
   /** No task sets a timer when omitted. */
   timers?: TallyTimerSettings | undefined;
   /** Probability that a client wants to cancel its task; 0 when omitted. */
@@ -169,6 +171,11 @@ export class Tallies {
     this.#flood?.stop();
     this.#cancellations?.stop();
     this.#forkOperator?.stop();
+  }
+
+  /** Prevents a flood that has not begun yet. */
+  stopFlood(): void {
+    this.#flood?.stop();
   }
 
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
