@@ -42,7 +42,7 @@ export class Director {
     this.#over = true;
   }
 
-  strike({ kind, lastsMs, draw, hasSlowClock = false, hasHangingTasks = false }: Strike): void {
+  strike({ kind, lastsMs, draw, variant }: Strike): void {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     const world = this.#world;
     faults[kind].strike({
@@ -51,8 +51,7 @@ export class Director {
       operators: this.#operators,
       random: world.random.fork(`strike ${draw}`),
       lastsMs,
-      hasSlowClock,
-      hasHangingTasks,
+      variant,
       next: (moment, onMoment) => this.#moments.next(moment, onMoment),
       isOver: () => this.#over,
       poke: this.#poke,

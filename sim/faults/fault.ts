@@ -5,6 +5,12 @@ import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';
 import type { Moment, OnMoment } from './moments.ts';
 
+/**
+ * A rare form of a fault, which the plan chooses. `slowClock`, of `holdersLost`: the clock of the host that is cut off goes
+ * slow. `hangingTasks`, of `upgrade`: the tasks of the new version hang, and the rollout watches for that.
+ */
+export type Variant = 'slowClock' | 'hangingTasks';
+
 /** Groups that `--faults` accepts; a group stands for all of its kinds. */
 export type FaultGroup =
   | 'network'
@@ -27,10 +33,7 @@ export interface Scene {
   random: Random;
   /** Duration of this strike, ms. */
   lastsMs: number;
-  /** For `holdersLost`: the clock of the host that is cut off goes slow. */
-  hasSlowClock?: boolean;
-  /** For `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
-  hasHangingTasks?: boolean;
+  variant: Variant | undefined;
   /** Schedules the end of the fault, or its next step, unless all faults are over before. */
   mend(afterMs: number, mend: () => void): void;
   /** Calls back at the next critical moment of this kind, in the middle of a step: what follows is to be scheduled. */

@@ -32,8 +32,9 @@ function loseHolders(scene: Scene): void {
   const { world, losses, random, lastsMs, mend } = scene;
   // Two such faults at once would interfere with each other.
   if ((busy.get(world) ?? 0) > world.nowMs) return;
+  const hasSlowClock = scene.variant === 'slowClock';
   for (const { agent, host, holders } of hosted(scene)) {
-    const spared = scene.hasSlowClock ? losses.ledger.leader : undefined;
+    const spared = hasSlowClock ? losses.ledger.leader : undefined;
     const others = random.shuffle(holders.filter((node) => node !== host && node !== spared));
     // Just enough holders that the rest is no majority.
     const away = [host, ...others.slice(0, Math.ceil(holders.length / 2) - 1)];
@@ -42,9 +43,9 @@ function loseHolders(scene: Scene): void {
     world.act('fault', 'world', `${away.join(', ')}, most holders of ${agent}, are cut off with it`);
     const forMs = 2 * hostSilentMs + lastsMs;
     busy.set(world, world.nowMs + forMs);
-    const heal = scene.hasSlowClock ? isolateLate(scene, away, left, forMs) : isolate(scene, away, left, forMs);
-    if (scene.hasSlowClock) setClockRate(scene, host, clockRateMin, 2 * hostSilentMs);
-    const answersMs = scene.hasSlowClock ? hostSilentMs / clockRateMin : hostSilentMs;
+    const heal = hasSlowClock ? isolateLate(scene, away, left, forMs) : isolate(scene, away, left, forMs);
+    if (hasSlowClock) setClockRate(scene, host, clockRateMin, 2 * hostSilentMs);
+    const answersMs = hasSlowClock ? hostSilentMs / clockRateMin : hostSilentMs;
     for (let atMs = 0; atMs < answersMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
     decideSoon(scene, agent, left, heal);
     return;

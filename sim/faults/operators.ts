@@ -60,8 +60,8 @@ export const operatorFaults = {
   upgrade: fault(
     'operator',
     'an operator rolls out another version of the agents, which may be broken, or the previous one, and sometimes cancels the rollout',
-    ({ operators, random, mend, hasHangingTasks }) => {
-      if (hasHangingTasks) return operators.upgradeToHanging(random);
+    ({ operators, random, mend, variant }) => {
+      if (variant === 'hangingTasks') return operators.upgradeToHanging(random);
       operators.upgrade(random);
       if (random.chance(0.2)) mend(random.between(10, 5_000), () => operators.cancelUpgrade());
     },

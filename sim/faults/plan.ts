@@ -27,6 +27,7 @@ import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
+import type { Variant } from './fault.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
@@ -37,10 +38,7 @@ export interface Strike {
   lastsMs: number;
   /** Seed of the strike's random generator. */
   draw: number;
-  /** For `holdersLost`: the clock of the host that is cut off goes slow. */
-  hasSlowClock?: boolean;
-  /** For `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
-  hasHangingTasks?: boolean;
+  variant?: Variant;
 }
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
@@ -491,7 +489,8 @@ function drawStrikes(
     for (let atMs = firstMs; atMs < faultsMs; atMs += gap(drawn, everyMs)) {
       const lastsMs = Math.round(drawn.between(lastsMsMin, lastsMsMax));
       const early = fromStart && atMs < foundingMs;
-      const slow = kind === 'holdersLost' && drawn.fork(`slow clock ${atMs}`).chance(0.4) && { hasSlowClock: true };
+      const isSlow = kind === 'holdersLost' && drawn.fork(`slow clock ${atMs}`).chance(0.4);
+      const slow = isSlow && ({ variant: 'slowClock' } as const);
       strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...slow });
       if (early && !foundingKinds.has(kind)) strikes.pop();
       if (strikes.length >= strikesMax) break;
@@ -509,7 +508,7 @@ function drawStrikes(
 function drawHangingUpgrade(random: Random): Strike[] {
   if (!random.chance(0.2)) return [];
   const lastsMs = faults.upgrade.lastsMsMin;
-  return [{ atMs: 0, kind: 'upgrade', lastsMs, draw: random.below(2 ** 31), hasHangingTasks: true }];
+  return [{ atMs: 0, kind: 'upgrade', lastsMs, draw: random.below(2 ** 31), variant: 'hangingTasks' }];
 }
 
 const plotWithinMs = 500;

@@ -162,7 +162,7 @@ describe('the names of faults', () => {
 });
 
 test('a rollout of a version whose tasks hang is rolled back for that reason', () => {
-  const strikes = [{ atMs: 0, kind: 'upgrade', lastsMs: 200, draw: 1, hasHangingTasks: true } as const];
+  const strikes = [{ atMs: 0, kind: 'upgrade', lastsMs: 200, draw: 1, variant: 'hangingTasks' } as const];
   const workload = { agents: 1, clients: 2, ttlMs: 500 };
   const simulation = new Simulation(calmPlan('hangs', { faultsMs: 12_000, taskTimeoutMs: 1_000, workload, strikes }));
   const marks = new Marks(simulation.world);
