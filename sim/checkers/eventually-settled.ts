@@ -142,7 +142,7 @@ class Picture {
       const other = this.#pictureOf(view);
       if (other !== picture) return `${first.self} sees ${picture}, ${view.self} sees ${other}`;
     }
-    return this.#whatIsWrongWithInstances(first);
+    return this.#whatIsWrongWithInstances(first) ?? this.#missingCopy(first);
   }
 
   /** The facts on which all nodes must agree. */
@@ -201,16 +201,31 @@ class Picture {
   /** Finds a state on a node that is neither a holder of the agent nor about to become one. */
   #strayState({ agents }: StatusView): string | undefined {
     for (const node of this.nodes) {
-      const { disk } = this.#world.host(node);
       for (const { id, holders, migration, loss, status, epoch: now } of agents) {
         if (status !== 'active' || holders.includes(node) || migration?.target === node) continue;
-        const record = disk.read(keys.holder(id));
-        const { epoch, sequence } = record === undefined ? { epoch: 0, sequence: 0 } : holderOf(record);
+        const { epoch, sequence } = this.#stepOn(node, id);
         const isGivenUp = loss !== undefined && epoch < now && isLater({ epoch, sequence }, loss);
         if (epoch > 0 && !isGivenUp) return `${node} keeps a state of ${id}, of which it is no holder`;
       }
     }
     return undefined;
+  }
+
+  /** Finds a holder without a copy. The log names it at once, and an epoch is active when a majority has the state. */
+  #missingCopy({ agents }: StatusView): string | undefined {
+    if (this.#votersMax === undefined) return undefined;
+    for (const { id, holders, status, epoch = 0 } of agents) {
+      if (status !== 'active' || !this.#wantedAgents.includes(id)) continue;
+      const lagging = holders.find((node) => this.nodes.includes(node) && this.#stepOn(node, id).epoch < epoch);
+      if (lagging !== undefined) return `${lagging} holds ${id}, but has no state of epoch ${epoch} on its disk`;
+    }
+    return undefined;
+  }
+
+  /** The step of an agent on a node's disk; epoch 0 if there is none. */
+  #stepOn(node: NodeId, agent: string): Step {
+    const record = this.#world.host(node).disk.read(keys.holder(agent));
+    return record === undefined ? { epoch: 0, sequence: 0 } : holderOf(record);
   }
 
   #whatIsWrongWithInstances(view: StatusView): string | undefined {

@@ -75,16 +75,22 @@ interface Flaw {
   mute?: string;
   /** Has step 7 of epoch 3 of agent a on its disk. */
   keeps?: string;
+  /** These have the state of the present epoch of agent a on their disks. */
+  copies?: readonly string[];
 }
 
 /** Three nodes; n1 leads and n2 runs agent a. `flaw` changes one thing. */
-function settle({ view, runs = { n2: ['a'] }, mute, keeps }: Flaw, settled: Settled | string[] = ['a']): number {
+function settle(
+  { view, runs = { n2: ['a'] }, mute, keeps, copies }: Flaw,
+  settled: Settled | string[] = ['a'],
+): number {
   const { world } = scriptedWorld(
     (event, _at, { id }): Effect[] => {
       if (event.type === 'wake') {
         const start = { type: 'startAgent', agentType: 'counter', epoch: 4, source: '', state: undefined } as const;
-        const kept: Effect = { type: 'persist', id: 1, writes: [putHolder('a', 3, 3, 7)] };
-        return [...(id === keeps ? [kept] : []), ...(runs[id] ?? []).map((agent) => ({ ...start, agent }))];
+        const epoch = id === keeps ? 3 : copies?.includes(id) ? 4 : 0;
+        const kept: Effect = { type: 'persist', id: 1, writes: [putHolder('a', epoch, epoch, 7)] };
+        return [...(epoch > 0 ? [kept] : []), ...(runs[id] ?? []).map((agent) => ({ ...start, agent }))];
       }
       if (event.type !== 'request' || id === mute) return [];
       const result = { ...rightView(id), ...view?.(id, world.nowMs / 1_000) };
@@ -199,10 +205,17 @@ describe('a part of the nodes', () => {
 
 test('a cluster with a known number of voters must have all of them, and all replicas', () => {
   const settled = { wanted: ['a'], votersMax: 3 };
-  expect(settle({}, settled)).toBeLessThan(1_000);
-  const few = { view: () => ({ nodes: changed('n3', { voter: false }) }) };
+  expect(settle({ copies: nodes }, settled)).toBeLessThan(1_000);
+  const few = { copies: nodes, view: () => ({ nodes: changed('n3', { voter: false }) }) };
   expect(settle(few, { wanted: ['a'], votersMax: 2 })).toBeLessThan(1_000);
   expect(() => settle(few, settled)).toThrow('only 2 of 3 nodes vote');
   const thin = { view: () => ({ agents: [agentView('a', { holders: ['n1', 'n2'] })] }) };
   expect(() => settle(thin, settled)).toThrow('a has 2 of 3 replicas');
+});
+
+test.each<[string, Flaw]>([
+  ['no state', { copies: ['n1', 'n2'] }],
+  ['the state of an earlier epoch', { copies: ['n1', 'n2'], keeps: 'n3' }],
+])('a holder with %s does not count as a replica', (_what, flaw) => {
+  expect(() => settle(flaw, { wanted: ['a'], votersMax: 3 })).toThrow('n3 holds a, but has no state of epoch 4');
 });
