@@ -32,6 +32,7 @@ import { SameState } from './anytime/holders/same-state.ts';
 import { SealedHolder } from './anytime/holders/sealed-holder.ts';
 import { WholeState } from './anytime/holders/whole-state.ts';
 import { JustlyDead } from './anytime/justly-dead.ts';
+import { KeptPledge } from './anytime/kept-pledge.ts';
 import { MajorityOnly } from './anytime/majority-only.ts';
 import { MatchedReply } from './anytime/matched-reply.ts';
 import { MessagesInOrder } from './anytime/messages-in-order.ts';
@@ -82,6 +83,7 @@ export function checkersOf(judged: Judged): Checker[] {
   return [
     leaders,
     new OneCluster(),
+    new KeptPledge(read),
     new OlderDisk({
       isOlder,
       startIn: (index, joiner) => {

@@ -1,8 +1,10 @@
 import type { Scene } from './fault.ts';
-import { isolate } from './moves.ts';
+import { crashFor, isolate } from './moves.ts';
 
 /** Time between a pledge and the isolation of its founder, ms. */
 const delaysMs = [0, 0, 1, 5, 20];
+/** Probability that the node that gave the pledge restarts, and so knows of it only from its disk. */
+const restartChance = 0.6;
 
 /**
  * The node with the lowest id would found the cluster, but is isolated. The next one asks for pledges instead and is
@@ -13,13 +15,14 @@ export function twoFounders(scene: Scene): void {
   const [first, ...others] = [...world.nodes].sort();
   if (first === undefined) return;
   const comeBack = isolate(scene, [first], others, lastsMs);
-  scene.next('pledge', (_node, founder) => {
+  scene.next('pledge', (pledger, founder) => {
     if (founder === undefined || founder === first) return;
     world.timeline.after(random.pick(delaysMs), () => {
       if (scene.isOver()) return;
       world.act('fault', founder, 'it has a pledge, and is isolated');
       const rest = world.nodes.filter((node) => node !== founder);
       isolate(scene, [founder], rest, lastsMs);
+      if (random.chance(restartChance)) crashFor(scene, pledger, 0);
       comeBack();
     });
   });

@@ -83,6 +83,8 @@ const bodies = {
   },
   taskAnswer: { task: 't', agent: 'a', ok: true, value: bytes('1'), refusal: '' },
   probe: { sequence: 1 },
+  foundRelease: { round: 1 },
+  removed: { node: 'n1', name: 'n1', removedBy: 'operator', removedMs: 1 },
 } satisfies { [K in MessageType]?: MessageOf<K> };
 
 /** A message; omitted fields do not matter. */

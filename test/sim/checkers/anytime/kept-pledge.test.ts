@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import { KeptPledge } from '../../../../sim/checkers/anytime/kept-pledge.ts';
+import { message, received } from '../planted.ts';
+
+const pledge = (founder: string) => writeJson(keys.pledge, founder);
+
+/** n3 has started with a pledge to this founder on its disk. */
+function pledgedTo(founder: string): KeptPledge {
+  const checker = new KeptPledge(() => pledge(founder).value);
+  checker.started('n3');
+  return checker;
+}
+
+test.each(['', 'n3', 'n2'])('a node whose pledge is "%s" may pledge to n2', (founder) => {
+  expect(() => pledgedTo(founder).durable('n3', [pledge('n2')])).not.toThrow();
+});
+
+test.each([
+  ['has given it back', received('n1', message('foundRelease'))],
+  ['is removed', received('n4', message('removed', { node: 'n1' }))],
+])('a pledge may be replaced when its founder %s', (_what, event) => {
+  const checker = pledgedTo('n1');
+  checker.happened('n3', event);
+  checker.durable('n3', [pledge('n2')]);
+  expect(() => checker.durable('n3', [pledge('')])).toThrow('n3 replaces its pledge to n2');
+});
+
+test('a pledge from before a restart that another one replaces is a violation', () => {
+  const checker = pledgedTo('n1');
+  checker.happened('n3', received('n2', message('foundRelease')));
+  expect(() => checker.durable('n3', [pledge('n2')])).toThrow(
+    'n3 replaces its pledge to n1, which did not give it back, by one to n2',
+  );
+});
