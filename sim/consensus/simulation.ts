@@ -168,7 +168,8 @@ export class ConsensusSimulation {
     this.#awaitConnections(majority);
     if (successor !== undefined) {
       members.transfer(this.leaders.leader?.node ?? successor, successor);
-      world.runFor(random.between(0, transferMsMax));
+      // A successor that is up to date campaigns at once, so only an early fault leaves the transfer open.
+      if (random.chance(0.5)) world.runFor(random.between(0, transferMsMax));
       failForGood(scene, [successor]);
       // If its disk hangs, it asks for votes only after two writes, and gets them, as the leader told it to.
       world.runFor(settleMs);
