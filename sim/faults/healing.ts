@@ -1,4 +1,5 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
+import type { Event } from '../../node/core/interface/event.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { World } from '../world/world.ts';
 
@@ -46,8 +47,19 @@ export class Healing {
     const { leader: node, term } = details as { leader: NodeId; term: number };
     if (term <= this.#leader.term) return;
     this.#leader = { node, term };
+    this.#isolateUnheard();
+  }
+
+  happened(node: NodeId, event: Event): void {
+    if (!this.#unheardNodes.has(node) || event.type !== 'message') return;
+    const { type, body } = event.message;
+    const isRelayed = type === 'appendRequest' && body.leader !== '';
+    if (isRelayed) this.#world.timeline.after(0, () => this.#isolateUnheard());
+  }
+
+  /** Another leader or a relay would hear these nodes, and then agents may depend on a link that is cut. */
+  #isolateUnheard(): void {
     if (this.#unheardNodes.size === 0) return;
-    // The next leader would hear these nodes, and then agents may depend on a link that is cut.
     this.#cutOff.push(...this.#unheardNodes.keys());
     this.#unheardNodes.clear();
     this.#world.partition([this.#cutOff]);
