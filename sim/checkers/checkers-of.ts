@@ -28,6 +28,7 @@ import { HeardAlive } from './anytime/heard-alive.ts';
 import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
 import { DurableRead } from './anytime/holders/durable-read.ts';
 import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
+import { SameResults } from './anytime/holders/same-results.ts';
 import { SameState } from './anytime/holders/same-state.ts';
 import { SealedHolder } from './anytime/holders/sealed-holder.ts';
 import { WholeState } from './anytime/holders/whole-state.ts';
@@ -106,6 +107,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
     ...holderCheckers(ledger, isOlder),
+    new SameResults({ running: () => world.running, read }),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
     new Startable(world, settings),
