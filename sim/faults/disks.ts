@@ -10,8 +10,6 @@ const holderReplacedMs = 4_000;
 const pokeEveryMs = 100;
 /** Time after which a node with an older disk has been refused, if it reaches any other node, ms. */
 const refusedMs = 8_000;
-/** Probability that all nodes restart with the older copy, so that they know of it only what they have written. */
-const outageChance = 0.4;
 /** A supervisor starts an older copy again this often at most, and at this interval. */
 const crashLoop = { startsMax: 40, everyMs: 100 };
 
@@ -70,7 +68,7 @@ function restoreOlderCopy(scene: Scene): void {
   mend(copiedMs + lastsMs, () => {
     if (isOnlyVoter || !losses.mayLose(node) || !isKnownToBeOlder(scene, node, canTell)) return;
     world.crash(node);
-    if (random.fork('outage').chance(outageChance)) for (const other of world.running) crashFor(scene, other, 0);
+    if (scene.variant === 'outage') for (const other of world.running) crashFor(scene, other, 0);
     losses.damage(node);
     const { disk } = world.host(node);
     const { batch } = disk;

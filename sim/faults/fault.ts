@@ -5,11 +5,18 @@ import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';
 import type { Moment, OnMoment } from './moments.ts';
 
-/**
- * A rare form of a fault, which the plan chooses. `slowClock`, of `holdersLost`: the clock of the host that is cut off goes
- * slow. `hangingTasks`, of `upgrade`: the tasks of the new version hang, and the rollout watches for that.
- */
-export type Variant = 'slowClock' | 'hangingTasks';
+/** A special form of a fault. The plan names it, so a new one does not change what a kept plan does. */
+export type Variant =
+  /** `holdersLost`: the clock of the host that is cut off goes slow. */
+  | 'slowClock'
+  /** `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
+  | 'hangingTasks'
+  /** `lateSwitch`: an operator drains the target just before the switch. */
+  | 'drainedTarget'
+  /** `olderCopy`: all nodes restart with the copy, and so know of the lost writes only from their disks. */
+  | 'outage'
+  /** `twoFounders`: the node that gave the pledge restarts, and so knows of it only from its disk. */
+  | 'restartedPledger';
 
 /** Groups that `--faults` accepts; a group stands for all of its kinds. */
 export type FaultGroup =

@@ -3,8 +3,6 @@ import { crashFor, isolate } from './moves.ts';
 
 /** Time between a pledge and the isolation of its founder, ms. */
 const delaysMs = [0, 0, 1, 5, 20];
-/** Probability that the node that gave the pledge restarts, and so knows of it only from its disk. */
-const restartChance = 0.6;
 
 /**
  * The node with the lowest id would found the cluster, but is isolated. The next one asks for pledges instead and is
@@ -22,7 +20,7 @@ export function twoFounders(scene: Scene): void {
       world.act('fault', founder, 'it has a pledge, and is isolated');
       const rest = world.nodes.filter((node) => node !== founder);
       isolate(scene, [founder], rest, lastsMs);
-      if (random.chance(restartChance)) crashFor(scene, pledger, 0);
+      if (scene.variant === 'restartedPledger') crashFor(scene, pledger, 0);
       comeBack();
     });
   });

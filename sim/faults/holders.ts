@@ -108,7 +108,7 @@ export const holderFaults = {
   ),
   lateSwitch: fault(
     'partition',
-    'the old host of an agent goes on, as the leader commits the move late or an operator cancels it',
+    'the old host of an agent goes on, as the leader commits the move late, or an operator cancels it or drains its target',
     switchLate,
     { everyMsMin: 2_000, everyMsMax: 15_000 },
   ),

@@ -11,6 +11,8 @@ const slowestTimes = 500;
 /** Factor by which tasks take longer, so that the switch waits for one. */
 const longTimes = 200;
 const longMs = 1_500;
+/** About the time from the preparation of a target to the proposal of the switch, ms. */
+const drainMsMax = 8;
 
 interface Move {
   agent: string;
@@ -20,17 +22,22 @@ interface Move {
   leader: NodeId;
 }
 
-/** An operator moves an agent whose old host goes on meanwhile, for one of two reasons. */
+/** An operator moves an agent whose old host goes on meanwhile, for one of three reasons. */
 export function switchLate(scene: Scene): void {
   const { world, losses, random } = scene;
   const { leader } = losses.ledger;
   const [found] = hosted(scene);
   if (found === undefined || leader === undefined || world.host(leader).state !== 'running') return;
   const { agent, host } = found;
-  const target = random.pick(world.nodes.filter((node) => node !== host));
+  const isDrained = scene.variant === 'drainedTarget';
+  // A draining node is refused as a new holder in any case.
+  const targets = world.nodes.filter((node) => node !== host && (!isDrained || found.holders.includes(node)));
+  if (targets.length === 0) return;
+  const target = random.pick(targets);
   world.act('fault', 'world', `an operator moves ${agent} from ${host} to ${target}`);
   const move = { ...found, leader };
-  if (random.chance(0.5)) commitLate(scene, move);
+  if (isDrained) drainTarget(scene, move, target);
+  else if (random.chance(0.5)) commitLate(scene, move);
   else changeMind(scene, move);
   world.request(leader, { type: 'migrate', agent, target });
 }
@@ -68,6 +75,19 @@ function changeMind(scene: Scene, { agent, host, epoch, leader }: Move): void {
       if (scene.isOver() || world.host(leader).state !== 'running') return;
       world.act('fault', 'world', `an operator cancels the move of ${agent}`);
       world.request(leader, { type: 'cancelMigration', agent });
+    });
+  });
+}
+
+/** An operator drains the prepared target, so that the drain may get into the log right before the switch. */
+function drainTarget(scene: Scene, { leader }: Move, target: NodeId): void {
+  const { world, operators, random, lastsMs, mend } = scene;
+  scene.next('preparation', () => {
+    world.timeline.after(random.between(0, drainMsMax), () => {
+      if (scene.isOver() || world.host(leader).state !== 'running') return;
+      world.act('fault', target, 'an operator drains it as an agent is about to be switched over to it');
+      world.request(leader, { type: 'drain', node: target });
+      mend(lastsMs, () => operators.ask({ type: 'undrain', node: target }));
     });
   });
 }

@@ -29,6 +29,7 @@ import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
 import type { Variant } from './fault.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
+import { drawVariant } from './variants.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
 export interface Strike {
@@ -489,9 +490,8 @@ function drawStrikes(
     for (let atMs = firstMs; atMs < faultsMs; atMs += gap(drawn, everyMs)) {
       const lastsMs = Math.round(drawn.between(lastsMsMin, lastsMsMax));
       const early = fromStart && atMs < foundingMs;
-      const isSlow = kind === 'holdersLost' && drawn.fork(`slow clock ${atMs}`).chance(0.4);
-      const slow = isSlow && ({ variant: 'slowClock' } as const);
-      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...slow });
+      const variant = drawVariant(drawn, kind, atMs);
+      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...variant });
       if (early && !foundingKinds.has(kind)) strikes.pop();
       if (strikes.length >= strikesMax) break;
     }

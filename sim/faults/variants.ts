@@ -1,0 +1,18 @@
+import type { Random } from '../engine/random.ts';
+import type { FaultKind } from './catalog.ts';
+import type { Variant } from './fault.ts';
+
+/** The variants that strikes of a kind have by chance. Each draws from a random stream of its own. */
+const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; stream: string }>> = {
+  holdersLost: { variant: 'slowClock', chance: 0.4, stream: 'slow clock' },
+  lateSwitch: { variant: 'drainedTarget', chance: 0.3, stream: 'drained target' },
+  olderCopy: { variant: 'outage', chance: 0.4, stream: 'outage' },
+  twoFounders: { variant: 'restartedPledger', chance: 0.6, stream: 'restarted pledger' },
+};
+
+export function drawVariant(random: Random, kind: FaultKind, atMs: number): { variant?: Variant } {
+  const rule = drawn[kind];
+  return rule !== undefined && random.fork(`${rule.stream} ${atMs}`).chance(rule.chance)
+    ? { variant: rule.variant }
+    : {};
+}
