@@ -147,8 +147,9 @@ export class Operators {
     });
   }
 
-  remove(): void {
-    const names = this.existingAgents.filter((name) => !this.#busy.has(name));
+  /** Deletes one of the agents that operators have deployed, or the one with this name. */
+  remove(only?: string): void {
+    const names = this.existingAgents.filter((name) => !this.#busy.has(name) && name === (only ?? name));
     if (names.length === 0) return;
     const name = this.#random.pick(names);
     this.#world.act('fault', 'world', `an operator deletes ${name}`);

@@ -13,6 +13,8 @@ export type Variant =
   | 'hangingTasks'
   /** `lateSwitch`: an operator drains the target just before the switch. */
   | 'drainedTarget'
+  /** `missedMoves`: the host misses the deletion of an idle agent. */
+  | 'missedDeletion'
   /** `olderCopy`: all nodes restart with the copy, and so know of the lost writes only from their disks. */
   | 'outage'
   /** `twoFounders`: the node that gave the pledge restarts, and so knows of it only from its disk. */

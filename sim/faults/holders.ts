@@ -96,7 +96,7 @@ export const holderFaults = {
   ),
   missedMoves: fault(
     'partition',
-    'the host of an agent learns of no decision while the agent is moved away and back to it',
+    'the host of an agent learns of no decision while the agent is moved away and back to it, or deleted',
     missMoves,
     { everyMsMin: 8_000, everyMsMax: 25_000, lastsMsMin: 4_000, lastsMsMax: 12_000 },
   ),

@@ -2,11 +2,13 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Scene } from './fault.ts';
-import { crashFor, hosted, separate, soon } from './moves.ts';
+import { crashFor, hosted, isolate, separate, soon } from './moves.ts';
 
 const { hostSilentMs } = defaultSettings;
 /** Enough log entries for a snapshot to replace the log, in runs that compact it early. */
 const decisions = 60;
+/** One new agent alone may have one holder only, or run on the leader. */
+const deployments = 3;
 
 interface Plot {
   agent: string;
@@ -21,6 +23,7 @@ interface Plot {
  * snapshot where the log is short.
  */
 export function missMoves(scene: Scene): void {
+  if (scene.variant === 'missedDeletion') return missDeletion(scene);
   const { world, losses, lastsMs } = scene;
   const [found] = hosted(scene);
   if (found === undefined) return;
@@ -55,11 +58,34 @@ function changeLeader(scene: Scene, plot: Plot): void {
 }
 
 function giveBack(scene: Scene, { agent, host, heal }: Plot, now: NodeId): void {
-  const { losses, operators, lastsMs } = scene;
+  const { losses, lastsMs } = scene;
   crashFor(scene, now, lastsMs / 2);
   const isBack = (): boolean => losses.ledger.agents.get(agent)?.placement?.host === host;
-  soon(scene, isBack, () => {
-    for (let i = 0; i < decisions; i++) operators.ask({ type: 'kvPut', key: 'busy', value: noBytes });
-    scene.mend(300, heal);
-  });
+  soon(scene, isBack, () => healAfterSnapshot(scene, heal));
+}
+
+/** An agent is deleted while its host is isolated. The agent has no tasks, so only the log tells the host to stop it. */
+function missDeletion(scene: Scene): void {
+  const { world, losses, operators, lastsMs } = scene;
+  const idle = () => hosted(scene).find(({ agent }) => operators.existingAgents.includes(agent));
+  const remove = (): void => {
+    const found = idle();
+    const others = world.nodes.filter((node) => node !== found?.host);
+    if (found === undefined || !losses.isQuorum(new Set(others))) return;
+    const { agent, host } = found;
+    world.act('fault', host, `it does not hear of the deletion of ${agent}`);
+    const heal = isolate(scene, [host], others, 2 * hostSilentMs + lastsMs);
+    operators.remove(agent);
+    // The leader keeps its log for a follower that has only just fallen silent.
+    const isGone = (): boolean =>
+      !losses.ledger.agents.has(agent) && losses.ledger.members.get(host)?.membership !== 'alive';
+    soon(scene, isGone, () => healAfterSnapshot(scene, heal), 2 * hostSilentMs);
+  };
+  if (idle() === undefined) for (let i = 0; i < deployments; i++) operators.deploy();
+  soon(scene, () => idle() !== undefined, remove);
+}
+
+function healAfterSnapshot(scene: Scene, heal: () => void): void {
+  for (let i = 0; i < decisions; i++) scene.operators.ask({ type: 'kvPut', key: 'busy', value: noBytes });
+  scene.mend(300, heal);
 }

@@ -6,6 +6,7 @@ import type { Variant } from './fault.ts';
 const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; stream: string }>> = {
   holdersLost: { variant: 'slowClock', chance: 0.4, stream: 'slow clock' },
   lateSwitch: { variant: 'drainedTarget', chance: 0.3, stream: 'drained target' },
+  missedMoves: { variant: 'missedDeletion', chance: 0.4, stream: 'missed deletion' },
   olderCopy: { variant: 'outage', chance: 0.4, stream: 'outage' },
   twoFounders: { variant: 'restartedPledger', chance: 0.6, stream: 'restarted pledger' },
 };
