@@ -306,6 +306,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,
+      areChosen: wishes.faults !== undefined,
       plot,
     }),
   };
@@ -471,13 +472,15 @@ interface Times {
   fromStart: boolean;
   /** The kind on which the run focuses: it takes long, so it begins at once. */
   plot: FaultKind | undefined;
+  /** The caller has chosen the kinds. */
+  areChosen: boolean;
 }
 
 function drawStrikes(
   random: Random,
   faultsMs: number,
   kinds: readonly FaultKind[],
-  { often, fromStart, plot }: Times,
+  { often, fromStart, plot, areChosen }: Times,
 ): Strike[] {
   const strikes: Strike[] = [];
   for (const kind of kinds) {
@@ -490,7 +493,7 @@ function drawStrikes(
     for (let atMs = firstMs; atMs < faultsMs; atMs += gap(drawn, everyMs)) {
       const lastsMs = Math.round(drawn.between(lastsMsMin, lastsMsMax));
       const early = fromStart && atMs < foundingMs;
-      const variant = drawVariant(drawn, kind, atMs);
+      const variant = drawVariant(drawn, kind, atMs, areChosen);
       strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...variant });
       if (early && !foundingKinds.has(kind)) strikes.pop();
       if (strikes.length >= strikesMax) break;

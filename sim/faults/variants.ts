@@ -11,9 +11,11 @@ const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; strea
   twoFounders: { variant: 'restartedPledger', chance: 0.6, stream: 'restarted pledger' },
 };
 
-export function drawVariant(random: Random, kind: FaultKind, atMs: number): { variant?: Variant } {
+/** These deploy, delete or drain, which a run with chosen faults did not ask for, and a run with sites cannot judge. */
+const ofOperators: ReadonlySet<Variant> = new Set(['drainedTarget', 'missedDeletion']);
+
+export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {
   const rule = drawn[kind];
-  return rule !== undefined && random.fork(`${rule.stream} ${atMs}`).chance(rule.chance)
-    ? { variant: rule.variant }
-    : {};
+  if (rule === undefined || (areChosen && ofOperators.has(rule.variant))) return {};
+  return random.fork(`${rule.stream} ${atMs}`).chance(rule.chance) ? { variant: rule.variant } : {};
 }
