@@ -3,6 +3,7 @@ import { Allowance } from '../../node/core/model/gateway/allowance.ts';
 import { covers, limitsOf, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
 import type { Provider } from '../../node/core/model/gateway/provider.ts';
 import { agentsOfDayMax } from '../../node/core/model/gateway/usage-ledger.ts';
+import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
@@ -15,6 +16,9 @@ export interface GatewaySettings {
   thinkMsMax: number;
   limit: Pick<Provider, 'requestsPerMinute' | 'tokensPerMinute'>;
 }
+
+/** The log forgets a node's last batch of usage with the node, and would count a repetition again. */
+export const settingsForGateways = { memberForgetMs: defaultSettings.memberForgetMs };
 
 export const drawGateways = (random: Random): GatewaySettings | undefined =>
   random.chance(0.25)

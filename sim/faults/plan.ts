@@ -6,7 +6,7 @@ import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-ch
 import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
-import { drawGateways, type GatewaySettings } from '../clients/gateways.ts';
+import { drawGateways, type GatewaySettings, settingsForGateways } from '../clients/gateways.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
@@ -268,6 +268,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const operators = wishes.faults === undefined ? drawOperators(random, plot) : {};
+  const needed = operators.gateways && settingsForGateways;
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
@@ -284,7 +285,8 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
-    settings: nodes <= smallMax ? { ...drawSettings(random.fork('settings'), clockDriftMax), ...limits } : {},
+    settings:
+      nodes <= smallMax ? { ...drawSettings(random.fork('settings'), clockDriftMax), ...limits, ...needed } : {},
     gatherMsMax: random.fork('gather').pick([0, 0.3, 2]),
     // With the shorter limit many tasks have a later deadline. The reaction of a user's own code to a cancellation
     // could not be replayed.

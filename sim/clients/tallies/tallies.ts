@@ -173,7 +173,7 @@ export class Tallies {
     this.#forkOperator?.stop();
   }
 
-  /** Prevents a flood that has not begun yet. */
+  /** Prevents a new flood, and limits the time of one that has begun. */
   stopFlood(): void {
     this.#flood?.stop();
   }

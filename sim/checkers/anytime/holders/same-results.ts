@@ -6,7 +6,6 @@ import { type Checker, Violation } from '../../../engine/checker.ts';
 import { holderOf, holderWritesIn } from '../../../oracle/written.ts';
 
 interface Disks {
-  /** The nodes whose processes run. The disk of another one may be damaged. */
   running(): readonly NodeId[];
   read(node: NodeId, key: string): Uint8Array | undefined;
 }
