@@ -98,7 +98,8 @@ const checkSiteKeys = (site: Fields): string | undefined =>
 const tieChecks: Record<RestoredTie['kind'], Check> = {
   site({ site }) {
     if (!isObject(site) || !isIndex(site.settled) || !isIndex(site.eventsSettled)) return 'site';
-    const { history, status } = site;
+    const { history, status, named = [] } = site;
+    if (!isListOf(named, Number.POSITIVE_INFINITY, (agent) => isObject(agent) && isId(agent.id))) return 'site';
     const hasLists = isListOf(history, siteLimits.historyMax, isObject) && (status === undefined || isStatus(status));
     return hasLists ? checkSiteKeys(site) : 'site';
   },

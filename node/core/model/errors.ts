@@ -251,7 +251,7 @@ const definitions = {
     409,
     'a step of a restore does not fit the cluster',
     (d) =>
-      `The cluster refused a step of the restore: ${d.reason}. No agent has started from it. Remove the cause and restore again.`,
+      `The cluster refused a step of the restore: ${d.reason}. No agent has started from this step. Remove the cause and restore again.`,
   ),
   agentsTooMany: define<{ agentsMax: number }>(
     409,

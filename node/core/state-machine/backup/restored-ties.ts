@@ -27,7 +27,8 @@ export function whyNotTakeOver(state: ClusterState, ties: readonly RestoredTie[]
   for (const tie of ties) {
     if (tie.kind !== 'site' || (sites.withId(tie.site.id) ?? sites.removedWithId(tie.site.id))) continue;
     const taken = tie.site.named?.find(({ id }) => state.isNameTaken(id));
-    if (taken !== undefined) return `this cluster and the site ${tie.site.name} both have an agent ${taken.id}`;
+    if (taken !== undefined)
+      return `the site ${tie.site.name} has an agent ${taken.id}, so the one of this cluster must be deleted first`;
   }
   return undefined;
 }

@@ -107,6 +107,14 @@ describe('the restore of a whole cluster', () => {
     expect([takeOver().ok, takeOver().ok]).toEqual([true, true]);
   });
 
+  test.each([[{}], [[null]]])('refuses a site whose list of agents is %j', (named) => {
+    const ties = tieBatches(backup)
+      .flat()
+      .map((tie) => (tie.kind === 'site' ? { ...tie, site: { ...tie.site, named: named as never } } : tie));
+    const outcome = newCluster('malformed').ask('n1', { type: 'restoreTies', id, ties });
+    expect(outcome).toMatchObject({ error: { code: 'bodyMalformed' } });
+  });
+
   test('is refused by a cluster that is not empty, whose log neither skips nor changes its version', () => {
     const cluster = newCluster('full');
     result(cluster, { type: 'kvPut', key: 'own', value: toBytes('') });
