@@ -40,7 +40,7 @@ export class Allowance {
     this.#held.push({ id, lent, used: noShare, untilMs: askedMs + loanMs });
   }
 
-  /** Takes back the excess of a request that failed. If the log has it after all, it counts twice, which is safe. */
+  /** Keeps the excess of a failed request for the next one. If the log has it after all, it counts again, which is safe. */
   owe(excessTokens: number): void {
     this.#excessTokens += excessTokens;
   }
