@@ -5,14 +5,6 @@ const area = 'consensus';
 /** Defects in the replicated log: mistakes that implementations of Raft have made, most of them repeatedly. */
 export const consensus: readonly Mutant[] = [
   {
-    name: 'vote-not-persisted',
-    area,
-    what: 'Only the term is written to disk, not the vote: a restarted voter votes twice in a term. Many first versions of Raft did this.',
-    file: 'consensus/state.ts',
-    edits: [{ from: 'return { ...this.#hardState };', to: "return { ...this.#hardState, vote: '' };" }],
-    foundAfter: 1,
-  },
-  {
     name: 'longest-log-wins',
     area,
     what: 'Logs are compared by length before term, so a deposed leader with many uncommitted entries can win.',

@@ -100,4 +100,17 @@ export const membership: readonly Mutant[] = [
     edits: [{ from: 'const reason = this.whoIsTooOld(feature, leaving);', to: 'const reason = undefined;' }],
     foundAfter: 16,
   },
+  {
+    name: 'pledge-forgotten-at-restart',
+    area,
+    what: 'A restarted node takes up only a pledge to itself, so it can count for two founders.',
+    file: 'node/core/membership/founding.ts',
+    edits: [
+      {
+        from: 'this.#expect = expect;\n    this.#pledge = pledge;',
+        to: "this.#expect = expect;\n    this.#pledge = pledge === context.self ? pledge : '';",
+      },
+    ],
+    foundAfter: 3,
+  },
 ];

@@ -99,4 +99,12 @@ export const replication: readonly Mutant[] = [
     ],
     foundAfter: 2,
   },
+  {
+    name: 'diverged-results-stay-on-disk',
+    area,
+    what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
+    file: 'node/core/replication/stored-results.ts',
+    edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
+    foundAfter: 11,
+  },
 ];

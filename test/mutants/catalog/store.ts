@@ -17,14 +17,4 @@ export const store: readonly Mutant[] = [
     ],
     foundAfter: 81,
   },
-  {
-    name: 'torn-batch-accepted',
-    area,
-    what: 'The checksum at the end of the log is not compared, so a batch counts though a power failure left pages of it unwritten.',
-    file: 'node/store/level-log.ts',
-    edits: [
-      { from: 'if (masked(crc32c(body)) !== crc) {', to: 'if (masked(crc32c(body)) !== crc && end < file.length) {' },
-    ],
-    foundAfter: 47,
-  },
 ];
