@@ -28,6 +28,7 @@ import { HeardAlive } from './anytime/heard-alive.ts';
 import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
 import { DurableRead } from './anytime/holders/durable-read.ts';
 import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
+import { KeptUntilSettled } from './anytime/holders/kept-until-settled.ts';
 import { SameResults } from './anytime/holders/same-results.ts';
 import { SameState } from './anytime/holders/same-state.ts';
 import { SealedHolder } from './anytime/holders/sealed-holder.ts';
@@ -146,6 +147,7 @@ const holderCheckers = (ledger: Ledger, isOlder: (node: NodeId) => boolean): Che
   new DurableRead(ledger),
   new SameState(),
   new WholeState(),
+  new KeptUntilSettled(),
 ];
 
 const spread = (world: World, ledger: Ledger, asInvited: AsInvited): Checker =>
