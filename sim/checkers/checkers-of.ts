@@ -37,6 +37,7 @@ import { JustlyDead } from './anytime/justly-dead.ts';
 import { KeptPledge } from './anytime/kept-pledge.ts';
 import { MajorityOnly } from './anytime/majority-only.ts';
 import { MatchedReply } from './anytime/matched-reply.ts';
+import { MessageInTime } from './anytime/message-in-time.ts';
 import { MessagesInOrder } from './anytime/messages-in-order.ts';
 import { MovedOnce } from './anytime/moved-once.ts';
 import { OlderDisk } from './anytime/older-disk.ts';
@@ -127,9 +128,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new OneVersion(ledger),
     new TurnedBack((agent) => ledger.agents.get(agent)?.type),
     new FencingToken((node, agent, epoch) => world.host(node).runner?.token(agent, epoch)),
-    new TaskInTime(clockMs),
-    new RecalledFirst(),
-    new MessagesInOrder(ledger),
+    ...taskCheckers(world, ledger, plan),
     new Bounded(world, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     ...(plan.workload.progressChance ? [new OwnProgress()] : []),
@@ -149,6 +148,20 @@ const holderCheckers = (ledger: Ledger, isOlder: (node: NodeId) => boolean): Che
   new WholeState(),
   new KeptUntilSettled(),
 ];
+
+const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
+  new TaskInTime((node) => world.clockMs(node)),
+  new RecalledFirst(),
+  new MessagesInOrder(ledger),
+  // Only desks give deadlines to messages for other agents.
+  ...(plan.desks?.optionsChance ? [messageInTime(world)] : []),
+];
+
+const messageInTime = (world: World): Checker =>
+  new MessageInTime({
+    clockMs: (node) => world.clockMs(node),
+    wallMs: (node) => world.host(node).clock.wallMs(world.nowMs),
+  });
 
 const spread = (world: World, ledger: Ledger, asInvited: AsInvited): Checker =>
   new Spread(ledger, (node) => {
