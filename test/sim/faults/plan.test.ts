@@ -103,7 +103,9 @@ describe('options of the user', () => {
       const plan = drawPlan(seed, { faults: wished });
       for (const kind of kindsOf(plan)) expect(wished).toContain(kind);
       const whole = drawPlan(seed).strikes.filter(({ kind }) => wished.includes(kind));
-      expect(plan.strikes).toEqual(whole);
+      const isOfOperators = ({ variant }: Strike): boolean =>
+        variant === 'missedDeletion' || variant === 'drainedTarget';
+      expect(plan.strikes).toEqual(whole.map((one) => (isOfOperators(one) ? { ...one, variant: undefined } : one)));
     }
   });
 
