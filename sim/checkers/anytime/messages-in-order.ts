@@ -2,6 +2,7 @@ import type { EffectOf } from '../../../node/core/interface/effect.ts';
 import type { Event } from '../../../node/core/interface/event.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { readOutputs } from '../../../node/core/tasks/agent-outputs.ts';
+import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
@@ -29,6 +30,8 @@ export class MessagesInOrder implements Checker {
   readonly #lanes = new Map<string, Lane>();
   /** Messages that ended without an outcome, as when their receiver was deleted. */
   readonly #dropped = new Set<unknown>();
+  /** Number of reported drops, by sending agent. At the limit, further ones may go unreported. */
+  readonly #dropCounts = new Map<unknown, number>();
   readonly #ledger: Pick<Ledger, 'agents'>;
 
   constructor(ledger: Pick<Ledger, 'agents'>) {
@@ -36,7 +39,10 @@ export class MessagesInOrder implements Checker {
   }
 
   reported(_node: NodeId, { kind, details }: EffectOf<'report'>['report']): void {
-    if (kind === 'letterDropped' && details['code'] === 'outcomeUnknown') this.#dropped.add(details['task']);
+    if (kind !== 'letterDropped') return;
+    const { agent, code, task } = details;
+    this.#dropCounts.set(agent, (this.#dropCounts.get(agent) ?? 0) + 1);
+    if (code === 'outcomeUnknown') this.#dropped.add(task);
   }
 
   happened(_node: NodeId, event: Event): void {
@@ -55,7 +61,9 @@ export class MessagesInOrder implements Checker {
     // A host that has missed the deletion of its agent is no longer the receiver.
     if (epoch < (this.#ledger.agents.get(agent)?.createdAt ?? 0)) return;
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
-    const key = sender === undefined ? undefined : this.#keys.get(fromBytes(payload));
+    if (sender === undefined) return;
+    if ((this.#dropCounts.get(sender.slice(0, sender.lastIndexOf(':'))) ?? 0) >= dropsReportedMax) return;
+    const key = this.#keys.get(fromBytes(payload));
     if (key === undefined) return;
     const name = `${sender} ${agent} ${key}`;
     const newest = { task, place: Number(step) * placesMax + Number(place) };

@@ -1,11 +1,13 @@
 import { expect, test } from 'vitest';
+import { dropsReportedMax } from '../../../../node/core/tasks/message-drops.ts';
 import { MessagesInOrder } from '../../../../sim/checkers/anytime/messages-in-order.ts';
 import { bytes, created, ledgerOf, report } from '../planted.ts';
 
 function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined } = {}) {
   const checker = new MessagesInOrder(ledger);
   return {
-    drop: (task: string) => checker.reported('n1', report(0, 'letterDropped', { task, code: 'outcomeUnknown' })),
+    drop: (task: string) =>
+      checker.reported('n1', report(0, 'letterDropped', { agent: 'a', task, code: 'outcomeUnknown' })),
     /** The sender's task ends and sends one message for each key. */
     send: (content: string, ...keys: (string | undefined)[]) => {
       const send = keys.map((key) => ({ to: 'b', task: content, key, ttlMs }));
@@ -69,4 +71,14 @@ test.each([
   drop(dropped);
   give('second', '~m:a:5-3-0-0');
   expect(() => give('first', '~m:a:5-2-0-0')).not.toThrow();
+});
+
+test('a sender is judged until its drops may go unreported', () => {
+  const { send, give, drop } = watching();
+  send('any', 'k');
+  give('any', '~m:a:5-9-0-0');
+  for (let count = 1; count < dropsReportedMax; count++) drop('another');
+  expect(() => give('any', '~m:a:5-8-0-0')).toThrow('only after');
+  drop('another');
+  expect(() => give('any', '~m:a:5-7-0-0')).not.toThrow();
 });
