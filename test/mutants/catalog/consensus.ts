@@ -62,7 +62,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
-    foundAfter: 24,
+    foundAfter: 36,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',

@@ -49,7 +49,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 2,
+    foundAfter: 6,
   },
   {
     name: 'second-approval-is-confirmed',
@@ -65,7 +65,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
-    foundAfter: 6,
+    foundAfter: 9,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -73,7 +73,7 @@ export const flows: readonly Mutant[] = [
     what: 'A budget is compared with what was spent so far, so steps that begin together all pass it.',
     file: `${journal}/budget.ts`,
     edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
-    foundAfter: 2,
+    foundAfter: 7,
   },
   {
     name: 'every-agent-fires-the-schedule',
@@ -102,6 +102,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 77,
+    foundAfter: 18,
   },
 ];

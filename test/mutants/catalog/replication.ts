@@ -57,7 +57,7 @@ export const replication: readonly Mutant[] = [
         to: 'this.#tasks.restore([], isReady);',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'dirty-read',
@@ -70,7 +70,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 8,
+    foundAfter: 3,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',

@@ -32,6 +32,6 @@ export const sites: readonly Mutant[] = [
       { from: '    this.#instance.suspend();\n', to: '' },
       { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
     ],
-    foundAfter: 249,
+    foundAfter: 1,
   },
 ];
