@@ -251,6 +251,8 @@ export class HolderCopies {
     const { nowMs, settings } = this.#context;
     this.#runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
+      // A complete copy waits for the disk, not for its source. If it were given up, every repetition would be, too.
+      if (incoming.isWriting) continue;
       if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs) this.#give(incoming);
       else if (!incoming.copy.isComplete) incoming.copy.tick();
     }
