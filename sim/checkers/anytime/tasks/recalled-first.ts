@@ -1,7 +1,7 @@
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Event } from '../../../../node/core/interface/event.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
 
 interface Given {
   tasks: Set<string>;

@@ -1,10 +1,10 @@
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { TaskOperation } from '../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import { readOutputs } from '../../../node/core/tasks/agent-outputs.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Event } from '../../../../node/core/interface/event.ts';
+import type { TaskOperation } from '../../../../node/core/interface/operation.ts';
+import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
+import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { readOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
+import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** The monotonic clock and the wall clock of each node, ms. */
 interface Clocks {

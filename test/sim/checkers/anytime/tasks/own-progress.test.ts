@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { OwnProgress } from '../../../../sim/checkers/anytime/own-progress.ts';
-import { bytes } from '../planted.ts';
+import { OwnProgress } from '../../../../../sim/checkers/anytime/tasks/own-progress.ts';
+import { bytes } from '../../planted.ts';
 
 /** Request q1 follows the task with the serial 7. */
 function following() {

@@ -1,11 +1,11 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import { readOutputs } from '../../../node/core/tasks/agent-outputs.ts';
-import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
-import type { Ledger } from '../../oracle/ledger.ts';
+import type { EffectOf } from '../../../../node/core/interface/effect.ts';
+import type { Event } from '../../../../node/core/interface/event.ts';
+import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { readOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
+import { dropsReportedMax } from '../../../../node/core/tasks/message-drops.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import type { Ledger } from '../../../oracle/ledger.ts';
 
 /** Id of a message between agents: its sender, the sender's step, and the place of the message in that step. */
 const messagePattern = /^~m:(.+)-(\d+)-(\d+)-\d+$/;

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { toBytes, toJson } from '../../../../node/core/primitives/text.ts';
-import { TaskInTime } from '../../../../sim/checkers/anytime/task-in-time.ts';
-import { bytes, message, received } from '../planted.ts';
+import type { Event } from '../../../../../node/core/interface/event.ts';
+import type { Operation } from '../../../../../node/core/interface/operation.ts';
+import { toBytes, toJson } from '../../../../../node/core/primitives/text.ts';
+import { TaskInTime } from '../../../../../sim/checkers/anytime/tasks/task-in-time.ts';
+import { bytes, message, received } from '../../planted.ts';
 
 const task: Operation = { type: 'task', agent: 'a', task: 't', payload: bytes('{}'), ttlMs: 1_000 };
 const asked = { request: 'r', operation: toBytes(toJson(task)), session: '', serial: 0, lowest: 0 };

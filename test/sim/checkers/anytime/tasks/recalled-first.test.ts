@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import { RecalledFirst } from '../../../../sim/checkers/anytime/recalled-first.ts';
+import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import { RecalledFirst } from '../../../../../sim/checkers/anytime/tasks/recalled-first.ts';
 
 function watching() {
   const checker = new RecalledFirst();

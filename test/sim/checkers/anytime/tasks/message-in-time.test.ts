@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import { encodeOperation } from '../../../../node/core/interface/operation-codec.ts';
-import type { Message } from '../../../../node/core/wire/message.ts';
-import { MessageInTime } from '../../../../sim/checkers/anytime/message-in-time.ts';
-import { bytes, message, received } from '../planted.ts';
+import type { Event } from '../../../../../node/core/interface/event.ts';
+import { encodeOperation } from '../../../../../node/core/interface/operation-codec.ts';
+import type { Message } from '../../../../../node/core/wire/message.ts';
+import { MessageInTime } from '../../../../../sim/checkers/anytime/tasks/message-in-time.ts';
+import { bytes, message, received } from '../../planted.ts';
 
 const sent = { agent: 'a', task: '~m:b:10-5-0-0', payload: bytes('"hello"') };
 const ask = (ttlMs: number, retry = ''): Message => message('taskAsk', { ...sent, ttlMs, retry });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { dropsReportedMax } from '../../../../node/core/tasks/message-drops.ts';
-import { MessagesInOrder } from '../../../../sim/checkers/anytime/messages-in-order.ts';
-import { bytes, created, ledgerOf, report } from '../planted.ts';
+import { dropsReportedMax } from '../../../../../node/core/tasks/message-drops.ts';
+import { MessagesInOrder } from '../../../../../sim/checkers/anytime/tasks/messages-in-order.ts';
+import { bytes, created, ledgerOf, report } from '../../planted.ts';
 
 function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined } = {}) {
   const checker = new MessagesInOrder(ledger);

@@ -1,11 +1,11 @@
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { readInstanceName } from '../../../node/core/model/branch.ts';
-import { decodeFrame, type HomeFrame, homeFrames } from '../../../node/core/sites/frames.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Event } from '../../../../node/core/interface/event.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
+import { readInstanceName } from '../../../../node/core/model/branch.ts';
+import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** Tolerance for times that are sent as whole ms. */
 const slackMs = 2;

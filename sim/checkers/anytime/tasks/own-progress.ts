@@ -1,8 +1,8 @@
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** A counter's task has a serial; its progress values have that serial and their own number. */
 const read = (bytes: Uint8Array) => JSON.parse(fromBytes(bytes)) as { serial?: number; number?: number };
