@@ -153,7 +153,7 @@ export class Gateways implements Participant {
   }
 
   #report(gateway: Gateway): void {
-    // Further agents would share a row.
+    // Beyond this limit the usage of further agents is summed up in one row, and could not be compared.
     if (gateway.isReporting || this.#batches.size >= agentsOfDayMax) return;
     const { node, batch: id = `batch-${this.#batches.size + 1}` } = gateway;
     if (!this.#batches.has(id)) this.#batches.set(id, false);

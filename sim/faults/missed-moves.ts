@@ -7,7 +7,7 @@ import { crashFor, hosted, isolate, separate, soon } from './moves.ts';
 const { hostSilentMs } = defaultSettings;
 /** Enough log entries for a snapshot to replace the log, in runs that compact it early. */
 const decisions = 60;
-/** One new agent alone may have one holder only, or run on the leader. */
+/** Several agents are deployed, since one with a single holder or on the leader does not suit the fault. */
 const deployments = 3;
 
 interface Plot {

@@ -11,7 +11,7 @@ const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; strea
   twoFounders: { variant: 'restartedPledger', chance: 0.6, stream: 'restarted pledger' },
 };
 
-/** These deploy, delete or drain, which a run with chosen faults did not ask for, and a run with sites cannot judge. */
+/** Variants that deploy, delete or drain. They are left out with `--faults`, `--sites` and `--consensus`. */
 const ofOperators: ReadonlySet<Variant> = new Set(['drainedTarget', 'missedDeletion']);
 
 export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {

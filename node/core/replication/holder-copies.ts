@@ -251,7 +251,7 @@ export class HolderCopies {
     const { nowMs, settings } = this.#context;
     this.#runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
-      // A complete copy waits for the disk, not for its source. If it were given up, every repetition would be, too.
+      // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.
       if (incoming.isWriting) continue;
       if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs) this.#give(incoming);
       else if (!incoming.copy.isComplete) incoming.copy.tick();

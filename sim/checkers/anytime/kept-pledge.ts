@@ -13,8 +13,9 @@ interface Pledger {
 }
 
 /**
- * A pledge to another node stays on the disk until that founder gives it back or is removed. A broken pledge leads to a
- * second cluster only if both founders get all their pledges and never meet, which hardly any run shows.
+ * A pledge is a node's durable vote for the node that bootstraps the cluster, its founder. It stays on the disk until that
+ * founder releases it or is removed. A broken pledge leads to a second cluster only if both founders get all their
+ * pledges and never meet, which hardly any run shows.
  */
 export class KeptPledge implements Checker {
   readonly name = 'anytime-kept-pledge';
@@ -44,8 +45,8 @@ export class KeptPledge implements Checker {
     const { founder, released } = pledger;
     pledger.founder = founderIn(write?.value);
     if (['', node, pledger.founder].includes(founder) || released.has(founder)) return;
-    const what = `${node} replaces its pledge to ${founder}, which did not give it back`;
-    throw new Violation(this.name, `${what}, by one to ${pledger.founder || 'nobody'}`);
+    const what = `${node} changed its pledge from ${founder} to ${pledger.founder || 'nobody'}`;
+    throw new Violation(this.name, `${what}, though ${founder} had not released it`);
   }
 }
 

@@ -90,7 +90,7 @@ export class Restores {
   }
 
   addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
-    // The leader checks this, since nodes of all versions must apply an entry alike.
+    // This is checked before the proposal: a new rule in the state machine would make older nodes diverge.
     const reason = whyNotTakeOver(this.#decisions.state, ties);
     if (reason !== undefined)
       return conclude(this.#decisions, errors.restoreRefused({ reason }), by, this.#withStatus(done));

@@ -24,7 +24,7 @@ interface Replica {
   deleted: Stored[];
 }
 
-/** What any disk has ever said of the messages to one agent. Steps that were lost can only excuse more. */
+/** All results of messages to one agent that any disk has had. Those of lost steps cannot cause a false report. */
 interface Received {
   /** By sender: the step below which its messages have settled. */
   settledBelow: Map<string, number>;

@@ -23,13 +23,13 @@ test.each([
   const checker = pledgedTo('n1');
   checker.happened('n3', event);
   checker.durable('n3', [pledge('n2')]);
-  expect(() => checker.durable('n3', [pledge('')])).toThrow('n3 replaces its pledge to n2');
+  expect(() => checker.durable('n3', [pledge('')])).toThrow('n3 changed its pledge from n2 to nobody');
 });
 
 test('a pledge from before a restart that another one replaces is a violation', () => {
   const checker = pledgedTo('n1');
   checker.happened('n3', received('n2', message('foundRelease')));
   expect(() => checker.durable('n3', [pledge('n2')])).toThrow(
-    'n3 replaces its pledge to n1, which did not give it back, by one to n2',
+    'n3 changed its pledge from n1 to n2, though n1 had not released it',
   );
 });
