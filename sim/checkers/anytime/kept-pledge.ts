@@ -8,8 +8,8 @@ import { type Checker, Violation } from '../../engine/checker.ts';
 interface Pledger {
   /** The pledge on the disk; empty when there is none. */
   founder: NodeId;
-  /** Founders that have given a pledge back to this process, or of whose removal it was told. */
-  released: Set<NodeId>;
+  /** Number of pledges that each founder has given back to this process and that its disk has not given up yet. */
+  releases: Map<NodeId, number>;
 }
 
 /**
@@ -28,23 +28,27 @@ export class KeptPledge implements Checker {
   }
 
   started(node: NodeId): void {
-    this.#pledgers.set(node, { founder: founderIn(this.#read(node, keys.pledge)), released: new Set() });
+    this.#pledgers.set(node, { founder: founderIn(this.#read(node, keys.pledge)), releases: new Map() });
   }
 
   happened(node: NodeId, event: Event): void {
     if (event.type !== 'message') return;
     const { type, body } = event.message;
-    if (type === 'foundRelease') this.#pledgers.get(node)?.released.add(event.from);
-    else if (type === 'removed') this.#pledgers.get(node)?.released.add(body.node);
+    const founder = type === 'foundRelease' ? event.from : type === 'removed' ? body.node : undefined;
+    if (founder === undefined) return;
+    const releases = this.#pledgers.get(node)?.releases;
+    releases?.set(founder, (releases.get(founder) ?? 0) + 1);
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
     const write = writes.findLast(({ key }) => key === keys.pledge);
     const pledger = write && this.#pledgers.get(node);
     if (pledger === undefined) return;
-    const { founder, released } = pledger;
+    const { founder, releases } = pledger;
     pledger.founder = founderIn(write?.value);
-    if (['', node, pledger.founder].includes(founder) || released.has(founder)) return;
+    if (['', node, pledger.founder].includes(founder)) return;
+    const count = releases.get(founder) ?? 0;
+    if (count > 0) return void releases.set(founder, count - 1);
     const what = `${node} changed its pledge from ${founder} to ${pledger.founder || 'nobody'}`;
     throw new Violation(this.name, `${what}, though ${founder} had not released it`);
   }

@@ -33,3 +33,11 @@ test('a pledge from before a restart that another one replaces is a violation', 
     'n3 changed its pledge from n1 to n2, though n1 had not released it',
   );
 });
+
+test('a release does not cover a later pledge to the same founder', () => {
+  const checker = pledgedTo('n1');
+  checker.happened('n3', received('n1', message('foundRelease')));
+  checker.durable('n3', [pledge('')]);
+  checker.durable('n3', [pledge('n1')]);
+  expect(() => checker.durable('n3', [pledge('n2')])).toThrow('n3 changed its pledge from n1 to n2');
+});
