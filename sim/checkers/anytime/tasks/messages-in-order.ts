@@ -30,18 +30,22 @@ export class MessagesInOrder implements Checker {
   readonly #lanes = new Map<string, Lane>();
   /** Messages that ended without an outcome, as when their receiver was deleted. */
   readonly #dropped = new Set<unknown>();
-  /** Number of reported drops, by sending agent. At the limit, further ones may go unreported. */
-  readonly #dropCounts = new Map<unknown, number>();
+  /** Number of reported drops, by host and sending agent. */
+  readonly #dropCounts = new Map<string, number>();
+  /** Senders that have reached the limit of reports on a host, so that further drops may go unreported. */
+  readonly #unreported = new Set<unknown>();
   readonly #ledger: Pick<Ledger, 'agents'>;
 
   constructor(ledger: Pick<Ledger, 'agents'>) {
     this.#ledger = ledger;
   }
 
-  reported(_node: NodeId, { kind, details }: EffectOf<'report'>['report']): void {
+  reported(node: NodeId, { kind, details }: EffectOf<'report'>['report']): void {
     if (kind !== 'letterDropped') return;
     const { agent, code, task } = details;
-    this.#dropCounts.set(agent, (this.#dropCounts.get(agent) ?? 0) + 1);
+    const count = (this.#dropCounts.get(`${node} ${agent}`) ?? 0) + 1;
+    this.#dropCounts.set(`${node} ${agent}`, count);
+    if (count >= dropsReportedMax) this.#unreported.add(agent);
     if (code === 'outcomeUnknown') this.#dropped.add(task);
   }
 
@@ -61,8 +65,7 @@ export class MessagesInOrder implements Checker {
     // A host that has missed the deletion of its agent is no longer the receiver.
     if (epoch < (this.#ledger.agents.get(agent)?.createdAt ?? 0)) return;
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
-    if (sender === undefined) return;
-    if ((this.#dropCounts.get(sender.slice(0, sender.lastIndexOf(':'))) ?? 0) >= dropsReportedMax) return;
+    if (sender === undefined || this.#unreported.has(sender.slice(0, sender.lastIndexOf(':')))) return;
     const key = this.#keys.get(fromBytes(payload));
     if (key === undefined) return;
     const name = `${sender} ${agent} ${key}`;

@@ -6,8 +6,8 @@ import { bytes, created, ledgerOf, report } from '../../planted.ts';
 function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined } = {}) {
   const checker = new MessagesInOrder(ledger);
   return {
-    drop: (task: string) =>
-      checker.reported('n1', report(0, 'letterDropped', { agent: 'a', task, code: 'outcomeUnknown' })),
+    drop: (task: string, host = 'n1') =>
+      checker.reported(host, report(0, 'letterDropped', { agent: 'a', task, code: 'outcomeUnknown' })),
     /** The sender's task ends and sends one message for each key. */
     send: (content: string, ...keys: (string | undefined)[]) => {
       const send = keys.map((key) => ({ to: 'b', task: content, key, ttlMs }));
@@ -78,6 +78,7 @@ test('a sender is judged until its drops may go unreported', () => {
   send('any', 'k');
   give('any', '~m:a:5-9-0-0');
   for (let count = 1; count < dropsReportedMax; count++) drop('another');
+  drop('another', 'n3');
   expect(() => give('any', '~m:a:5-8-0-0')).toThrow('only after');
   drop('another');
   expect(() => give('any', '~m:a:5-7-0-0')).not.toThrow();
