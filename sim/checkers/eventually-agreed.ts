@@ -15,12 +15,14 @@ export interface Picture {
   wanted: readonly string[];
   /** Descriptions of intents, moves and events that are still under way. */
   underWay: readonly string[];
+  /** The sites that have parted from home, and how. */
+  parted?: ReadonlyMap<string, 'left' | 'removed'>;
   /** Undefined when home did not answer. */
   views: readonly SiteView[] | undefined;
 }
 
 /** Why home and its sites are not at rest and in agreement; undefined when they are. */
-export function whatIsOpen({ clusters, wanted, underWay, views }: Picture): string | undefined {
+export function whatIsOpen({ clusters, wanted, underWay, parted, views }: Picture): string | undefined {
   if (underWay[0] !== undefined) return underWay[0];
   const agents = new Set([...wanted, ...clusters.flatMap(({ logged, running }) => [...logged, ...running])]);
   agents.delete(ownAgent);
@@ -33,8 +35,11 @@ export function whatIsOpen({ clusters, wanted, underWay, views }: Picture): stri
   if (views === undefined) return 'home does not list its sites';
   for (const { name: site, logged } of clusters.slice(1)) {
     const view = views.find((each) => each.name === site);
-    if (view?.state !== 'connected') return `home has ${site} as ${view?.state ?? 'unknown'}`;
+    if ((view?.state ?? 'removed') !== (parted?.get(site) ?? 'connected'))
+      return `home has ${site} as ${view?.state ?? 'unknown'}`;
+    if (view === undefined) continue;
     if (view.pending > 0) return `home has ${view.pending} intents for ${site}`;
+    if (view.state === 'left') continue;
     const seen = (view.status?.agents ?? []).map(({ id, status }) => `${id} ${status}`).sort();
     const real = logged.flatMap((agent) => (agent === ownAgent ? [] : `${agent} active`)).sort();
     if (seen.join() !== real.join()) return `home sees [${seen.join(', ')}] at ${site}, which has [${real.join(', ')}]`;

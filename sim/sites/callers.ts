@@ -11,6 +11,7 @@ import type { Random } from '../engine/random.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { envoyAt, roamers } from './operators.ts';
+import type { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 const ttlMs = 3_000;
@@ -34,13 +35,15 @@ export class Callers {
   readonly oracle = new AcknowledgedTasks();
   readonly agents: readonly string[];
   readonly #all: SitesWorld;
+  readonly #parting: Parting;
   readonly #log: ClientLog;
   readonly #random: Random;
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
 
-  constructor(all: SitesWorld, log: ClientLog, limits: LoweredLimits) {
+  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits) {
+    this.#parting = parting;
     this.#all = all;
     this.#log = log;
     this.#random = all.home.world.random.fork('callers');
@@ -80,18 +83,24 @@ export class Callers {
     this.#isStopped = true;
   }
 
-  /** Sends one more task to every agent, reads its state through home, and compares that with all answers. */
+  /** Sends one more task to every agent, reads its state at its present owner, and compares that with all answers. */
   judge(): void {
     for (const agent of this.agents) {
       this.#openCount += 1;
       const read = (): void =>
-        this.#read('judge', agent, { cluster: this.#all.home, name: agent }, (state) => {
+        this.#read('judge', agent, { cluster: this.#ownerOf(agent), name: agent }, (state) => {
           if (state === undefined) return this.#after(500, read);
           this.oracle.judge(agent, state);
           this.#openCount -= 1;
         });
       this.#send('judge', agent, read);
     }
+  }
+
+  /** An agent that a site has when it parts is no longer home's. */
+  #ownerOf(agent: string): Cluster {
+    const { site } = this.#parting;
+    return site?.ledger.agents.has(agent) ? site : this.#all.home;
   }
 
   #after(msMax: number, run: () => void): void {
@@ -130,7 +139,7 @@ export class Callers {
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
           const isNowAside = outcome?.error.code === 'taskSetAside';
-          if (!isNowAside) this.#expectTemporary(cluster, `${task.task} of ${name}`, outcome);
+          if (!isNowAside) this.#expectTemporary(cluster, agent, `${task.task} of ${name}`, outcome);
           return this.#after(500, () => attempt(tries + 1, isAside || isNowAside));
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
@@ -147,7 +156,7 @@ export class Callers {
     const id = this.#log.called(agent, client, { type: 'read' }, this.#nowMs);
     this.#ask(cluster, { type: 'state', agent: name, ttlMs }, (outcome) => {
       if (outcome?.ok !== true) {
-        this.#expectTemporary(cluster, `a read of ${name}`, outcome);
+        this.#expectTemporary(cluster, agent, `a read of ${name}`, outcome);
         this.#log.unknown(id);
         return done(undefined);
       }
@@ -158,9 +167,10 @@ export class Callers {
   }
 
   /** Home knows its agents at every moment of a move. A site knows only those that it has. */
-  #expectTemporary(cluster: Cluster, what: string, outcome: Outcome | undefined): void {
+  #expectTemporary(cluster: Cluster, agent: string, what: string, outcome: Outcome | undefined): void {
     if (outcome === undefined || outcome.ok || askedAgain.has(outcome.error.code)) return;
-    if (outcome.error.code === 'agentUnknown' && cluster !== this.#all.home) return;
+    const { home } = this.#all;
+    if (outcome.error.code === 'agentUnknown' && (cluster !== home || this.#ownerOf(agent) !== home)) return;
     throw new Violation('workload', `${cluster.name} refused ${what}: ${outcome.error.message}`);
   }
 

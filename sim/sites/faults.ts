@@ -1,13 +1,16 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
+import type { RemoteSites } from '../faults/plan.ts';
 import type { Line, Mend } from './line.ts';
 import type { Moment, OnMoment } from './moments.ts';
+import type { SitesOperators } from './operators.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 
 /** Context of one strike. */
 export interface SitesScene {
   all: SitesWorld;
+  operators: SitesOperators;
   /** Random generator of this strike alone. */
   random: Random;
   lastsMs: number;
@@ -19,6 +22,8 @@ export interface SitesScene {
 export interface SitesFault {
   /** The fault of a single cluster with which `--faults` selects this one. */
   like: FaultKind;
+  /** For a fault that strikes at most once in a run: the share of the runs that have it. */
+  share?: number;
   strike(scene: SitesScene): void;
 }
 
@@ -75,8 +80,15 @@ const onLine = (like: FaultKind, blow: LineBlow): SitesFault => ({
 /** Time between a moment and its fault, ms: before the frame leaves, while it is under way, or while it is logged. */
 const delaysMs = [0, 0, 2, 10, 25, 40];
 
-/** Waits for one of the next such moments, and strikes the line or a node of the site concerned. */
-const aimed = (moment: Moment): SitesFault => ({
+type SiteBlow = (scene: SitesScene, site: RemoteSite) => void;
+
+const strikeLineOrPath: SiteBlow = (scene, site) => {
+  if (scene.random.chance(0.5)) strikePath(scene, site);
+  else scene.random.pick(Object.values(lineBlows))(scene, site.line);
+};
+
+/** Waits for one of the next such moments, and strikes the site concerned. */
+const aimed = (moment: Moment, blow = strikeLineOrPath): SitesFault => ({
   like: 'atPlacement',
   strike(scene) {
     const { all, random, next, later } = scene;
@@ -85,14 +97,33 @@ const aimed = (moment: Moment): SitesFault => ({
         if (passed > 0) return wait(passed - 1);
         later(random.pick(delaysMs), () => {
           all.home.world.act('fault', 'world', `struck at the moment "${moment}" of ${name}`);
-          const site = all.site(name);
-          if (random.chance(0.5)) strikePath(scene, site);
-          else random.pick(Object.values(lineBlows))(scene, site.line);
+          blow(scene, all.site(name));
         });
       });
     wait(random.below(moment === 'move step' ? 10 : 2));
   },
 });
+
+/** An operator's request. Mostly another fault strikes while it is under way, so that its outcome may be unknown. */
+const request =
+  (send: SiteBlow): SiteBlow =>
+  (scene, site) => {
+    send(scene, site);
+    if (scene.random.chance(0.7)) scene.later(scene.random.pick(delaysMs), () => strikeLineOrPath(scene, site));
+  };
+
+/** A parting is hardest in the middle of a move. */
+const parting = (type: 'siteRemove' | 'homeLeave'): SitesFault => ({
+  ...aimed(
+    'move step',
+    request(({ operators }, { cluster }) => operators.parting.begin(type, cluster)),
+  ),
+  share: 0.15,
+});
+
+/** Whether a site may part from home in a run. */
+export const partsIn = ({ strikes }: RemoteSites): boolean =>
+  strikes.some(({ kind }) => kind === 'siteRemove' || kind === 'homeLeave');
 
 /** The faults between home and its sites. Each cluster also has the faults of a single one. */
 export const sitesFaults = {
@@ -115,6 +146,8 @@ export const sitesFaults = {
   atEventsSent: aimed('events sent'),
   atCallAnswered: aimed('call answered'),
   atMoveStep: aimed('move step'),
+  siteRemove: parting('siteRemove'),
+  homeLeave: parting('homeLeave'),
 } satisfies Record<string, SitesFault>;
 
 export type SitesFaultKind = keyof typeof sitesFaults;

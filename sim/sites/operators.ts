@@ -10,6 +10,8 @@ import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { RemoteSites } from '../faults/plan.ts';
+import { partsIn } from './faults.ts';
+import { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /** What the owners allow at the beginning and at the end of a run. */
@@ -22,6 +24,8 @@ export const envoyAt = (site: string): string => `${site}-envoy-1`;
 
 /** Requests of one kind that may wait for an answer at a time. */
 const openMax = 3;
+/** How home refuses an order for a site that was removed, and for one that has left. */
+const afterParting: ReadonlySet<string> = new Set(['remoteSiteUnknown', 'commandInvalid']);
 const spec = { strategy: 'least_loaded', capabilities: [], holders: 3 };
 
 /**
@@ -29,6 +33,7 @@ const spec = { strategy: 'least_loaded', capabilities: [], holders: 3 };
  * repeat a request until its outcome is known.
  */
 export class SitesOperators {
+  readonly parting: Parting;
   readonly #all: SitesWorld;
   readonly #settings: RemoteSites;
   readonly #random: Random;
@@ -40,6 +45,7 @@ export class SitesOperators {
     this.#all = all;
     this.#settings = settings;
     this.#random = all.home.world.random.fork('operators of sites');
+    this.parting = new Parting(all, (cluster, operation) => this.#ask(cluster, operation));
   }
 
   get isIdle(): boolean {
@@ -104,7 +110,8 @@ export class SitesOperators {
 
   #drawMove(random: Random): Operation {
     const agent = random.pick(roamers);
-    if (random.chance(0.15)) return { type: 'cancelMigration', agent };
+    // A cancellation that arrives after a parting runs home's sealed copy, whether or not the agent runs at the site.
+    if (random.chance(0.15) && !partsIn(this.#settings)) return { type: 'cancelMigration', agent };
     // Mostly the way that is open: from home to a site, or back.
     const isOutward = this.#all.home.ledger.agents.has(agent) === random.chance(0.9);
     const site = isOutward ? random.pick(this.#all.sites).cluster.name : undefined;
@@ -114,7 +121,8 @@ export class SitesOperators {
   #order(site: string, order: Order, done = (): void => {}): void {
     const request = `order-${++this.#requestCount}`;
     this.#ask(this.#all.home, { type: 'siteOrder', site, order, request }, (outcome) => {
-      if (!outcome.ok) throw new Violation('workload', `home did not accept ${request}: ${outcome.error.message}`);
+      if (!outcome.ok && !(site === this.parting.site?.name && afterParting.has(outcome.error.code)))
+        throw new Violation('workload', `home did not accept ${request}: ${outcome.error.message}`);
       done();
     });
   }

@@ -3,7 +3,7 @@ import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/fault.ts';
 import { calmPlan, drawPlan, gap, type Plan, type SitesStrike, type Wishes } from '../faults/plan.ts';
-import { sitesFaults } from './faults.ts';
+import { type SitesFault, sitesFaults } from './faults.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 
@@ -52,17 +52,22 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   });
 }
 
-/** Each kind is off in half of the runs, as the faults of a single cluster are. */
+/** Each kind is off in half of the runs, as the faults of a single cluster are, unless it has a share of its own. */
 function drawStrikes(random: Random, faultsMs: number, wanted: readonly string[]): SitesStrike[] {
   const strikes: SitesStrike[] = [];
-  for (const [kind, { like }] of Object.entries(sitesFaults)) {
+  for (const [kind, { like, share }] of Object.entries<SitesFault>(sitesFaults)) {
     const drawn = random.fork(`strikes ${kind}`);
-    if (!drawn.chance(0.5) || !wanted.includes(like)) continue;
-    const everyMs = drawn.between(8_000, 50_000) / (kind === 'atMoveStep' ? 4 : 1);
-    for (let atMs = gap(drawn, everyMs); atMs < faultsMs; atMs += gap(drawn, everyMs)) {
+    if (!drawn.chance(share ?? 0.5) || !wanted.includes(like)) continue;
+    const strikeAt = (atMs: number): void => {
       const lastsMs = Math.round(drawn.between(50, drawn.pick([1_000, 4_000, 12_000])));
       strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31) });
+    };
+    if (share !== undefined) {
+      strikeAt(drawn.between(0, 0.8 * faultsMs));
+      continue;
     }
+    const everyMs = drawn.between(8_000, 50_000) / (kind === 'atMoveStep' ? 4 : 1);
+    for (let atMs = gap(drawn, everyMs); atMs < faultsMs; atMs += gap(drawn, everyMs)) strikeAt(atMs);
   }
   return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
 }

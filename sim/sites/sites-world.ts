@@ -73,17 +73,23 @@ export class SitesWorld<C extends Cluster = Cluster> {
     this.#carryOut(this.site(name).cluster, { type: 'homeJoin', home: record, ...(allow && { allow }) });
   }
 
-  /** Repeats an operation until its outcome is known, and returns the result. A refusal ends the run. */
-  #carryOut({ name, world }: Cluster, operation: Operation): unknown {
+  /** Repeats an operation until its outcome is known, and advances the world meanwhile. */
+  outcomeOf({ world }: Cluster, operation: Operation): Outcome {
     const random = world.random.fork(`${operation.type} ${world.nowMs}`);
     let outcome: Outcome | undefined;
     new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined }).ask(operation, (known) => {
       outcome = known;
     });
     world.runUntil(() => outcome !== undefined, joinWithinMs, `an answer to ${operation.type}`, 'eventually-progress');
-    if (outcome?.ok === true) return outcome.result;
-    const what = `${name} refused ${operation.type}: ${outcome?.error.message}`;
-    throw world.failure(what, new Violation('workload', what));
+    return outcome as Outcome;
+  }
+
+  /** Returns the result of an operation. A refusal ends the run. */
+  #carryOut(cluster: Cluster, operation: Operation): unknown {
+    const outcome = this.outcomeOf(cluster, operation);
+    if (outcome.ok) return outcome.result;
+    const what = `${cluster.name} refused ${operation.type}: ${outcome.error.message}`;
+    throw cluster.world.failure(what, new Violation('workload', what));
   }
 }
 

@@ -2,6 +2,7 @@ import { AccountInOrder } from '../../checkers/anytime/sites/account-in-order.ts
 import { AsAllowed } from '../../checkers/anytime/sites/as-allowed.ts';
 import { IntentOnce } from '../../checkers/anytime/sites/intent-once.ts';
 import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
+import { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { SealedSource } from '../../checkers/anytime/sites/sealed-source.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
 import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-checker.ts';
@@ -13,7 +14,7 @@ import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
 import { Callers } from '../../sites/callers.ts';
 import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { SitesMoments } from '../../sites/moments.ts';
-import { generous, SitesOperators } from '../../sites/operators.ts';
+import { generous, roamers, SitesOperators } from '../../sites/operators.ts';
 import type { SitesWorld } from '../../sites/sites-world.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
@@ -39,10 +40,11 @@ export class SitesSimulation {
   readonly #moments: SitesMoments;
   readonly #intents = new IntentOnce();
   readonly #accounts = new AccountInOrder();
+  readonly #parted = new Parted();
   readonly #checkers: readonly SitesChecker[];
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
   /** The last event of each move, by its id. */
-  readonly #moves = new Map<unknown, { index: number; phase: unknown; text: string }>();
+  readonly #moves = new Map<unknown, { index: number; phase: unknown; site: unknown; text: string }>();
   #areFaultsOver = false;
 
   constructor(plan: Plan) {
@@ -53,13 +55,14 @@ export class SitesSimulation {
     const all = createClusters({ ...plan, strikes: [] }, [plan.nodes, ...settings.nodes]);
     this.all = all;
     this.world = all.home.world;
-    this.callers = new Callers(all, this.#linearizable.clients, all.home.limits);
     this.#operators = new SitesOperators(all, settings);
+    this.callers = new Callers(all, this.#operators.parting, this.#linearizable.clients, all.home.limits);
     this.#moments = new SitesMoments(all);
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
       this.#intents,
       this.#accounts,
+      this.#parted,
       new OnePlace({ nowMs: () => this.world.nowMs, ledgerOf: (name) => named(name).ledger }),
       new SealedSource({
         activeEpoch: (name, agent) => named(name).ledger.agents.get(agent)?.active?.epoch,
@@ -70,10 +73,10 @@ export class SitesSimulation {
     ];
     for (const { name, world } of all.clusters) for (const checker of this.#checkers) world.watch(checker.at(name));
     this.world.watch(
-      onEntry(({ index, kind, text, details: { move, phase } }) => {
+      onEntry(({ index, kind, text, details: { move, phase, site } }) => {
         this.events.set(kind, (this.events.get(kind) ?? 0) + 1);
         if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0))
-          this.#moves.set(move, { index, phase, text });
+          this.#moves.set(move, { index, phase, site, text });
       }),
     );
   }
@@ -116,6 +119,7 @@ export class SitesSimulation {
     this.strikeCount += 1;
     sitesFaults[kind as SitesFaultKind].strike({
       all: this.all,
+      operators: this.#operators,
       random: this.world.random.fork(`strike of sites ${draw}`),
       lastsMs,
       later: (afterMs, run) => this.#later(afterMs, run),
@@ -138,6 +142,7 @@ export class SitesSimulation {
     const awaitIdle = (clients: { isIdle: boolean }, what: string): number =>
       world.runUntil(() => clients.isIdle, settleWithinMs, what, 'eventually-progress');
     awaitIdle(this.#operators, 'an answer to every operator');
+    this.#operators.parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, settleWithinMs);
     // Intents and moves have to end under the allowance that the faults have left, too.
     this.#reconcile();
     this.#operators.relent();
@@ -150,6 +155,14 @@ export class SitesSimulation {
     for (const cluster of all.clusters.reverse()) cluster.judge();
   }
 
+  /** The last events of the moves that have not ended. Only a parting may leave the end of a move unknown. */
+  #openMoves(): string[] {
+    return [...this.#moves.values()].flatMap(({ phase, site, text }) => {
+      const isGivenUp = phase === 'unknown' && this.#parted.atHome.has(String(site));
+      return phase === 'done' || phase === 'failed' || isGivenUp ? [] : text;
+    });
+  }
+
   #reconcile(): void {
     const look = () => ({
       clusters: this.all.clusters.map(({ name, ledger, world }) => ({
@@ -158,9 +171,10 @@ export class SitesSimulation {
         running: world.instances().map(({ agent }) => agent),
       })),
       wanted: this.callers.agents,
+      parted: this.#parted.atHome,
       underWay: [
         ...this.#intents.pending.map((id) => `intent ${id} has no outcome`),
-        ...[...this.#moves.values()].flatMap(({ phase, text }) => (phase === 'done' || phase === 'failed' ? [] : text)),
+        ...this.#openMoves(),
         ...[this.#accounts.difference ?? []].flat(),
       ],
     });

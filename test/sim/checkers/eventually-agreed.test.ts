@@ -18,6 +18,8 @@ describe('eventually-agreed', () => {
     [{ clusters: [{ ...home, logged: [agent] }, site] }, 'is in the log of [home, eu-1]'],
     [{ clusters: [{ ...home, running: [agent] }, site] }, 'runs at [home, eu-1]'],
     [{ views: [siteView({ state: 'autonomous' })] }, 'home has eu-1 as autonomous'],
+    [{ views: [] }, 'home has eu-1 as unknown'],
+    [{ parted: new Map([['eu-1', 'removed']]) }, 'home has eu-1 as connected'],
     [{ views: [siteView({ status: undefined })] }, 'home sees [] at eu-1'],
   ])('case %# is open', (changes, what) => {
     expect(whatIsOpen({ ...agreed, ...changes })).toContain(what);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { readReplay, replayText } from '../../../sim/run/replay.ts';
 import { runSitesPlan, runSitesSeed } from '../../../sim/run/sites/run.ts';
+import { SitesSimulation } from '../../../sim/run/sites/simulation.ts';
 import { drawSitesPlan } from '../../../sim/sites/plan.ts';
 
 /** More on demand, or with `conclave sim --sites --runs`. */
@@ -27,4 +28,14 @@ test('a run with sites has intents, tasks and moves, and its replay file repeats
   const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
   expect(runSitesPlan(read(text).plan).hash).toBe(hash);
   expect(() => read(text.replace('atMoveStep', 'meteor'))).toThrow('It is damaged: plan.remoteSites');
+});
+
+test('a run keeps all guarantees when home removes a site in the middle of a move', () => {
+  const drawn = drawSitesPlan('parted', { nodes: 1, minutes: 0.05, faults: [] });
+  const strikes = [{ atMs: 500, kind: 'siteRemove', lastsMs: 300, draw: 1 }];
+  const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes } };
+  const simulation = new SitesSimulation(plan);
+  expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
+  expect(simulation.events.get('siteRemoved')).toBe(1);
 });

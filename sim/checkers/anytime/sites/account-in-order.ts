@@ -1,6 +1,6 @@
 import type { Report } from '../../../../node/core/interface/effect.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
-import { home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
+import { home, onEntry, ownAgent, partingIn, type SitesChecker } from './sites-checker.ts';
 
 /** Events that home has to learn of, unless they are about the owner's agent. */
 const owed: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'agentDeleted']);
@@ -9,13 +9,14 @@ const byIndex = (one: Report, other: Report): number => one.index - other.index;
 
 /**
  * The events that home reports of a site are those of the site's log about home's agents: in the order of that log,
- * none twice, none missing, and none about the owner's agent.
+ * none twice, none missing, and none about the owner's agent. The account of a site that has parted may end early.
  */
 export class AccountInOrder implements SitesChecker {
   readonly name = 'anytime-account-in-order';
   /** By site, the reports of its own log, and those of home about it. */
   readonly #own = new Map<string, Report[]>();
   readonly #told = new Map<string, Report[]>();
+  readonly #parted = new Set<string>();
 
   at(cluster: string): Observer {
     if (cluster === home) return onEntry((report) => this.#atHome(report));
@@ -26,6 +27,8 @@ export class AccountInOrder implements SitesChecker {
 
   #atHome(report: Report): void {
     const { kind, text, index, details } = report;
+    const parted = partingIn(report);
+    if (parted !== undefined) this.#parted.add(parted);
     // The backlog of a site is far longer than a run.
     if (kind === 'siteEventsLost') throw new Violation(this.name, text);
     if (kind !== 'siteEvent') return;
@@ -49,6 +52,7 @@ export class AccountInOrder implements SitesChecker {
       const isOwed = ({ kind, details }: Report): boolean => owed.has(kind) && details['agent'] !== ownAgent;
       for (const event of sorted) {
         const [next] = told;
+        if (next === undefined && this.#parted.has(site)) break;
         if (next?.details['event'] === event.kind && next.text === `at ${site}: ${event.text}`) told.shift();
         else if (isOwed(event)) return `home has not got entry ${event.index} of ${site} in its place: ${event.text}`;
       }

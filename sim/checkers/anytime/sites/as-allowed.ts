@@ -19,12 +19,13 @@ interface Premises {
   refusedSince: Partial<Record<Switch, number>>;
   /** Tasks that the site's own users have sent. */
   ownTasks: Set<string>;
+  hasParted?: true;
 }
 
 /**
  * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
  * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
- * never reaches the owner's agent.
+ * never reaches the owner's agent, and no agent at all once the site has parted.
  */
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';
@@ -99,12 +100,16 @@ export class AsAllowed implements SitesChecker {
   }
 
   #onEntry(name: string, site: Premises, { index, kind, details }: Report): void {
-    if (kind === 'homeAllowanceSet') {
+    if (kind === 'homeAllowanceSet' && !site.hasParted) {
       site.allow = details['allow'] as Allowance;
       for (const each of ['tasks', 'stateReads'] as const) {
         if (site.allow[each]) delete site.refusedSince[each];
         else site.refusedSince[each] ??= ++this.#moment;
       }
+    }
+    if (kind === 'homeLeft') {
+      site.hasParted = true;
+      for (const each of ['tasks', 'stateReads'] as const) site.refusedSince[each] ??= ++this.#moment;
     }
     const order = kind === 'intentRefused' ? undefined : site.orders.get(String(details['intentId']));
     const wrong = order && whyNot(site, order);

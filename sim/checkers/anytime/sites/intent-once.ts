@@ -1,7 +1,7 @@
 import type { Report } from '../../../../node/core/interface/effect.ts';
 import type { Results } from '../../../../node/core/interface/operation.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
-import { home, onEntry, type SitesChecker } from './sites-checker.ts';
+import { home, onEntry, partingIn, type SitesChecker } from './sites-checker.ts';
 
 type Outcome = 'applied' | 'refused' | 'unknown';
 
@@ -28,11 +28,12 @@ const ofOperators = /: (deploy|scale|upgrade|delete) /;
 
 /**
  * A request becomes one intent. That intent is applied or refused by one entry of its site's log, in the order of home's
- * log, and home records the outcome that it had.
+ * log, and home records the outcome that it had. The intents that wait for a site are dropped when it parts.
  */
 export class IntentOnce implements SitesChecker {
   readonly name = 'anytime-intent-once';
   readonly #courses = new Map<string, Course>();
+  readonly #parted = new Set<string>();
 
   at(cluster: string): Observer {
     if (cluster !== home) return onEntry((report) => this.#atSite(cluster, report));
@@ -45,9 +46,14 @@ export class IntentOnce implements SitesChecker {
     };
   }
 
-  /** Intents that home has accepted and not settled. */
+  /** Intents that home has accepted, and neither settled nor dropped. */
   get pending(): string[] {
-    return [...this.#courses.values()].filter(({ accepted, settled }) => accepted && !settled).map(({ id }) => id);
+    const open = [...this.#courses.values()].filter((course) => course.accepted && !course.settled);
+    return open.filter((course) => !this.#hasParted(course)).map(({ id }) => id);
+  }
+
+  #hasParted({ accepted }: Course): boolean {
+    return accepted !== undefined && this.#parted.has(accepted.site);
   }
 
   #course(id: string): Course {
@@ -56,7 +62,11 @@ export class IntentOnce implements SitesChecker {
     return course;
   }
 
-  #atHome({ index, kind, text, details: { intentId, site } }: Report): void {
+  #atHome(report: Report): void {
+    const parted = partingIn(report);
+    if (parted !== undefined) this.#parted.add(parted);
+    const { index, kind, text, details } = report;
+    const { intentId, site } = details;
     if (typeof intentId !== 'string') return;
     const course = this.#course(intentId);
     const outcome = outcomes[kind];
@@ -94,11 +104,13 @@ export class IntentOnce implements SitesChecker {
   }
 
   finish(): void {
-    for (const { id, accepted, decided, settled, isWanted } of this.#courses.values()) {
-      if (decided === undefined)
+    for (const course of this.#courses.values()) {
+      const { id, accepted, decided, settled, isWanted } = course;
+      const hasParted = this.#hasParted(course);
+      if (decided === undefined && (settled !== undefined || !hasParted))
         throw new Violation(this.name, `no site carried out intent ${id}, which home has as ${settled ?? 'pending'}`);
-      // Operators repeat a request until it is answered.
-      if (accepted !== undefined && !isWanted)
+      // Operators repeat a request until it is answered. After a parting, the answer no longer names the intent.
+      if (accepted !== undefined && !isWanted && !hasParted)
         throw new Violation(this.name, `no operator was told of intent ${id}: a repeated request made a second one`);
     }
   }

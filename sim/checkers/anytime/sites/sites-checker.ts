@@ -16,6 +16,10 @@ export interface SitesChecker {
   finish?(): void;
 }
 
+/** The site that an entry of home's log ends, because it was removed or has left; undefined for any other entry. */
+export const partingIn = ({ kind, details }: Report): string | undefined =>
+  kind === 'siteRemoved' || kind === 'siteLeft' ? String(details['site']) : undefined;
+
 /** An observer that passes on the report of each log entry once, from the first node that gives it. */
 export function onEntry(onReport: (report: Report) => void): Required<Pick<Observer, 'reported'>> {
   const seen = new Set<number>();

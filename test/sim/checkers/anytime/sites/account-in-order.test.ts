@@ -4,6 +4,10 @@ import { report } from '../../planted.ts';
 
 /** The site has placed a and b. Home reports events as [number, agent], and then the run ends. */
 function judge(...events: [number, string][]): void {
+  told(events).checker.finish();
+}
+
+function told(events: [number, string][]) {
   const checker = new AccountInOrder();
   const [home, site] = [checker.at('home'), checker.at('eu-1')];
   for (const [at, agent] of ['a', 'counter', 'b'].entries())
@@ -12,7 +16,7 @@ function judge(...events: [number, string][]): void {
     const details = { site: 'eu-1', number, event: 'agentPlaced', agents: [agent] };
     home.reported?.('h1', report(at + 1, 'siteEvent', details, `at eu-1: ${agent} placed`));
   }
-  checker.finish();
+  return { checker, home };
 }
 
 describe('anytime-account-in-order', () => {
@@ -29,6 +33,16 @@ describe('anytime-account-in-order', () => {
     expect(() => judge([1, 'a'])).toThrow('home has not got entry 3 of eu-1');
     expect(() => judge([1, 'b'], [2, 'a'])).toThrow('home has not got entry 1 of eu-1');
     expect(() => judge([1, 'a'], [2, 'b'], [3, 'b'])).toThrow('which that log does not have there');
+  });
+
+  test('the account of a site that has parted may end early, but has no gap', () => {
+    const differenceOf = (event: [number, string]): string | undefined => {
+      const { checker, home } = told([event]);
+      home.reported?.('h1', report(9, 'siteRemoved', { site: 'eu-1' }));
+      return checker.difference;
+    };
+    expect(differenceOf([1, 'a'])).toBeUndefined();
+    expect(differenceOf([1, 'b'])).toContain('home has not got entry 1 of eu-1');
   });
 
   test("an event about the owner's agent is found", () => {

@@ -46,6 +46,13 @@ describe('anytime-as-allowed', () => {
     expect(() => site.began?.('a1', 'a', 'late')).toThrow('after the owner had refused tasks');
   });
 
+  test('a task that home sends after the site has parted is found', () => {
+    const { home, site } = watched();
+    site.reported?.('a1', report(1, 'homeLeft'));
+    home.asked?.('h1', 'q1', { type: 'task', agent: 'a', task: 't' } as Operation);
+    expect(() => site.began?.('a1', 'a', 't')).toThrow('after the owner had refused tasks');
+  });
+
   test('a refusal and its end count from the moment in which a node applies them', () => {
     const { home, site } = watched();
     const apply = (index: number, tasks: boolean): void =>

@@ -6,7 +6,7 @@ import { report } from '../../planted.ts';
 function accepted() {
   const checker = new IntentOnce();
   const clusters = { home: checker.at('home'), 'eu-1': checker.at('eu-1'), 'us-1': checker.at('us-1') };
-  const logs = (cluster: keyof typeof clusters, index: number, kind: string, intentId: string): void =>
+  const logs = (cluster: keyof typeof clusters, index: number, kind: string, intentId?: string): void =>
     clusters[cluster].reported?.('n1', report(index, kind, { site: 'eu-1', intentId }, 'intent 1: scale red to 2'));
   const tells = (id: string): void =>
     clusters.home.answered?.(
@@ -39,6 +39,15 @@ describe('anytime-intent-once', () => {
     ['home', 3, 'intentRefused', 'x', 'eu-1 applied intent x, and home has it as refused'],
   ] as const)('entry of %s at %i (%s, %s) is found: %s', (cluster, index, kind, id, what) => {
     expect(() => accepted().logs(cluster, index, kind, id)).toThrow(what);
+  });
+
+  test('a parting drops the intents that wait, but excuses no outcome that the site never had', () => {
+    const { checker, logs } = accepted();
+    logs('home', 5, 'siteRemoved');
+    expect(checker.pending).toEqual([]);
+    expect(() => checker.finish()).not.toThrow();
+    logs('home', 4, 'intentApplied', 'y');
+    expect(() => checker.finish()).toThrow('no site carried out intent y');
   });
 
   test('an intent that was skipped, and one that a repeated request made, are found at the end', () => {
