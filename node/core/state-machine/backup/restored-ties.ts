@@ -4,6 +4,8 @@ import { siteLimits } from '../../model/sites/limits.ts';
 import { type Applied, accepted } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
+import { HomeState } from '../sites/home-state.ts';
+import { SiteTable } from '../sites/site-table.ts';
 
 /** What connects a cluster with others. Only one cluster may have it, so a restore brings it back only on request. */
 export function* tiesOf({ sites, home }: ClusterState): Generator<RestoredTie> {
@@ -30,11 +32,25 @@ export function whyNotTakeOver(state: ClusterState, ties: readonly RestoredTie[]
     if (taken !== undefined)
       return `the site ${tie.site.name} has an agent ${taken.id}, so the one of this cluster must be deleted first`;
   }
+  return whyRefused(state, ties);
+}
+
+/** Tries the ties on a copy, because the command keeps those before the one that it refuses. */
+function whyRefused({ sites, home, agents }: ClusterState, ties: readonly RestoredTie[]): string | undefined {
+  const copy = { sites: new SiteTable(), home: new HomeState(), agents };
+  copy.sites.load(sites.encode());
+  copy.home.load(home.encode());
+  for (const tie of ties) {
+    const reason = restoreTie(copy, tie, 0);
+    if (reason !== undefined) return reason;
+  }
   return undefined;
 }
 
+type Tied = Pick<ClusterState, 'sites' | 'home' | 'agents'>;
+
 /** Each may be repeated. Returns why it is not possible. */
-function restoreTie({ sites, home, agents }: ClusterState, tie: RestoredTie, atMs: number): string | undefined {
+function restoreTie({ sites, home, agents }: Tied, tie: RestoredTie, atMs: number): string | undefined {
   if (tie.kind === 'home') {
     if (home.record?.siteId === tie.record.siteId) return undefined;
     if (home.record !== undefined) return `this cluster is the site ${home.record.site} already`;

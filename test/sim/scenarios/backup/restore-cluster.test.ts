@@ -107,6 +107,21 @@ describe('the restore of a whole cluster', () => {
     expect([takeOver().ok, takeOver().ok]).toEqual([true, true]);
   });
 
+  test('takes nothing over from a batch that it refuses', () => {
+    const cluster = newCluster('refused batch');
+    expect(restore(cluster)).toBeUndefined();
+    const invitation = { id: 'own', site: 'us-1', secretHash: '0'.repeat(64), homeKey: 'key', invitedBy: 'me' };
+    result(cluster, { type: 'siteInvite', invitation, validMs: 60_000 });
+    const saved = tieBatches(backup).flat();
+    const clashing = saved.flatMap((tie) =>
+      tie.kind === 'site' ? [{ ...tie, site: { ...tie.site, id: 's2', name: 'us-1' } }] : [],
+    );
+    expect(cluster.ask('n1', { type: 'restoreTies', id, ties: [...saved, ...clashing] })).toMatchObject({
+      error: { code: 'restoreRefused', message: expect.stringContaining('another site us-1') },
+    });
+    expect(result(cluster, { type: 'sites' }).map(({ name }) => name)).toEqual(['us-1']);
+  });
+
   test.each([[{}], [[null]]])('refuses a site whose list of agents is %j', (named) => {
     const ties = tieBatches(backup)
       .flat()
