@@ -13,7 +13,7 @@ import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
 import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine/backup/restore-apply.ts';
-import { whyNotTakeOver } from '../../state-machine/backup/restored-ties.ts';
+import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import { conclude, refuseInLog } from '../conclusion.ts';
@@ -94,7 +94,8 @@ export class Restores {
     const reason = whyNotTakeOver(this.#decisions.state, ties);
     if (reason !== undefined)
       return conclude(this.#decisions, errors.restoreRefused({ reason }), by, this.#withStatus(done));
-    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreTies', id, ties, by }, done);
+    const left = ties.map((tie) => withoutOwners(this.#decisions.state, tie));
+    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreTies', id, ties: left, by }, done);
   }
 
   status(name?: string): RestoreStatus {

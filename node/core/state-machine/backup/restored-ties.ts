@@ -47,6 +47,22 @@ function whyRefused({ sites, home, agents }: ClusterState, ties: readonly Restor
   return undefined;
 }
 
+/**
+ * The tie without the groups and types that the owner has deleted or declared anew since the restore. An earlier
+ * take-over would have released them, and home must not reach what is the owner's.
+ */
+export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTie {
+  const { restore, audit, agents } = state;
+  if (tie.kind !== 'home' || restore === undefined) return tie;
+  // A restored group keeps its index from the backup. A restored type is defined by an entry of the restore.
+  const endIndex = audit.reports.findLast(({ kind }) => kind === 'clusterRestored')?.index ?? state.index;
+  const isUpTo = (last: number, index: number | undefined): boolean => index !== undefined && index <= last;
+  const groups = tie.groups.filter((name) => isUpTo(restore.index, state.groups.get(name)?.since));
+  const types = tie.types.filter((name) => isUpTo(endIndex, state.types.get(name)?.defined));
+  const released = new Set(tie.groups.filter((name) => !groups.includes(name)));
+  return { ...tie, groups, types, agents: tie.agents.filter((id) => !released.has(agents.get(id)?.group?.name ?? '')) };
+}
+
 type Tied = Pick<ClusterState, 'sites' | 'home' | 'agents'>;
 
 /** Each may be repeated. Returns why it is not possible. */

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { indexAfterBackup, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
+import { indexAfterBackup, type RestoredTie, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../../node/core/model/errors.ts';
+import { allowanceDefault } from '../../../../node/core/model/sites/allowance.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
@@ -42,9 +43,13 @@ function oldBackup(): Backup {
   ];
   for (const operation of operations) result(old, operation);
   old.progress(5, 10_000);
+  return backupFrom(old);
+}
+
+function backupFrom({ world }: Cluster): Backup {
   const taken: Taken[] = [];
-  takeBackup(old.world, 'n1', (one) => taken.push(one));
-  old.world.runUntil(() => taken.length > 0, 30_000, 'the backup');
+  takeBackup(world, 'n1', (one) => taken.push(one));
+  world.runUntil(() => taken.length > 0, 30_000, 'the backup');
   if (!taken[0]?.ok) throw new Error(JSON.stringify(taken));
   return backupOf(taken[0].backup);
 }
@@ -64,6 +69,16 @@ function restore({ world }: Cluster, from = backup): ErrorBody | undefined {
   world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
   return ends[0];
 }
+
+/** The link of a site to its home, to which these names belong. */
+function homeTie(names: Record<'agents' | 'groups' | 'types', string[]>): RestoredTie {
+  const contact = { cluster: 'home', site: 'far', siteId: 'a', credentials: 'a', addresses: ['home.invalid:1'] };
+  const record = { ...contact, allow: allowanceDefault, cursor: 0, outcomes: [], isConnected: false, sinceMs: 0 };
+  return { kind: 'home', record, ...names, eventsFrom: 1 };
+}
+
+/** What belongs to home. No query shows its groups and types, but a backup has them. */
+const homeOf = (cluster: Cluster) => backupFrom(cluster).state.home.encode();
 
 describe('the restore of a whole cluster', () => {
   test('brings back groups, keys, tokens, policies and the audit trail, and the sites only on request', () => {
@@ -120,6 +135,27 @@ describe('the restore of a whole cluster', () => {
       error: { code: 'restoreRefused', message: expect.stringContaining('another site us-1') },
     });
     expect(result(cluster, { type: 'sites' }).map(({ name }) => name)).toEqual(['us-1']);
+  });
+
+  test.each(['before', 'after'])('leaves home no group or type that the owner declares %s the take-over', (when) => {
+    const cluster = newCluster('declared anew');
+    expect(restore(cluster)).toBeUndefined();
+    const { type: _, name: __, count: ___, ...spec } = deployment('any');
+    const ofHome = { agents: ['counter', 'team-1', 'team-2'], groups: ['team'], types: [spec.agentType] };
+    const takeOver = () => result(cluster, { type: 'restoreTies', id, ties: [homeTie(ofHome)] });
+    if (when === 'after') takeOver();
+    result(cluster, { type: 'setGroup', ...spec, source: 'of the owner', holders: 2, group: 'team', replicas: 2 });
+    if (when === 'before') takeOver();
+    expect(homeOf(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
+  });
+
+  test('gives home its groups and types that are as they were restored, and no others', () => {
+    const cluster = newCluster('as restored');
+    expect(restore(cluster)).toBeUndefined();
+    const kept = { agents: ['team-1', 'team-2'], groups: ['team'], types: [deployment('any').agentType] };
+    const ties = [homeTie({ ...kept, groups: ['gone', 'team'], types: ['gone', ...kept.types] })];
+    result(cluster, { type: 'restoreTies', id, ties });
+    expect(homeOf(cluster)).toMatchObject(kept);
   });
 
   test.each([[{}], [[null]]])('refuses a site whose list of agents is %j', (named) => {
