@@ -206,7 +206,7 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
     unless(optional(text(512))(f.replaces), 'replaced link'),
   siteLeft: (f) => unless(isId(f.siteId), 'site'),
   homeJoin: checkJoin,
-  homeAddresses: checkAddresses,
+  homeAddresses: (f) => unless(optional(isId)(f.siteId), 'site id') ?? checkAddresses(f),
   home: checkConsistency,
   homeAllow: (f) => checkAllowance(f.allow),
   homeLeave: () => undefined,

@@ -32,7 +32,8 @@ export type SiteOperation =
   | { type: 'siteLeft'; siteId: string }
   // At a site.
   | { type: 'homeJoin'; home: HomeContact; allow?: Partial<Allowance> }
-  | { type: 'homeAddresses'; addresses: string[]; credentials?: string }
+  /** With `siteId`, it is refused when the site has another home by then. An older leader does not look at that. */
+  | { type: 'homeAddresses'; addresses: string[]; credentials?: string; siteId?: string }
   | ({ type: 'home' } & Read)
   | { type: 'homeAllow'; allow: Partial<Allowance> }
   /** Home's agents stay, as the owner's. */

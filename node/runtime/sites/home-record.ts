@@ -29,8 +29,11 @@ export function addressesToKeep(worked: string, { invited }: Credentials, told: 
   return [...kept].slice(0, siteAddressesMax);
 }
 
-/** Returns a function that writes changed addresses into the site's log, so that a later leader knows them. */
-export function addressKeeper(known: readonly string[], ask: Ask): (addresses: string[]) => void {
+/**
+ * Returns a function that writes changed addresses into the site's log, so that a later leader knows them. A write may
+ * outlast its link, so it names the site's id: the cluster may have joined another home by then.
+ */
+export function addressKeeper(siteId: string, known: readonly string[], ask: Ask): (addresses: string[]) => void {
   let kept = known.join();
   let wanted: string[] = [];
   let isBusy = false;
@@ -39,7 +42,7 @@ export function addressKeeper(known: readonly string[], ask: Ask): (addresses: s
     isBusy = true;
     kept = wanted.join();
     // After a failure, the next link is told the same addresses.
-    await ask({ type: 'homeAddresses', addresses: wanted });
+    await ask({ type: 'homeAddresses', siteId, addresses: wanted });
     await delay(keepPauseMs, undefined, { ref: false });
     isBusy = false;
     return write();

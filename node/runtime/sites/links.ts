@@ -156,7 +156,7 @@ export class Links {
       this.#unheard += 1;
       this.#node.log('info', `the link to home is open: ${wayText(way)}`);
       this.#node.dispatch({ type: 'linkOpened', link });
-      const keep = addressKeeper(addresses, this.#node.ask);
+      const keep = addressKeeper(id, addresses, this.#node.ask);
       keep(addressesToKeep(way.address, credentials, told));
       this.#carry(link, channel, (welcome) => keep(addressesToKeep(way.address, credentials, addressesIn(welcome))));
     } catch (error) {

@@ -70,10 +70,10 @@ describe('a link', () => {
     await first.home.next('linkAccepted');
     first.home.addresses = [first.address, second.address, 'file:///etc/passwd'];
     first.home.links.follow([]);
-    await expect.poll(() => kept, patience).toEqual([[first.address, second.address]]);
+    await expect.poll(() => kept, patience).toEqual([{ siteId: 'i1', addresses: [first.address, second.address] }]);
     await first.home.links.stop();
     await site.next('linkClosed');
-    site.links.run({ ...dial, link: 'l2', addresses: kept[0] ?? [] });
+    site.links.run({ ...dial, link: 'l2', addresses: kept[0]?.addresses ?? [] });
     await second.home.next('linkAccepted');
   });
 

@@ -88,8 +88,11 @@ export class HomeLog {
 
 /** A site's node. `kept`: the lists of addresses that it has written into its log. */
 export function startSite(proxyVariables: LinkNode['proxyVariables'] = {}) {
-  const kept: string[][] = [];
-  const site = new End(({ addresses }: { addresses: string[] }) => kept.push(addresses), proxyVariables);
+  const kept: { siteId: string; addresses: string[] }[] = [];
+  const site = new End(
+    ({ siteId, addresses }: (typeof kept)[number]) => kept.push({ siteId, addresses }),
+    proxyVariables,
+  );
   const join = async (invitation: SiteInvitation) => {
     const redeemed = await site.links.redeem(invitation, newSeed());
     if ('kind' in redeemed) throw new Error(redeemed.reason);

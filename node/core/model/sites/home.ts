@@ -46,7 +46,7 @@ export interface HomeView extends HomeLine, Pick<Home, 'siteId' | 'addresses' | 
 /** Commands of a site's log. Those with `siteId` are refused when the site has another home by then. */
 export type HomeCommand =
   | { kind: 'homeJoin'; home: HomeContact; allow: Allowance }
-  | { kind: 'homeAddresses'; addresses: string[]; credentials?: string | undefined }
+  | { kind: 'homeAddresses'; addresses: string[]; credentials?: string | undefined; siteId?: string }
   | { kind: 'homeAllow'; allow: Partial<Allowance> }
   | { kind: 'homeLeave' }
   | { kind: 'homeRemoved'; siteId: string }

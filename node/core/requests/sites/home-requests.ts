@@ -46,7 +46,12 @@ export function changeHome(
   const command: HomeCommand =
     operation.type === 'homeAllow'
       ? { kind: 'homeAllow', allow: operation.allow }
-      : { kind: 'homeAddresses', addresses: operation.addresses, credentials: operation.credentials };
+      : {
+          kind: 'homeAddresses',
+          addresses: operation.addresses,
+          credentials: operation.credentials,
+          ...(operation.siteId !== undefined && { siteId: operation.siteId }),
+        };
   propose(at, command, by, (result) => done(result.ok ? afterEffect(readHome(at)) : result));
 }
 

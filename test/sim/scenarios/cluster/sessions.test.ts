@@ -234,6 +234,20 @@ describe('a forwarded command', () => {
     expect(asked.outcome).toMatchObject({ error: { code: 'outcomeUnknown' } });
   });
 
+  test('addresses that an earlier home has told do not replace those of the next home', () => {
+    const cluster = new Cluster('late-addresses', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const [entryNode] = entryNodesOf(cluster);
+    const home = { cluster: 'next', site: 'far', siteId: 'b', credentials: 'b', addresses: ['next.invalid:1'] };
+    for (const operation of [homeJoin, { type: 'homeLeave' }, { type: 'homeJoin', home }] satisfies Operation[])
+      resultOf(cluster, entryNode, operation);
+    const addresses = ['told.invalid:1'];
+    cluster.ask(entryNode, { type: 'homeAddresses', siteId: 'a', addresses });
+    expect(resultOf(cluster, entryNode, { type: 'home' })).toMatchObject({ addresses: home.addresses });
+    expect(resultOf(cluster, entryNode, { type: 'homeAddresses', siteId: 'b', addresses })).toMatchObject({
+      addresses,
+    });
+  });
+
   test('a command with an unknown outcome is not reported as failed', () => {
     const cluster = new Cluster('cut-off-door', {}, { agents: 1 }).begin();
     const { world } = cluster;
