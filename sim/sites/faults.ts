@@ -121,6 +121,8 @@ const parting = (type: 'siteRemove' | 'homeLeave'): SitesFault => ({
   share: 0.15,
 });
 
+const readdress = request(({ operators }, { cluster, line }) => operators.setAddresses(cluster, line.readdress()));
+
 /** Whether a site may part from home in a run. */
 export const partsIn = ({ strikes }: RemoteSites): boolean =>
   strikes.some(({ kind }) => kind === 'siteRemove' || kind === 'homeLeave');
@@ -148,6 +150,21 @@ export const sitesFaults = {
   atMoveStep: aimed('move step'),
   siteRemove: parting('siteRemove'),
   homeLeave: parting('homeLeave'),
+  // Once in a run: a late copy of an earlier request would bring back addresses that no longer work.
+  homeAddresses: {
+    like: 'reset',
+    share: 0.15,
+    strike: (scene) => readdress(scene, scene.random.pick(scene.all.sites)),
+  },
+  // A strike and not the rule, so that the plans from before it run as they did.
+  keysRead: {
+    like: 'reset',
+    share: 0.3,
+    strike({ all }) {
+      all.home.world.act('fault', 'world', 'from now on, a new link waits for a read of its keys');
+      for (const { line } of all.sites) line.readsKeys = true;
+    },
+  },
 } satisfies Record<string, SitesFault>;
 
 export type SitesFaultKind = keyof typeof sitesFaults;

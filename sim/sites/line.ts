@@ -1,4 +1,5 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
+import type { SiteKey } from '../../node/core/model/sites/site.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 import type { LinkTransport } from '../world/links.ts';
@@ -11,6 +12,9 @@ const dialTimeoutMs = 5_000;
 const latencyMs = { min: 4, max: 30 };
 /** Trips over the line until home has authenticated a link. */
 const handshakeTrips = 3;
+
+/** The keys of a site's links. They stand for the real ones, which only the real transport uses. */
+export const keysOf = (site: string) => ({ homeKey: `home-key-of-${site}`, publicKey: `public-key-of-${site}` });
 
 /** Ends one fault, and leaves the others as they are. */
 export type Mend = () => void;
@@ -27,6 +31,8 @@ interface Trouble {
  */
 export class Line implements LinkTransport {
   readonly name: string;
+  /** Whether home reads the site's keys at its leader before it accepts a link, as the real transport does. */
+  readsKeys = false;
   readonly #home: World;
   readonly #site: World;
   readonly #random: Random;
@@ -35,6 +41,8 @@ export class Line implements LinkTransport {
   readonly #dials = new Set<End>();
   readonly #troubles = new Set<Trouble>();
   #acceptedCount = 0;
+  /** What follows the address of a node of home, as the site has to dial it. */
+  #addressSuffix = '';
 
   constructor(name: string, home: World, site: World) {
     this.name = name;
@@ -72,6 +80,18 @@ export class Line implements LinkTransport {
   silence(): void {
     this.#act('fault', 'falls silent for its open links');
     for (const link of this.#links) link.silence();
+  }
+
+  /** Home gets other addresses for good, and the open links are reset. Returns the new addresses. */
+  readdress(): string[] {
+    this.#act('fault', 'leads to home at other addresses only');
+    this.#addressSuffix += '/moved';
+    for (const link of this.#links) link.reset([link.site, link.home]);
+    return this.#home.nodes.flatMap((node) => this.#addressesOf(node));
+  }
+
+  #addressesOf(node: NodeId): string[] {
+    return this.#home.host(node).profile.addresses.map((address) => address + this.#addressSuffix);
   }
 
   heal(): void {
@@ -121,20 +141,31 @@ export class Line implements LinkTransport {
     this.#site.timeline.after(handshakeTrips * this.latencyMs(), () => this.#arrive(end, siteId, address));
   }
 
-  #arrive(end: End, siteId: string, address: string): void {
+  #arrive(end: End, siteId: string, address: string, hasKeys = !this.readsKeys): void {
     if (!this.#dials.has(end)) return;
     const world = this.#home;
-    const node = world.nodes.find((each) => world.host(each).profile.addresses.includes(address));
+    const node = world.nodes.find((each) => this.#addressesOf(each).includes(address));
     const state = node && world.host(node).state;
     if (this.isCut('up') || this.isCut('down') || state === 'paused')
       return world.timeline.after(dialTimeoutMs, () => this.#fail(end, 'the connection timed out'));
     if (node === undefined || state === 'off' || this.#troubles.values().some(({ refuses }) => refuses))
       return this.#fail(end, 'the connection was refused');
+    if (!hasKeys) return this.#readKeys(end, node, siteId, () => this.#arrive(end, siteId, address, true));
     this.#dials.delete(end);
     const home: End = { world, node, link: `${this.name}/${++this.#acceptedCount}`, isOpen: true };
     this.#links = [...this.#links.filter(({ isOver }) => !isOver), new Link(end, home, this)];
     world.host(node).receive({ type: 'linkAccepted', link: home.link, siteId });
     this.#site.host(end.node).receive({ type: 'linkOpened', link: end.link });
+  }
+
+  /** A removed site needs its keys as well: without a link it would never learn of its removal. */
+  #readKeys(end: End, node: NodeId, id: string, onProved: () => void): void {
+    const { homeKey, publicKey } = keysOf(this.name);
+    this.#home.request(node, { type: 'siteKey', id, consistency: 'leader' }, ({ outcome }) => {
+      const found = outcome?.ok ? (outcome.result as SiteKey) : undefined;
+      const isProved = found?.homeKey === homeKey && found.publicKey === publicKey;
+      this.#home.timeline.after(this.latencyMs(), isProved ? onProved : () => this.#fail(end, 'the handshake failed'));
+    });
   }
 
   #fail(end: End, reason: string): void {

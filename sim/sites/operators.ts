@@ -82,6 +82,11 @@ export class SitesOperators {
     for (const { cluster } of this.#all.sites) this.#ask(cluster, { type: 'homeAllow', allow: generous });
   }
 
+  /** Does what `conclave site address` does. The site finds home again only if its log keeps the addresses. */
+  setAddresses(site: Cluster, addresses: string[]): void {
+    this.#ask(site, { type: 'homeAddresses', addresses });
+  }
+
   #repeat(name: string, everyMs: number, act: (random: Random, done: () => void) => void): void {
     const random = this.#random.fork(name);
     let open = 0;

@@ -8,7 +8,7 @@ import type { Director } from '../faults/director.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { LinkTransport } from '../world/links.ts';
 import type { World } from '../world/world.ts';
-import { Line } from './line.ts';
+import { keysOf, Line } from './line.ts';
 
 /** Time within which a healthy cluster answers, and a site that has joined is connected, ms. */
 const joinWithinMs = 30_000;
@@ -64,9 +64,10 @@ export class SitesWorld<C extends Cluster = Cluster> {
     const { home } = this;
     const id = `id-of-${name}`;
     const secretHash = '0'.repeat(64);
-    const invitation = { id, site: name, secretHash, homeKey: `home-key-of-${name}`, invitedBy: 'simulator' };
+    const { homeKey, publicKey } = keysOf(name);
+    const invitation = { id, site: name, secretHash, homeKey, invitedBy: 'simulator' };
     this.#carryOut(home, { type: 'siteInvite', invitation, validMs: invitationValidMs });
-    const redeemed = this.#carryOut(home, { type: 'siteRedeem', id, secretHash, publicKey: `public-key-of-${name}` });
+    const redeemed = this.#carryOut(home, { type: 'siteRedeem', id, secretHash, publicKey });
     const { cluster } = redeemed as { cluster: string };
     const addresses = home.world.nodes.flatMap((node) => home.world.host(node).profile.addresses);
     const record = { cluster, site: name, siteId: id, credentials: `credentials-of-${name}`, addresses };

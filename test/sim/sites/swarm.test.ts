@@ -30,9 +30,14 @@ test('a run with sites has intents, tasks and moves, and its replay file repeats
   expect(() => read(text.replace('atMoveStep', 'meteor'))).toThrow('It is damaged: plan.remoteSites');
 });
 
-test('a run keeps all guarantees when home removes a site in the middle of a move', () => {
+test('a run keeps all guarantees when home removes a site in a move, and then has other addresses', () => {
   const drawn = drawSitesPlan('parted', { nodes: 1, minutes: 0.05, faults: [] });
-  const strikes = [{ atMs: 500, kind: 'siteRemove', lastsMs: 300, draw: 1 }];
+  const strikes = ['keysRead', 'siteRemove', 'homeAddresses'].map((kind, at) => ({
+    atMs: 1_000 * at,
+    kind,
+    lastsMs: 300,
+    draw: at,
+  }));
   const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
   const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes } };
   const simulation = new SitesSimulation(plan);
