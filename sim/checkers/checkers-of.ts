@@ -26,7 +26,7 @@ import { FencingToken } from './anytime/fencing-token.ts';
 import { HandedOver } from './anytime/handed-over.ts';
 import { HeardAlive } from './anytime/heard-alive.ts';
 import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
-import { DurableRead } from './anytime/holders/durable-read.ts';
+import type { DurableRead } from './anytime/holders/durable-read.ts';
 import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
 import { KeptUntilSettled } from './anytime/holders/kept-until-settled.ts';
 import { SameResults } from './anytime/holders/same-results.ts';
@@ -66,6 +66,7 @@ interface Judged {
   /** Checkers that other parts of the simulator query as well. */
   leaders: OneLeaderPerTerm;
   acknowledgements: AcknowledgedByMajority;
+  reads: DurableRead;
   linearizable: Checker;
 }
 
@@ -108,7 +109,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new DurableBeforeSaid(read),
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
-    ...holderCheckers(ledger, isOlder),
+    ...holderCheckers(ledger, judged.reads, isOlder),
     new SameResults({ running: () => world.running, read }),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
@@ -140,10 +141,10 @@ export function checkersOf(judged: Judged): Checker[] {
   ];
 }
 
-const holderCheckers = (ledger: Ledger, isOlder: (node: NodeId) => boolean): Checker[] => [
+const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: NodeId) => boolean): Checker[] => [
   new SealedHolder(ledger, isOlder),
   new EpochLineage(ledger),
-  new DurableRead(ledger),
+  reads,
   new SameState(),
   new WholeState(),
   new KeptUntilSettled(),

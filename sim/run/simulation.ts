@@ -14,6 +14,7 @@ import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majo
 import { Restored } from '../checkers/anytime/backup/restored.ts';
 import { SoundBackup } from '../checkers/anytime/backup/sound-backup.ts';
 import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
+import { DurableRead } from '../checkers/anytime/holders/durable-read.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
@@ -88,6 +89,7 @@ export class Simulation {
   readonly limits: LoweredLimits;
   readonly leaders = new OneLeaderPerTerm();
   readonly acknowledgements: AcknowledgedByMajority;
+  readonly reads: DurableRead;
   readonly oracle = new AcknowledgedTasks();
   readonly linearizable: Linearizable;
   /** Losses that operators accepted. */
@@ -159,6 +161,7 @@ export class Simulation {
     this.limits = new LoweredLimits(plan.settings);
     const { world, ledger, limits } = this;
     this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
+    this.reads = new DurableRead(ledger);
     this.linearizable = new Linearizable(() => world.nowMs);
     this.losses = new Losses(world, ledger);
     this.acceptedLosses = new AcceptedLosses(world, {

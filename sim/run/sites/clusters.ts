@@ -40,7 +40,9 @@ export function createClusters(
   for (const cluster of clusters) {
     const own = new Set(cluster.workload.agents);
     cluster.foreignAgents = () => [...cluster.ledger.agents.keys()].filter((agent) => !own.has(agent));
-    cluster.acknowledgements.others = clusters.flatMap((other) => (other === cluster ? [] : other.acknowledgements));
+    const others = clusters.filter((other) => other !== cluster);
+    cluster.acknowledgements.others = others.map(({ acknowledgements }) => acknowledgements);
+    cluster.reads.others = others.map(({ reads }) => reads);
   }
   const [home, ...sites] = clusters;
   return new SitesWorld(home as NamedSimulation, sites);

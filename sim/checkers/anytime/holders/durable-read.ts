@@ -11,6 +11,8 @@ import { holderWritesIn } from '../../../oracle/written.ts';
  */
 export class DurableRead implements Checker {
   readonly name = 'anytime-durable-read';
+  /** The checkers of the other clusters in a run with sites: a read may be passed on to one of them. */
+  others: readonly DurableRead[] = [];
   readonly #ledger: Pick<Ledger, 'placement'>;
   /** The newest step that was on each disk, by agent and epoch. */
   readonly #sequences = new Map<string, Map<NodeId, number>>();
@@ -32,13 +34,21 @@ export class DurableRead implements Checker {
   answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
     if (operation.type !== 'state' || !outcome.ok) return;
     const { agent, epoch, sequence, provisional } = outcome.result as Results['state'];
-    // An epoch that this log does not have is one of another cluster, to which the read was passed on.
-    const holders = provisional ? undefined : this.#ledger.placement(agent, epoch)?.holders;
-    if (holders === undefined) return;
+    if (provisional) return;
+    // Each cluster numbers its epochs by its own log, so an agent that has moved may have had the same one in two.
+    const counts = [this, ...this.others].flatMap((cluster) => cluster.#count(agent, epoch, sequence) ?? []);
+    const [first] = counts;
+    if (first === undefined || counts.some(({ having, holders }) => 2 * having > holders)) return;
+    const step = `step ${sequence} of epoch ${epoch} of ${agent}`;
+    throw new Violation(this.name, `${node} returned ${step}, which is on ${first.having} of ${first.holders} holders`);
+  }
+
+  /** How many holders have a step; undefined if this cluster's log does not have its epoch. */
+  #count(agent: string, epoch: number, sequence: number): { having: number; holders: number } | undefined {
+    const holders = this.#ledger.placement(agent, epoch)?.holders;
+    if (holders === undefined) return undefined;
     const sequences = this.#sequences.get(`${agent}#${epoch}`);
     const having = holders.filter((holder) => (sequences?.get(holder) ?? -1) >= sequence).length;
-    if (2 * having > holders.length) return;
-    const step = `step ${sequence} of epoch ${epoch} of ${agent}`;
-    throw new Violation(this.name, `${node} returned ${step}, which is on ${having} of ${holders.length} holders`);
+    return { having, holders: holders.length };
   }
 }

@@ -3,8 +3,9 @@ import { DurableRead } from '../../../../../sim/checkers/anytime/holders/durable
 import { bytes, created, ledgerOf, placed, putHolder } from '../../planted.ts';
 
 /** In epoch 2 the holders of a are n1, n2 and n3. Step 8 is on n1, step 7 on n2, and n4 is no holder. */
-function read(step: { epoch: number; sequence: number; provisional?: true }): void {
+function read(step: { epoch: number; sequence: number; provisional?: true }, others: DurableRead[] = []): void {
   const checker = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])));
+  checker.others = others;
   checker.durable('n1', [putHolder('a', 2, 2, 8)]);
   checker.durable('n2', [putHolder('a', 2, 2, 7)]);
   checker.durable('n3', [putHolder('a', 2, 1, 9)]);
@@ -24,4 +25,11 @@ test('a read of a step that only one holder has in its epoch is a violation', ()
 
 test('a read of a branch needs no majority', () => {
   read({ epoch: 2, sequence: 8, provisional: true });
+});
+
+test('a read that was passed on needs a majority at the other cluster, which may have an epoch of the same number', () => {
+  const site = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'a1', 2, ['a1'])));
+  expect(() => read({ epoch: 2, sequence: 8 }, [site])).toThrow('step 8 of epoch 2');
+  site.durable('a1', [putHolder('a', 2, 2, 8)]);
+  read({ epoch: 2, sequence: 8 }, [site]);
 });
