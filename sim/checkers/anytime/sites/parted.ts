@@ -22,7 +22,8 @@ interface Tie {
 
 /**
  * Home and a site part only at an operator's request, and then for good: after the entry that ends the tie, that log has
- * no intent, event or link of the other side, and no move gets further.
+ * no intent, event or link of the other side, and no move gets further. Home keeps its copy of an agent that the site
+ * has not confirmed, since the site may be lost for good.
  */
 export class Parted implements SitesChecker {
   readonly name = 'anytime-parted';
@@ -31,6 +32,9 @@ export class Parted implements SitesChecker {
   /** The sites whose own log has ended the tie. */
   readonly atSites = new Set<string>();
   readonly #asked = { left: new Set<string>(), removed: new Set<string>() };
+  /** Home's entries that settle an intent as applied, and those that end a move to a site as done. */
+  readonly #applied: Report[] = [];
+  readonly #movedOut: Report[] = [];
 
   at(cluster: string): Observer {
     const ties = new Map<string, Tie>();
@@ -41,12 +45,24 @@ export class Parted implements SitesChecker {
         ties.set(site, tie);
         if (report.kind === 'homeLeft' || partingIn(report) !== undefined) this.#onEnd(site, tie, report);
         this.#onEntry(cluster, tie, report);
+        const { kind, details } = report;
+        if (kind === 'intentApplied') this.#applied.push(report);
+        if (details['phase'] === 'done' && details['direction'] === 'out') this.#movedOut.push(report);
       }),
       asked: (_node, _request, operation) => {
         if (operation.type === 'siteRemove') this.#asked.removed.add(operation.site);
         if (operation.type === 'homeLeave') this.#asked.left.add(cluster);
       },
     };
+  }
+
+  finish(): void {
+    for (const { index: endIndex, text, details } of this.#movedOut) {
+      // The id of a move is the index of its first entry.
+      const during = this.#applied.filter(({ index }) => index > Number(details['move']) && index < endIndex);
+      if (!during.some((each) => each.text.endsWith(`(run ${details['agent']})`)))
+        throw new Violation(this.name, `${text}, though the site has not confirmed that the agent runs there`);
+    }
   }
 
   #onEnd(site: string, tie: Tie, { index, kind, text }: Report): void {

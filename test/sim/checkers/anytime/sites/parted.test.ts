@@ -32,6 +32,15 @@ describe('anytime-parted', () => {
     expect(() => removed().logs(cluster, 6, kind, details)).toThrow(`${cluster} parted in entry 5, and has in 6`);
   });
 
+  test('a move to the site that is done without its confirmation is found', () => {
+    const { checker, logs } = removed();
+    logs('home', 6, 'siteMoveEnded', { agent: 'a', move: 2, direction: 'out', phase: 'done' });
+    logs('home', 1, 'intentApplied', {}, 'eu-1 applied intent 1 (run a)');
+    expect(() => checker.finish()).toThrow('the site has not confirmed');
+    logs('home', 4, 'intentApplied', {}, 'eu-1 applied intent 3 (run a)');
+    expect(() => checker.finish()).not.toThrow();
+  });
+
   test('a parting that no operator asked for is found', () => {
     const { logs } = removed();
     expect(() => logs('home', 6, 'siteRemoved', { site: 'us-1' })).toThrow('no operator asked');
