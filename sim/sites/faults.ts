@@ -1,7 +1,6 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
-import type { RemoteSites } from '../faults/plan.ts';
 import type { Line, Mend } from './line.ts';
 import type { Moment, OnMoment } from './moments.ts';
 import type { SitesOperators } from './operators.ts';
@@ -122,10 +121,6 @@ const parting = (type: 'siteRemove' | 'homeLeave'): SitesFault => ({
 });
 
 const readdress = request(({ operators }, { cluster, line }) => operators.setAddresses(cluster, line.readdress()));
-
-/** Whether a site may part from home in a run. */
-export const partsIn = ({ strikes }: RemoteSites): boolean =>
-  strikes.some(({ kind }) => kind === 'siteRemove' || kind === 'homeLeave');
 
 /** The faults between home and its sites. Each cluster also has the faults of a single one. */
 export const sitesFaults = {

@@ -10,8 +10,7 @@ import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { RemoteSites } from '../faults/plan.ts';
-import { partsIn } from './faults.ts';
-import { Parting } from './parting.ts';
+import { Parting, partsIn } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /** What the owners allow at the beginning and at the end of a run. */

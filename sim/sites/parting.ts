@@ -1,7 +1,12 @@
 import type { AgentView, Operation } from '../../node/core/interface/operation.ts';
 import type { Parted } from '../checkers/anytime/sites/parted.ts';
 import { onEntry } from '../checkers/anytime/sites/sites-checker.ts';
+import type { RemoteSites } from '../faults/plan.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
+
+/** Whether a site may part from home in a run. */
+export const partsIn = ({ strikes }: RemoteSites): boolean =>
+  strikes.some(({ kind }) => kind === 'siteRemove' || kind === 'homeLeave');
 
 /**
  * The operators who end the tie between home and a site, and clean up afterwards as `docs/sites.md` tells them to. Only
