@@ -69,6 +69,11 @@ export const homeRoutes: readonly Route[] = [
     description: "Home's agents go on, as the owner's. Home learns of it if the site is connected.",
     answer: PartedAnswer,
     errors: ['homeUnknown'],
-    handle: (api) => perform(api, { type: 'homeLeave' }),
+    async handle(api) {
+      const { site, agents } = await perform(api, { type: 'home', consistency: 'linearizable' });
+      const left = await perform(api, { type: 'homeLeave' });
+      // A command that was repeated after a lost answer finds no home any more.
+      return left.site === '' ? { site, agents } : left;
+    },
   },
 ];

@@ -82,7 +82,13 @@ export const siteRoutes: readonly Route[] = [
     answer: PartedAnswer,
     errors: ['remoteSiteUnknown'],
     params: SiteParams,
-    handle: (api, request) => perform(api, { type: 'siteRemove', site: paramsOf(request).site }),
+    async handle(api, request) {
+      const { site } = paramsOf(request);
+      const { status } = await perform(api, { type: 'site', site, consistency: 'linearizable' });
+      const { agents } = await perform(api, { type: 'siteRemove', site });
+      // A command that was repeated after a lost answer finds no site any more, and so no agents.
+      return { site, agents: agents.length > 0 ? agents : (status?.agents.map(({ id }) => id) ?? []) };
+    },
   },
   {
     ...intent,

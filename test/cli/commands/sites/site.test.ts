@@ -63,6 +63,13 @@ describe('remote sites', () => {
     expect([(await here.conclave(...line.split(' '), '--yes')).code, asked(type).length]).toEqual([0, 1]);
   });
 
+  it('site leave and site remove name the agents although the command was repeated after a lost answer', async () => {
+    here.node.answers.homeLeave = () => ({ site: '', agents: [] });
+    here.node.answers.siteRemove = ({ site }) => ({ site, agents: [] });
+    expect.soft((await here.conclave('site', 'leave')).out).toMatch(/the site eu-1\. worker-1 goes on here/);
+    expect.soft((await here.conclave('site', 'remove', 'eu-1', '--yes')).out).toMatch(/worker-1 goes on there/);
+  });
+
   it('site address takes only addresses of links', async () => {
     expect((await here.conclave('site', 'address', 'ftp://home.example')).err).toMatch(/needs host:port/);
     await here.conclave('site', 'address', 'home.example:7100');
