@@ -20,6 +20,7 @@ import { Bounded } from './anytime/bounded.ts';
 import { CommittedByMajority } from './anytime/committed-by-majority.ts';
 import { Drained } from './anytime/drained.ts';
 import { DurableBeforeSaid } from './anytime/durable-before-said.ts';
+import { ElectedByMajority } from './anytime/elected-by-majority.ts';
 import { EnoughVoters } from './anytime/enough-voters.ts';
 import { Fenced } from './anytime/fenced.ts';
 import { FencingToken } from './anytime/fencing-token.ts';
@@ -86,6 +87,7 @@ export function checkersOf(judged: Judged): Checker[] {
   const asInvited = new AsInvited();
   return [
     leaders,
+    new ElectedByMajority(read),
     new OneCluster(),
     new KeptPledge(read),
     new OlderDisk({

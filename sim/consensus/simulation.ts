@@ -3,6 +3,7 @@ import type { NodeInit } from '../../node/core/node.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { CommittedByMajority } from '../checkers/anytime/committed-by-majority.ts';
 import { DurableBeforeSaid } from '../checkers/anytime/durable-before-said.ts';
+import { ElectedByMajority } from '../checkers/anytime/elected-by-majority.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../checkers/anytime/same-log.ts';
 import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
@@ -87,6 +88,7 @@ export class ConsensusSimulation {
     this.members = new Members(world, (node) => this.losses.isLost(node));
     const checkers = [
       this.leaders,
+      new ElectedByMajority(disk),
       new SameLog(),
       new CommittedByMajority(),
       new SoundRelay(),
