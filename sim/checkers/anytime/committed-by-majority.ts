@@ -32,6 +32,8 @@ interface Members {
 interface Doubt {
   index: number;
   term: number;
+  /** The nodes whose disk had the entry when the claim was made. Only other voters can justify it, and no later write. */
+  having: readonly NodeId[];
   /** Number of batches that its node has written since. */
   batches: number;
 }
@@ -79,7 +81,9 @@ export class CommittedByMajority implements Checker {
     const claim = { index: commitIndex, term: this.#diskOf(node).terms.get(commitIndex) ?? term };
     if (this.#confirm(node, claim)) return;
     const doubts = this.#doubts.get(node) ?? [];
-    if (commitIndex > (doubts.at(-1)?.index ?? 0)) this.#doubts.set(node, [...doubts, { ...claim, batches: 0 }]);
+    if (commitIndex <= (doubts.at(-1)?.index ?? 0)) return;
+    const having = this.#having([...this.#disks.keys()], claim.index, claim.term);
+    this.#doubts.set(node, [...doubts, { ...claim, having, batches: 0 }]);
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
@@ -90,7 +94,7 @@ export class CommittedByMajority implements Checker {
       else if (write.type === 'snapshot') this.#onSnapshot(node, disk, write.record);
       else this.#onEntry(disk, termBefore, write.index, write.type === 'entry' ? write.entry : undefined);
     }
-    const doubts = this.#doubts.get(node)?.filter((doubt) => !this.#confirm(node, doubt));
+    const doubts = this.#doubts.get(node)?.filter((doubt) => !(this.#confirm(node, doubt) && this.#wasEnough(doubt)));
     if (doubts === undefined) return;
     for (const doubt of doubts) if ((doubt.batches += 1) >= batchesMax) throw this.#refuted(node, doubt);
     if (doubts.length === 0) this.#doubts.delete(node);
@@ -171,6 +175,14 @@ export class CommittedByMajority implements Checker {
     return true;
   }
 
+  /** Whether the disks at the time of a claim were a majority of the voters at its index, or of later ones. */
+  #wasEnough({ index, having }: Doubt): boolean {
+    const inForce = this.#members.findLastIndex((known) => known.index <= index);
+    return [...this.#members.slice(Math.max(inForce, 0)), ...this.#proposed].some(
+      ({ voters }) => voters.filter((voter) => having.includes(voter)).length >= majorityOf(voters.length),
+    );
+  }
+
   /** A log on any disk that has an entry: the log is the same on all such disks up to there. */
   #diskWith(index: number, term: number): DiskLog | undefined {
     for (const disk of this.#disks.values()) if (disk.terms.get(index) === term) return disk;
@@ -185,10 +197,9 @@ export class CommittedByMajority implements Checker {
     });
   }
 
-  #refuted(node: NodeId, { index, term }: Doubt): Violation {
-    const members = this.#proposed.findLast((known) => known.index <= index) ?? this.#members.at(-1);
-    const voters = members?.voters ?? [];
-    const having = this.#having(voters, index, term);
+  #refuted(node: NodeId, { index, term, having: disks }: Doubt): Violation {
+    const voters = [...this.#members, ...this.#proposed].findLast((known) => known.index <= index)?.voters ?? [];
+    const having = voters.filter((voter) => disks.includes(voter));
     const where = `${having.length} of ${voters.length} voters (${having.join(', ')})`;
     return new Violation(
       this.name,

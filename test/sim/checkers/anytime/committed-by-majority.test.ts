@@ -37,6 +37,13 @@ test('an entry on the disks of a minority is not committed', () => {
   expect(() => writeTwice(checker, 'n1')).toThrow('index 3 of term 1 committed, which arrived on the disks of 1 of 3');
 });
 
+test('a write that ends after the claim does not justify it', () => {
+  const checker = begun();
+  checker.sent('n1', 'c', append(1, 3));
+  checker.durable('n2', [putEntry(3, 1)]);
+  expect(() => writeTwice(checker, 'n1')).toThrow('1 of 3 voters (n1)');
+});
+
 test('an entry that a later leader copied to a majority is not committed', () => {
   const checker = begun();
   checker.durable('n2', [putTerm(2)]);
