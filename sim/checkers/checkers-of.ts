@@ -26,6 +26,7 @@ import { Fenced } from './anytime/fenced.ts';
 import { FencingToken } from './anytime/fencing-token.ts';
 import { HandedOver } from './anytime/handed-over.ts';
 import { HeardAlive } from './anytime/heard-alive.ts';
+import { CopiedBeforeActive } from './anytime/holders/copied-before-active.ts';
 import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
 import type { DurableRead } from './anytime/holders/durable-read.ts';
 import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
@@ -146,6 +147,7 @@ export function checkersOf(judged: Judged): Checker[] {
 const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: NodeId) => boolean): Checker[] => [
   new SealedHolder(ledger, isOlder),
   new EpochLineage(ledger),
+  new CopiedBeforeActive(ledger),
   reads,
   new SameState(),
   new WholeState(),

@@ -82,6 +82,7 @@ const bodies = {
     progress: false,
   },
   taskAnswer: { task: 't', agent: 'a', ok: true, value: bytes('1'), refusal: '' },
+  activate: { agent: 'a', epoch: 1 },
   probe: { sequence: 1 },
   foundRelease: { round: 1 },
   removed: { node: 'n1', name: 'n1', removedBy: 'operator', removedMs: 1 },
