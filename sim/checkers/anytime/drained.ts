@@ -36,7 +36,7 @@ export class Drained implements Checker {
   readonly #ledger: Ledger;
   readonly #world: Watched;
   readonly #drainedNodes = new Set<NodeId>();
-  /** Nodes that an operator drains. A node that drains only because it stops may start again without a drain. */
+  /** Nodes that an operator drains. A node that drains only because it stops starts again without a drain. */
   readonly #askedNodes = new Set<NodeId>();
   readonly #deadNodes = new Set<NodeId>();
   readonly #activeMs = new Map<string, number>();
@@ -54,8 +54,10 @@ export class Drained implements Checker {
     if (kind === 'drainBegun' && !stopping) this.#askedNodes.add(node);
     else if (kind === 'drainUndone') this.#askedNodes.delete(node);
     else if (kind === 'membersForgotten') for (const gone of nodes) this.#askedNodes.delete(gone);
-    else if (kind === 'memberJoined' && this.#askedNodes.has(node) && !draining)
-      throw new Violation(this.name, `${node} started again, and its drain is forgotten`);
+    else if (kind === 'memberJoined' && this.#askedNodes.has(node) !== draining) {
+      const what = draining ? 'with a drain that no operator has asked for' : 'and its drain is forgotten';
+      throw new Violation(this.name, `${node} started again, ${what}`);
+    }
     if (kind === 'memberDead') this.#deadNodes.add(node);
     if (kind === 'memberJoined') this.#deadNodes.delete(node);
     if (kind === 'agentActive') this.#activeMs.set(agent, this.#world.nowMs());

@@ -67,6 +67,8 @@ test('the drain of a node that stops ends when it starts again', () => {
   const say = watching({});
   say('drainBegun', { node: 'n2', stopping: true });
   say('memberJoined', { node: 'n2', draining: false });
+  say('drainBegun', { node: 'n2', stopping: true });
+  expect(() => say('memberJoined', { node: 'n2', draining: true })).toThrow('a drain that no operator has asked for');
 });
 
 test('a holder whose disk was replaced by an older copy excuses the leader, which cannot know yet', () => {
