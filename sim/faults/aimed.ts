@@ -55,6 +55,26 @@ function atPlacementOf(scene: Scene, agent: string, run: () => void): void {
   });
 }
 
+/**
+ * Holds back the leader's messages to a new holder from the entry that names it, so that the holder gets the state in an
+ * epoch that its log does not know.
+ */
+function delayLog(scene: Scene): void {
+  const { world, losses } = scene;
+  scene.next('placement', (leader, follower = '', message) => {
+    if (scene.isOver()) return;
+    const entries = message?.type === 'appendRequest' ? message.body.entries : [];
+    const isNewHolder = entries.map(placementIn).some((placed) => {
+      if (placed === undefined || [leader, follower].includes(placed.host)) return false;
+      const before = losses.ledger.agents.get(placed.agent)?.active?.holders;
+      return placed.holders.includes(follower) && before?.includes(follower) === false;
+    });
+    if (!isNewHolder) return delayLog(scene);
+    world.act('fault', leader, `its messages to the new holder ${follower} are held back`);
+    holdBack(scene, leader, [follower]);
+  });
+}
+
 /** Holds back messages until the end of the strike. Returns a function that delivers them earlier. */
 function holdBack({ world, lastsMs, mend }: Scene, from: NodeId, receivers: readonly NodeId[]): () => void {
   const directions: Cut = receivers.map((to) => [from, to]);
@@ -68,13 +88,18 @@ function holdBack({ world, lastsMs, mend }: Scene, from: NodeId, receivers: read
   return deliver;
 }
 
+const atPlacement = aimed('placement', 'the leader or a follower is struck as an agent is placed');
+
 /** Faults that wait for a critical moment, instead of striking at a time that has nothing to do with what happens. */
 export const aimedFaults = {
   atVote: aimed('vote', 'a voter or its candidate is struck as the vote is given'),
   atTerm: aimed('term', 'a node is struck as it writes a new term or vote'),
   atVoterChange: aimed('voter change', 'the leader or a follower is struck as other voters are decided'),
   atSnapshot: aimed('snapshot', 'the sender or the receiver is struck at the last part of a snapshot'),
-  atPlacement: aimed('placement', 'the leader or a follower is struck as an agent is placed'),
+  atPlacement: {
+    ...atPlacement,
+    strike: (scene) => (scene.variant === 'laggingHolder' ? delayLog : atPlacement.strike)(scene),
+  },
   atSeal: aimed('seal', 'a holder or the new host is struck as the holder is sealed'),
   atSwitchOver: aimed('switch-over', 'the leader or a follower is struck as an agent is switched over'),
   atMerge: fault(

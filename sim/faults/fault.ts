@@ -15,6 +15,8 @@ export type Variant =
   | 'drainedTarget'
   /** `missedMoves`: the host misses the deletion of an idle agent. */
   | 'missedDeletion'
+  /** `atPlacement`: a new holder gets the state, but not the log. */
+  | 'laggingHolder'
   /** `olderCopy`: all nodes restart with the copy, and so know of the lost writes only from their disks. */
   | 'outage'
   /** `twoFounders`: the node that gave the pledge restarts, and so knows of it only from its disk. */
