@@ -250,6 +250,7 @@ export class ConsensusSimulation {
     world.act('phase', 'world', 'everything heals');
     members.calm();
     world.network.calm();
+    world.network.loseFirstMessages(this.plan.firstLossChance ?? 0);
     world.heal();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     for (const node of world.nodes) this.#makeHealthy(node);

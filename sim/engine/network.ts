@@ -123,6 +123,8 @@ export class Network {
   readonly #heldDirections = new Set<string>();
   /** Directions in which messages are lost though the connection stays open. */
   readonly #droppedDirections = new Set<string>();
+  /** See `loseFirstMessages`. `seen`: sender, receiver and type of each message since then. */
+  #firstLosses: { chance: number; seen: Set<string> } | undefined;
   /** Messages that were carried so far, gossip included, and their bytes. */
   readonly traffic = { messages: 0, bytes: 0 };
   onFrame: OnFrame | undefined;
@@ -202,7 +204,7 @@ export class Network {
     const end = this.#end(from, to);
     if (end?.isOpen !== true) return waits ? this.#wait(from, to, bytes, type) : this.onFrame?.(from, to, type, true);
     if (this.#random.chance(this.#settings.lossChance)) return this.onFrame?.(from, to, type, true);
-    if (this.#drops(from, to)) return this.onFrame?.(from, to, type, true);
+    if (this.#drops(from, to) || this.#losesAsFirst(from, to, type)) return this.onFrame?.(from, to, type, true);
     if (this.#reach.blocked(from, to)) {
       const holds = this.#heldDirections.has(`${from}>${to}`);
       const { held } = end.other;
@@ -214,6 +216,15 @@ export class Network {
     if (forgotten) this.#closeAfter(end, 2 * this.#latencyMs(from, to));
     else this.#carry(end.other, bytes);
     this.onFrame?.(from, to, type, forgotten);
+  }
+
+  #losesAsFirst(from: NodeId, to: NodeId, type: string): boolean {
+    if (this.#firstLosses === undefined) return false;
+    const { chance, seen } = this.#firstLosses;
+    const key = `${from}>${to} ${type}`;
+    if (seen.has(key)) return false;
+    seen.add(key);
+    return this.#random.chance(chance);
   }
 
   #wait(from: NodeId, to: NodeId, bytes: Uint8Array, type: string): void {
@@ -311,6 +322,15 @@ export class Network {
   calm(): void {
     this.#settings = { ...this.#settings, lossChance: 0, strayChance: 0, reorderChance: 0, gossipLossChance: 0 };
     this.#slow.clear();
+    this.#firstLosses = undefined;
+  }
+
+  /**
+   * Until `calm`, the first direct message of each type in each direction is lost with this probability. The losses are
+   * few, and hit a message that is sent only once as often as a heartbeat.
+   */
+  loseFirstMessages(chance: number): void {
+    this.#firstLosses = chance > 0 ? { chance, seen: new Set() } : undefined;
   }
 
   /** From now on messages between two nodes take `times` as long; 1 restores the usual latency. */

@@ -28,6 +28,7 @@ import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
 import type { Variant } from './fault.ts';
+import { drawLastStrike } from './last-strike.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
 import { drawVariant } from './variants.ts';
 
@@ -163,6 +164,10 @@ export interface Plan {
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
   strikes: Strike[];
+  /** One more fault, when the cluster has recovered from the others; none when omitted. */
+  lastStrike?: Strike;
+  /** Probability that the first message of a type between two nodes is lost as everything heals; 0 when omitted. */
+  firstLossChance?: number;
 }
 
 /** Settings that a user chooses for a run; the seed determines the rest. */
@@ -274,6 +279,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
+  const network = drawNetwork(ambient);
   return {
     seed,
     nodes,
@@ -293,7 +299,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     taskTimeoutMs: wishes.guests === undefined ? random.fork('task timeout').pick([1_000, 10_000]) : 10_000,
     clockOffsetMsMax: drawClockOffset(random.fork('clock offset'), registrants),
     clockDriftMax,
-    network: drawNetwork(ambient),
+    network,
     disk: drawDisk(random.fork('disk'), isOn('slowDisk')),
     rejoins: random.fork('rejoins').chance(0.5),
     ...(processor && { processor, joins: nodes }),
@@ -311,8 +317,14 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
       areChosen: wishes.faults !== undefined,
       plot,
     }),
+    ...(wishes.faults === undefined &&
+      isLossy(network) && { firstLossChance, lastStrike: drawLastStrike(random.fork('last strike')) }),
   };
 }
+
+/** A network that loses messages loses a few more during the recovery, where no later fault makes a node send them again. */
+export const isLossy = ({ lossChance = 0 }: Plan['network']): boolean => lossChance > 0;
+export const firstLossChance = 0.5;
 
 /** Draws the operators and further clients who act during all the faults, each in a part of the runs. */
 function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Plan> {

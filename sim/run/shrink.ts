@@ -100,6 +100,8 @@ const simpler: readonly Candidate[] = [
   ),
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
+  ({ lastStrike, ...plan }) => lastStrike && plan,
+  ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   (plan) => {

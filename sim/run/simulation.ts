@@ -18,6 +18,7 @@ import { DurableRead } from '../checkers/anytime/holders/durable-read.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
+import { Connected } from '../checkers/eventually-connected.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
 import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
@@ -124,6 +125,7 @@ export class Simulation {
   foreignAgents: () => readonly string[] = () => [];
   readonly #checkers: readonly Checker[];
   readonly #prompt: Prompt;
+  readonly #connected = new Connected();
   /** Undefined unless the nodes have a webhook. */
   readonly #notified: Notified | undefined;
   /** Whether the broken versions of the counter agent work again. */
@@ -194,7 +196,7 @@ export class Simulation {
     this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.isLowered('agentQueueMax'));
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
-    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing];
+    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing, this.#connected];
     for (const observer of watching) world.watch(observer);
     world.watch(new SecondLoss(world, this.losses));
     this.#notified = this.#watchWebhook();
@@ -483,6 +485,7 @@ export class Simulation {
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
     this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
     this.#healing.heal(world.nodes);
+    world.network.loseFirstMessages(this.plan.firstLossChance ?? 0);
     const begun = new Set(this.#runningTasks());
     this.#speakTo(undefined);
     this.#undoDrains();
@@ -507,6 +510,10 @@ export class Simulation {
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
     if (this.#healing.awaitRestarts()) this.#settleAll();
+    this.#strikeLast();
+    world.network.calm();
+    const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
+    this.#connected.await(world, this.ledger.members.size <= fullMeshMax, settleWithinMs);
     if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
       expectAutonomy(world, losses, this.tallies, settleWithinMs);
       this.#settleAll();
@@ -516,6 +523,17 @@ export class Simulation {
       this.#settleAll();
     }
     this.#prompt.begin();
+  }
+
+  #strikeLast(): void {
+    const { world } = this;
+    const { lastStrike, firstLossChance = 0 } = this.plan;
+    if (lastStrike === undefined) return;
+    world.act('phase', 'world', 'one last fault strikes the healthy cluster');
+    world.network.loseFirstMessages(firstLossChance);
+    new Director(world, this.losses, this.operators).strike(lastStrike);
+    world.runFor(lastStrike.lastsMs);
+    this.#settleAll();
   }
 
   #runningTasks(): string[] {

@@ -233,6 +233,18 @@ describe('faults of single frames', () => {
     expect(arrivals({ lossChance: 0.3, strayChance: 0.3, reorderChance: 0.3 }, true)).toEqual(hundred);
   });
 
+  test('only the first frame of a type is among the first losses, and none in a calm network', () => {
+    const { world, seen } = scriptedWorld((event, _at, init) => sender(event, init));
+    for (const isCalm of [false, true]) {
+      world.runFor(1_000);
+      world.network.loseFirstMessages(1);
+      if (isCalm) world.network.calm();
+      world.request('n1', { type: 'status' });
+    }
+    world.runFor(1_000);
+    expect(probesAt(seen, 'n2')).toEqual([...hundred.slice(1), ...hundred]);
+  });
+
   test('a slow link delays both directions, no other link, and ends', () => {
     const { world, seen } = scriptedWorld(
       (event, _at, init) => {
