@@ -1,4 +1,4 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Effect, EffectOf } from '../../../../node/core/interface/effect.ts';
 import type { Event } from '../../../../node/core/interface/event.ts';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
@@ -51,6 +51,17 @@ export class TaskInTime implements Checker {
     const key = `${node} ${operation.agent} ${operation.task}`;
     const deadlineMs = this.#clockMs(node) + operation.ttlMs + slackMs;
     this.#deadlineMs.set(key, Math.max(deadlineMs, this.#deadlineMs.get(key) ?? 0));
+  }
+
+  /**
+   * The simulated runner returns a late task, which hides the node's mistake from `began`. The runner of flows and blobs
+   * does not look at the deadline, so the node itself has to.
+   */
+  decided(node: NodeId, { agent, task, deadlineMs }: EffectOf<'runTask'>): void {
+    const lateMs = this.#clockMs(node) - deadlineMs;
+    if (lateMs <= slackMs) return;
+    const what = `${node} gave ${task} of ${agent} to its runner ${lateMs.toFixed(0)} ms after its deadline`;
+    throw new Violation(this.name, what);
   }
 
   began(node: NodeId, agent: string, task: string): void {

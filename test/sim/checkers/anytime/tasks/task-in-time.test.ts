@@ -40,6 +40,16 @@ test.each(ways)('a task that was sent %s and begins later is a violation', (_way
   expect(() => run()).toThrow('n1 began t of a 8 ms after its deadline');
 });
 
+test('a task that its host gives to the runner after its deadline is a violation, even if it never begins', () => {
+  const { checker, later } = scene();
+  const order = { type: 'runTask', agent: 'a', epoch: 1, task: '~m:b:10-3-0-0', payload: bytes('{}') } as const;
+  const give = (): void => checker.decided('n1', { ...order, deadlineMs: 1_500 });
+  later(1_000);
+  give();
+  later(10);
+  expect(give).toThrow('n1 gave ~m:b:10-3-0-0 of a to its runner 10 ms after its deadline');
+});
+
 test('a task that is sent again has its full time again', () => {
   const { checker, later, run } = scene();
   for (let i = 0; i < 3; i++) {
