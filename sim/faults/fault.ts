@@ -13,6 +13,8 @@ export type Variant =
   | 'hangingTasks'
   /** `lateSwitch`: an operator drains the target just before the switch. */
   | 'drainedTarget'
+  /** `migrate`: the agent has just sent a message, and the receiver's step cannot become durable. */
+  | 'repeatedMessage'
   /** `missedMoves`: the host misses the deletion of an idle agent. */
   | 'missedDeletion'
   /** `atPlacement`: a new holder gets the state, but not the log. */

@@ -2,6 +2,7 @@ import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { isMergeTask } from '../../node/core/model/branch.ts';
+import { readMessageId } from '../../node/core/model/message-id.ts';
 import { type Command, decodeCommand } from '../../node/core/state-machine/command.ts';
 import type { Message, MessageOf, NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
@@ -19,6 +20,7 @@ export type Moment =
   | 'preparation'
   | 'switch-over'
   | 'merge'
+  | 'message'
   | 'rare step';
 
 type Said = { [K in Message['type']]?: (body: MessageOf<K>) => readonly Moment[] };
@@ -33,6 +35,7 @@ const momentsOfMessage: Said = {
   sealed: ({ granted }) => only('seal', granted),
   activate: () => ['activation'],
   prepared: ({ reason }) => only('preparation', reason === ''),
+  taskAsk: ({ task }) => only('message', readMessageId(task) !== undefined),
   branchTold: () => ['merge'],
   branchCopy: ({ branch, base }) => only('merge', branch !== '' && !base),
   replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => isMergeTask(task))),

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { soon } from './moves.ts';
+import { repeatMessage } from './repeated-message.ts';
 
 const nodesMax = 12;
 
@@ -38,7 +39,9 @@ export const operatorFaults = {
   migrate: fault(
     'operator',
     'an operator moves an agent, and sometimes cancels the move',
-    ({ world, random }) => {
+    (scene) => {
+      const { world, random } = scene;
+      if (scene.variant === 'repeatedMessage') return repeatMessage(scene);
       const agents = world.instances().map(({ agent }) => agent);
       const [node] = random.shuffle(world.running);
       if (agents.length === 0 || node === undefined) return;

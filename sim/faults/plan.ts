@@ -515,6 +515,7 @@ function drawStrikes(
   }
   if (kinds.includes('upgrade') && !fromStart && faultsMs > 0)
     strikes.push(...drawHangingUpgrade(random.fork('hanging upgrade')));
+  if (!areChosen && !fromStart && faultsMs > 0) strikes.push(...drawRepeatedMessage(random.fork('repeated message')));
   return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
 }
 
@@ -526,6 +527,16 @@ function drawHangingUpgrade(random: Random): Strike[] {
   if (!random.chance(0.2)) return [];
   const lastsMs = faults.upgrade.lastsMsMin;
   return [{ atMs: 0, kind: 'upgrade', lastsMs, draw: random.below(2 ** 31), variant: 'hangingTasks' }];
+}
+
+/**
+ * Draws the move of an agent that has just sent a message. It comes first, and whether or not the run has other moves:
+ * amid many faults few messages are sent, and a move takes too long.
+ */
+function drawRepeatedMessage(random: Random): Strike[] {
+  if (!random.chance(0.3)) return [];
+  const lastsMs = faults.migrate.lastsMsMin;
+  return [{ atMs: 0, kind: 'migrate', lastsMs, draw: random.below(2 ** 31), variant: 'repeatedMessage' }];
 }
 
 const plotWithinMs = 500;

@@ -171,6 +171,26 @@ test('a rollout of a version whose tasks hang is rolled back for that reason', (
   expect(marks.hit.get('rolled-back-as-its-tasks-had-no-end')).toBe(1);
 });
 
+test('a sender that is moved repeats a message which its receiver has begun and cannot answer yet', () => {
+  const strikes = [{ atMs: 0, kind: 'migrate', lastsMs: 200, draw: 1, variant: 'repeatedMessage' } as const];
+  const workload = { agents: 4, clients: 4, holders: 2, sendChance: 1 };
+  const simulation = new Simulation(calmPlan('repeats', { faultsMs: 4_000, workload, strikes }));
+  const unanswered = new Set<string>();
+  const askers = new Map<string, string>();
+  let repeats = 0;
+  simulation.world.watch({
+    began: (_node, _agent, task) => void unanswered.add(task),
+    sent: (node, _cluster, { type, body }) => {
+      if (type === 'taskAnswer') unanswered.delete(body.task);
+      if (type !== 'taskAsk' || !body.task.startsWith('~m:')) return;
+      if (unanswered.has(body.task) && askers.get(body.task) !== node) repeats += 1;
+      askers.set(body.task, node);
+    },
+  });
+  simulation.run();
+  expect(repeats).toBeGreaterThan(0);
+});
+
 test('a power loss stops every node on the machine, and no other', () => {
   for (let draw = 0; draw < 5; draw++) {
     const { world, director } = new Simulation(calmPlan(`machine ${draw}`, { nodes: 5, perMachine: 2 }));
