@@ -77,4 +77,18 @@ export const consensus: readonly Mutant[] = [
     ],
     foundAfter: 12,
   },
+  {
+    name: 'late-pre-vote-counts-as-vote',
+    area,
+    what: 'A candidate counts a late pre-vote as a vote, so a term can have two leaders.',
+    file: 'consensus/election.ts',
+    edits: [
+      {
+        from: "    const role = reply.pre ? 'preCandidate' : 'candidate';\n    const termAsked = reply.pre && reply.granted ? state.term + 1 : state.term;\n    if (state.role !== role || reply.term !== termAsked) return;",
+        to: "    const isAsking = state.role === 'preCandidate' || state.role === 'candidate';\n    const termAsked = state.role === 'preCandidate' && reply.granted ? state.term + 1 : state.term;\n    if (!isAsking || reply.term !== termAsked) return;",
+      },
+    ],
+    alone: true,
+    foundAfter: 1,
+  },
 ];

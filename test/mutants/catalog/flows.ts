@@ -6,16 +6,6 @@ const [journal, hosting] = ['node/flows/journal', 'node/flows/hosting'];
 /** Defects of the journal and of the executor. The swarm of flows runs them. */
 export const flows: readonly Mutant[] = [
   {
-    name: 'replay-does-a-kept-step',
-    area,
-    what: 'A replay begins every step at once, and takes the kept outcome only afterwards.',
-    file: 'sdk/flow/replay.ts',
-    edits: [
-      { from: 'known === undefined && !isBudgeted', to: '(known === undefined || known.isClosed) && !isBudgeted' },
-    ],
-    foundAfter: 1,
-  },
-  {
     name: 'outcome-before-it-is-durable',
     area,
     what: 'A function goes on when its host has the outcome of a step, before the other holders do.',
@@ -52,14 +42,6 @@ export const flows: readonly Mutant[] = [
     foundAfter: 6,
   },
   {
-    name: 'second-approval-is-confirmed',
-    area,
-    what: 'A person who answers an approval that has its answer is told that the answer counts.',
-    file: `${journal}/commands.ts`,
-    edits: [{ from: 'if (operation.closed !== undefined) {', to: 'if (operation.closed?.error !== undefined) {' }],
-    foundAfter: 1,
-  },
-  {
     name: 'late-pieces-are-dropped',
     area,
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
@@ -81,19 +63,6 @@ export const flows: readonly Mutant[] = [
     what: 'Each agent of a type starts a run at the times of the schedule.',
     file: `${journal}/schedules.ts`,
     edits: [{ from: '!this.#host.isOldest() || ', to: '' }],
-    foundAfter: 2,
-  },
-  {
-    name: 'waiting-run-stays-in-its-executor',
-    area,
-    what: 'A run that was suspended is queued again at once, so it keeps an executor alive for days.',
-    file: `${hosting}/executions.ts`,
-    edits: [
-      {
-        from: "    this.#init.journal.write(execution.run, { t: 'suspended' });",
-        to: '    this.review(execution.run);',
-      },
-    ],
     foundAfter: 2,
   },
   {

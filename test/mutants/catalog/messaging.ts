@@ -13,12 +13,15 @@ export const messaging: readonly Mutant[] = [
     foundAfter: 11,
   },
   {
-    name: 'published-message-has-one-id',
+    name: 'repeated-message-answered-before-durable',
     area,
-    what: 'A published message has one id for all subscribers, so the first answer settles it for all of them.',
-    file: 'node/core/tasks/mail.ts',
+    what: 'A repeated message is answered before its step is durable, so a failover of the receiver loses a settled message.',
+    file: 'node/core/tasks/agent-tasks.ts',
     edits: [
-      { from: 'messageId(this.#sender, sequence, place, i)', to: 'messageId(this.#sender, sequence, place, 0 * i)' },
+      {
+        from: "    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
+        to: "    if (task.settledBelow !== undefined) return this.#answers.answer(task, known);\n    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
+      },
     ],
     foundAfter: 1,
   },

@@ -107,4 +107,25 @@ export const replication: readonly Mutant[] = [
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
     foundAfter: 11,
   },
+  {
+    name: 'epoch-active-after-local-copy',
+    area,
+    what: 'An epoch becomes active when only its host has the state, so the next recovery may miss acknowledged steps.',
+    file: 'node/core/hosting/instance.ts',
+    edits: [
+      {
+        from: "if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;",
+        to: "if (this.#phase !== 'copying' || this.replication.ackedBy(this.#context.self) < this.sequence) return;",
+      },
+    ],
+    foundAfter: 1,
+  },
+  {
+    name: 'lagging-holder-deletes-newer-replica',
+    area,
+    what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
+    file: 'node/core/hosting/former-holdings.ts',
+    edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
+    foundAfter: 4,
+  },
 ];

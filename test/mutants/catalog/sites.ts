@@ -15,14 +15,6 @@ export const sites: readonly Mutant[] = [
     foundAfter: 2,
   },
   {
-    name: 'spare-copy-is-unsealed',
-    area,
-    what: 'A site runs its copy of an agent at the end of every move, also when the agent is at home by then.',
-    file: 'node/core/state-machine/sites/move-orders.ts',
-    edits: [{ from: 'return runs ? unseal(', to: 'return agent ? unseal(' }],
-    foundAfter: 1,
-  },
-  {
     name: 'sealed-agent-works-on',
     area,
     what: 'The source of a move takes tasks after its checkpoint was read, and their effects stay behind.',
