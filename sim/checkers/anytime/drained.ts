@@ -38,6 +38,7 @@ export class Drained implements Checker {
   readonly #drainedNodes = new Set<NodeId>();
   /** Nodes that an operator drains. A node that drains only because it stops starts again without a drain. */
   readonly #askedNodes = new Set<NodeId>();
+  readonly #stoppingNodes = new Set<NodeId>();
   readonly #deadNodes = new Set<NodeId>();
   readonly #activeMs = new Map<string, number>();
   #index = 0;
@@ -51,13 +52,16 @@ export class Drained implements Checker {
     if (index <= this.#index) return;
     this.#index = index;
     const { node, agent, stopping = false, draining = false, nodes = [] } = details as unknown as Details;
-    if (kind === 'drainBegun' && !stopping) this.#askedNodes.add(node);
+    // The log refuses a second stop, so a further drain of a node that stops is an operator's.
+    if (kind === 'drainBegun')
+      (stopping && !this.#stoppingNodes.has(node) ? this.#stoppingNodes : this.#askedNodes).add(node);
     else if (kind === 'drainUndone') this.#askedNodes.delete(node);
     else if (kind === 'membersForgotten') for (const gone of nodes) this.#askedNodes.delete(gone);
     else if (kind === 'memberJoined' && this.#askedNodes.has(node) !== draining) {
       const what = draining ? 'with a drain that no operator has asked for' : 'and its drain is forgotten';
       throw new Violation(this.name, `${node} started again, ${what}`);
     }
+    if (kind === 'memberJoined' || kind === 'drainUndone') this.#stoppingNodes.delete(node);
     if (kind === 'memberDead') this.#deadNodes.add(node);
     if (kind === 'memberJoined') this.#deadNodes.delete(node);
     if (kind === 'agentActive') this.#activeMs.set(agent, this.#world.nowMs());

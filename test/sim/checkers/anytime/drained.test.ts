@@ -71,6 +71,13 @@ test('the drain of a node that stops ends when it starts again', () => {
   expect(() => say('memberJoined', { node: 'n2', draining: true })).toThrow('a drain that no operator has asked for');
 });
 
+test('an operator may drain a node that stops already, and that drain lasts', () => {
+  const say = watching({});
+  say('drainBegun', { node: 'n2', stopping: true });
+  say('drainBegun', { node: 'n2', stopping: true });
+  expect(() => say('memberJoined', { node: 'n2', draining: true })).not.toThrow();
+});
+
 test('a holder whose disk was replaced by an older copy excuses the leader, which cannot know yet', () => {
   watching({ n1: 2, n2: 2, n3: 1 }, 'n3')('drainDone', { node: 'n2' });
 });
