@@ -42,7 +42,8 @@ export class Director {
     this.#over = true;
   }
 
-  strike({ kind, lastsMs, draw, variant }: Strike): void {
+  /** `isOver` lets a strike after the `end` run its course. */
+  strike({ kind, lastsMs, draw, variant }: Strike, isOver = (): boolean => this.#over): void {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     const world = this.#world;
     faults[kind].strike({
@@ -53,11 +54,11 @@ export class Director {
       lastsMs,
       variant,
       next: (moment, onMoment) => this.#moments.next(moment, onMoment),
-      isOver: () => this.#over,
+      isOver,
       poke: this.#poke,
       mend: (afterMs, mend) =>
         world.timeline.after(afterMs, () => {
-          if (!this.#over) mend();
+          if (!isOver()) mend();
         }),
     });
   }

@@ -318,6 +318,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
       plot,
     }),
     ...(wishes.faults === undefined &&
+      faultsMs > 0 &&
       isLossy(network) && { firstLossChance, lastStrike: drawLastStrike(random.fork('last strike')) }),
   };
 }

@@ -531,7 +531,7 @@ export class Simulation {
     if (lastStrike === undefined) return;
     world.act('phase', 'world', 'one last fault strikes the healthy cluster');
     world.network.loseFirstMessages(firstLossChance);
-    new Director(world, this.losses, this.operators).strike(lastStrike);
+    this.director.strike(lastStrike, () => false);
     world.runFor(lastStrike.lastsMs);
     this.#settleAll();
   }

@@ -196,8 +196,8 @@ class SimCommand {
     if (found === undefined) return;
     this.#say(`To the event:  npx conclave sim --replay ${quoted(found.files.replay)}`);
     if (found.files.shrunk === undefined) return;
-    const { strikes, remoteSites, faultsMs } = found.smallest;
-    const faults = strikes.length + (remoteSites?.strikes.length ?? 0);
+    const { strikes, lastStrike, remoteSites, faultsMs } = found.smallest;
+    const faults = strikes.length + (lastStrike ? 1 : 0) + (remoteSites?.strikes.length ?? 0);
     this.#say(`Smaller, with ${nodesText(found.smallest)}, ${faults} faults, ${faultsMs / 1_000} s:`);
     this.#say(`               npx conclave sim --replay ${quoted(found.files.shrunk)}`);
   }

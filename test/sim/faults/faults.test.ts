@@ -100,7 +100,7 @@ describe('every kind of fault', () => {
 
 describe('a run with faults of every kind', () => {
   test('all faults strike, and afterwards every machine runs and reaches every other one', () => {
-    const plan = drawPlan('everything', { everything: true, minutes: 1.5, nodes: 5 });
+    const { lastStrike: _none, ...plan } = drawPlan('everything', { everything: true, minutes: 1.5, nodes: 5 });
     const simulation = new Simulation(plan);
     const { world, director } = simulation;
     simulation.begin();

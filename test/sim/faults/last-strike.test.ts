@@ -14,6 +14,7 @@ test('the last strike hits the healed cluster, which recovers although first mes
   simulation.run();
   const since = acts.slice(acts.indexOf('everything heals'));
   expect(since).toEqual(expect.arrayContaining(['pause', 'goes on']));
+  expect([...simulation.director.counts]).toEqual([['pause', 1]]);
   expect(lostTypes).toContain('hello');
 });
 
