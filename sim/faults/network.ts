@@ -61,6 +61,7 @@ export const networkFaults = {
   }),
   disown: fault('partition', 'all nodes but the leader lose contact with a node', (scene) => {
     const { world, losses, random, lastsMs } = scene;
+    if (world.nodes.length < 2) return;
     const { leader } = losses.ledger;
     const node = random.pick(world.nodes.filter((other) => other !== leader));
     const others = world.nodes.filter((other) => other !== node && other !== leader);
