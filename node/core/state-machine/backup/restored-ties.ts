@@ -48,8 +48,8 @@ function whyRefused({ sites, home, agents }: ClusterState, ties: readonly Restor
 }
 
 /**
- * The tie without the groups and types that the owner has deleted or declared anew since the restore. An earlier
- * take-over would have released them, and home must not reach what is the owner's.
+ * The tie without the groups and types that the owner has deleted, or given other requirements or code, since the
+ * restore. An earlier take-over would have released them, and home must not reach what is the owner's.
  */
 export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTie {
   const { restore, audit, agents } = state;
