@@ -76,6 +76,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (!isCount(plan.nodes, nodesMax) || plan.nodes < 1) return `plan.nodes: 1 to ${nodesMax}`;
   if (!isCount(plan.faultsMs, 1e9)) return 'plan.faultsMs';
   if (!areStrikes(plan.strikes, faultKinds)) return 'plan.strikes';
+  if (plan.lastStrike !== undefined && !areStrikes([plan.lastStrike], faultKinds)) return 'plan.lastStrike';
+  if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   for (const part of [
     'network',

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
+import { calmPlan, drawPlan, type Plan } from '../../../sim/faults/plan.ts';
+import { readReplay, replayText } from '../../../sim/run/replay.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 
 test('the last strike hits the healed cluster, which recovers although first messages are lost', () => {
@@ -23,3 +24,12 @@ test('a run with chosen faults has none after they end', () => {
   expect([plan.lastStrike, plan.firstLossChance]).toEqual([undefined, undefined]);
   expect(drawPlan('chosen', { everything: true }).lastStrike).toBeDefined();
 });
+
+test.each([{ lastStrike: { kind: 'meteor' } }, { firstLossChance: 'half' }])(
+  'a replay file with %j is refused',
+  (wrong) => {
+    const plan = { ...calmPlan('damaged'), ...wrong } as Plan;
+    const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash: '', steps: 0, footprints: '' });
+    expect(() => readReplay(text, { version: '1', hash: 'p' }, false)).toThrow(`damaged: plan.${Object.keys(wrong)}`);
+  },
+);
