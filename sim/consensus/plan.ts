@@ -1,7 +1,7 @@
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/fault.ts';
-import { drawPlan, firstLossChance, isLossy, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
+import { drawPlan, firstLossChance, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
 import { leaseDriftMax } from '../faults/settings.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'wipe', 'aimed'];
@@ -41,5 +41,5 @@ export function drawConsensusPlan(seed: string, wishes: Wishes = {}): Plan {
   const wanted = wishes.faults ?? consensusFaults;
   const plan = drawPlan(seed, { ...wishes, faults: consensusFaults.filter((kind) => wanted.includes(kind)) });
   const pressure = drawPressure(new Random(seed).fork('pressure'), plan.clockDriftMax);
-  return { ...plan, ...(isLossy(plan.network) && { firstLossChance }), alone: 'consensus', pressure };
+  return { ...plan, ...(plan.network.lossChance !== 0 && { firstLossChance }), alone: 'consensus', pressure };
 }

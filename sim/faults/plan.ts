@@ -30,7 +30,7 @@ import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } fr
 import type { Variant } from './fault.ts';
 import { drawLastStrike } from './last-strike.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
-import { drawVariant } from './variants.ts';
+import { drawOpenings, drawVariant } from './variants.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
 export interface Strike {
@@ -279,7 +279,6 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
-  const network = drawNetwork(ambient);
   return {
     seed,
     nodes,
@@ -299,7 +298,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     taskTimeoutMs: wishes.guests === undefined ? random.fork('task timeout').pick([1_000, 10_000]) : 10_000,
     clockOffsetMsMax: drawClockOffset(random.fork('clock offset'), registrants),
     clockDriftMax,
-    network,
+    network: drawNetwork(ambient),
     disk: drawDisk(random.fork('disk'), isOn('slowDisk')),
     rejoins: random.fork('rejoins').chance(0.5),
     ...(processor && { processor, joins: nodes }),
@@ -317,15 +316,17 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
       areChosen: wishes.faults !== undefined,
       plot,
     }),
-    ...(wishes.faults === undefined &&
-      faultsMs > 0 &&
-      isLossy(network) && { firstLossChance, lastStrike: drawLastStrike(random.fork('last strike')) }),
+    ...(wishes.faults === undefined && faultsMs > 0 && isOn('loss') && drawLateFaults(random)),
   };
 }
 
 /** A network that loses messages loses a few more during the recovery, where no later fault makes a node send them again. */
-export const isLossy = ({ lossChance = 0 }: Plan['network']): boolean => lossChance > 0;
 export const firstLossChance = 0.5;
+
+const drawLateFaults = (random: Random): Partial<Plan> => ({
+  firstLossChance,
+  lastStrike: drawLastStrike(random.fork('last strike')),
+});
 
 /** Draws the operators and further clients who act during all the faults, each in a part of the runs. */
 function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Plan> {
@@ -514,30 +515,8 @@ function drawStrikes(
       if (strikes.length >= strikesMax) break;
     }
   }
-  if (kinds.includes('upgrade') && !fromStart && faultsMs > 0)
-    strikes.push(...drawHangingUpgrade(random.fork('hanging upgrade')));
-  if (!areChosen && !fromStart && faultsMs > 0) strikes.push(...drawRepeatedMessage(random.fork('repeated message')));
+  if (!fromStart && faultsMs > 0) strikes.push(...drawOpenings(random, kinds, areChosen));
   return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
-}
-
-/**
- * Draws a rollout of a version whose tasks hang, in few runs. It comes first: a task takes long to time out, and other
- * faults would hold the rollout up until the version is mended.
- */
-function drawHangingUpgrade(random: Random): Strike[] {
-  if (!random.chance(0.2)) return [];
-  const lastsMs = faults.upgrade.lastsMsMin;
-  return [{ atMs: 0, kind: 'upgrade', lastsMs, draw: random.below(2 ** 31), variant: 'hangingTasks' }];
-}
-
-/**
- * Draws the move of an agent that has just sent a message. It comes first, and whether or not the run has other moves:
- * amid many faults few messages are sent, and a move takes too long.
- */
-function drawRepeatedMessage(random: Random): Strike[] {
-  if (!random.chance(0.3)) return [];
-  const lastsMs = faults.migrate.lastsMsMin;
-  return [{ atMs: 0, kind: 'migrate', lastsMs, draw: random.below(2 ** 31), variant: 'repeatedMessage' }];
 }
 
 const plotWithinMs = 500;

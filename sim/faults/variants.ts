@@ -1,6 +1,7 @@
 import type { Random } from '../engine/random.ts';
-import type { FaultKind } from './catalog.ts';
+import { type FaultKind, faults } from './catalog.ts';
 import type { Variant } from './fault.ts';
+import type { Strike } from './plan.ts';
 
 /** The variants that strikes of a kind have by chance. Each draws from a random stream of its own. */
 const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; stream: string }>> = {
@@ -19,4 +20,19 @@ export function drawVariant(random: Random, kind: FaultKind, atMs: number, areCh
   const rule = drawn[kind];
   if (rule === undefined || (areChosen && ofOperators.has(rule.variant))) return {};
   return random.fork(`${rule.stream} ${atMs}`).chance(rule.chance) ? { variant: rule.variant } : {};
+}
+
+/** Draws the variants that strike first in a run, each in a part of the runs, because other faults would spoil them. */
+export function drawOpenings(random: Random, kinds: readonly FaultKind[], areChosen: boolean): Strike[] {
+  const draw = (stream: string, chance: number, kind: FaultKind, variant: Variant): Strike[] => {
+    const own = random.fork(stream);
+    if (!own.chance(chance)) return [];
+    return [{ atMs: 0, kind, lastsMs: faults[kind].lastsMsMin, draw: own.below(2 ** 31), variant }];
+  };
+  return [
+    // A task takes long to time out, and other faults would hold the rollout up until the version is mended.
+    ...(kinds.includes('upgrade') ? draw('hanging upgrade', 0.2, 'upgrade', 'hangingTasks') : []),
+    // Amid many faults few messages are sent, so the run need not have other moves.
+    ...(areChosen ? [] : draw('repeated message', 0.3, 'migrate', 'repeatedMessage')),
+  ];
 }
