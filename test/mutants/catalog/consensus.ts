@@ -30,7 +30,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 3,
+    foundAfter: 2,
   },
   {
     name: 'leader-counts-itself-before-fsync',
@@ -39,7 +39,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/leadership.ts',
     edits: [{ from: 'voter === id ? this.#durableIndex : (', to: 'voter === id ? log.lastIndex : (' }],
     alone: true,
-    foundAfter: 108,
+    foundAfter: 1,
   },
   {
     name: 'conflicting-entries-kept-after-a-snapshot',

@@ -31,7 +31,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/core/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'outdated-fencing-token',
@@ -105,7 +105,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 11,
+    foundAfter: 5,
   },
   {
     name: 'epoch-active-after-local-copy',
