@@ -4,7 +4,7 @@ import type { World } from '../world/world.ts';
 import { type FaultKind, faults } from './catalog.ts';
 import type { Scene } from './fault.ts';
 import { Moments } from './moments.ts';
-import type { Strike } from './plan.ts';
+import type { Strike } from './strike.ts';
 
 /** Carries out the strikes of a plan, each at its time, and ends each after its duration. */
 export class Director {

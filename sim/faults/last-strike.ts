@@ -1,5 +1,5 @@
 import type { Random } from '../engine/random.ts';
-import type { Strike } from './plan.ts';
+import type { Strike } from './strike.ts';
 
 /** Faults that lose no data and need no operator afterwards. */
 const choices: readonly Pick<Strike, 'kind' | 'lastsMs'>[] = [

@@ -27,21 +27,10 @@ import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
-import type { Variant } from './fault.ts';
 import { drawLastStrike } from './last-strike.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
+import type { Strike } from './strike.ts';
 import { drawOpenings, drawVariant } from './variants.ts';
-
-/** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
-export interface Strike {
-  /** Time since the faults began, ms. */
-  atMs: number;
-  kind: FaultKind;
-  lastsMs: number;
-  /** Seed of the strike's random generator. */
-  draw: number;
-  variant?: Variant;
-}
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
 export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };

@@ -11,7 +11,8 @@ import {
   faultNames,
   faults,
 } from '../../../sim/faults/catalog.ts';
-import { calmPlan, drawPlan, kindsOf, type Plan, type Strike } from '../../../sim/faults/plan.ts';
+import { calmPlan, drawPlan, kindsOf, type Plan } from '../../../sim/faults/plan.ts';
+import type { Strike } from '../../../sim/faults/strike.ts';
 import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 

@@ -3,7 +3,8 @@ import type { StatusView } from '../../../../node/core/interface/operation.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import type { FaultKind } from '../../../../sim/faults/catalog.ts';
-import { calmPlan, type Strike } from '../../../../sim/faults/plan.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
+import type { Strike } from '../../../../sim/faults/strike.ts';
 import { runPlan, runSeed } from '../../../../sim/run/run.ts';
 import { Cluster, settleWithinMs } from '../../cluster.ts';
 

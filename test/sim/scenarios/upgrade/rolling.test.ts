@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { UpgradeSettings } from '../../../../sim/clients/upgrade/rolling-upgrades.ts';
-import { calmPlan, type Strike } from '../../../../sim/faults/plan.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
+import type { Strike } from '../../../../sim/faults/strike.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';
 
 /** Runs with all checkers, those of acknowledged tasks included. Returns what the log said about programs. */
