@@ -203,7 +203,12 @@ function bundles() {
       minifyWhitespace: true,
     },
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
-    { ...program, entryPoints: ['node/runtime/discovery/survey.ts'], outfile: 'dist/survey.mjs' },
+    {
+      ...program,
+      entryPoints: ['node/runtime/discovery/survey.ts'],
+      outfile: 'dist/survey.mjs',
+      minifyWhitespace: true,
+    },
     { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs' },
     {
       ...shared,
