@@ -31,7 +31,7 @@ export class Connected implements Checker {
   #whatIsWrong({ running, network }: World, isFullMesh: boolean): string | undefined {
     if (running.length < 2) return undefined;
     for (const node of running) {
-      if (!this.#confirming.has(node)) return `${node} has confirmed nothing to a leader`;
+      if (!this.#confirming.has(node)) return `${node} has acknowledged no append request`;
       const missing = isFullMesh && running.find((other) => other !== node && !network.isConnected(node, other));
       if (missing) return `${node} is not connected to ${missing}`;
     }

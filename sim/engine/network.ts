@@ -326,8 +326,8 @@ export class Network {
   }
 
   /**
-   * Until `calm`, the first direct message of each type in each direction is lost with this probability. The losses are
-   * few, and hit a message that is sent only once as often as a heartbeat.
+   * Until `calm`, the first direct message of each type in each direction is lost with this probability. Uniform loss
+   * mostly hits heartbeats, and seldom a message that is never sent again.
    */
   loseFirstMessages(chance: number): void {
     this.#firstLosses = chance > 0 ? { chance, seen: new Set() } : undefined;

@@ -42,7 +42,7 @@ export class Director {
     this.#over = true;
   }
 
-  /** `isOver` lets a strike after the `end` run its course. */
+  /** A strike after `end` needs its own `isOver`, or its fault would never be repaired. */
   strike({ kind, lastsMs, draw, variant }: Strike, isOver = (): boolean => this.#over): void {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     const world = this.#world;

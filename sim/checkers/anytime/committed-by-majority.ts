@@ -32,7 +32,7 @@ interface Members {
 interface Doubt {
   index: number;
   term: number;
-  /** The nodes whose disk had the entry when the claim was made. Only other voters can justify it, and no later write. */
+  /** The nodes whose disk had the entry when the leader called it committed. Later writes do not count. */
   having: readonly NodeId[];
   /** Number of batches that its node has written since. */
   batches: number;

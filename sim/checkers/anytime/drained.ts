@@ -53,8 +53,9 @@ export class Drained implements Checker {
     this.#index = index;
     const { node, agent, stopping = false, draining = false, nodes = [] } = details as unknown as Details;
     // The log refuses a second stop, so a further drain of a node that stops is an operator's.
-    if (kind === 'drainBegun')
-      (stopping && !this.#stoppingNodes.has(node) ? this.#stoppingNodes : this.#askedNodes).add(node);
+    const isStop = stopping && !this.#stoppingNodes.has(node);
+    if (kind === 'drainBegun' && isStop) this.#stoppingNodes.add(node);
+    else if (kind === 'drainBegun') this.#askedNodes.add(node);
     else if (kind === 'drainUndone') this.#askedNodes.delete(node);
     else if (kind === 'membersForgotten') for (const gone of nodes) this.#askedNodes.delete(gone);
     else if (kind === 'memberJoined' && this.#askedNodes.has(node) !== draining) {

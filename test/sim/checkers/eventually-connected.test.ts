@@ -17,7 +17,7 @@ function awaitWith(success: boolean, isFullMesh: boolean): void {
 }
 
 test('a node that confirms nothing during the wait is a violation', () => {
-  expect(() => awaitWith(false, false)).toThrow('n2 has confirmed nothing to a leader');
+  expect(() => awaitWith(false, false)).toThrow('n2 has acknowledged no append request');
 });
 
 test('a missing connection is a violation only in a small cluster', () => {

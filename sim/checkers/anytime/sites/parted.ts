@@ -80,6 +80,9 @@ export class Parted implements SitesChecker {
     if (isDealing && report.index > (tie.lastDealing?.index ?? 0)) tie.lastDealing = report;
     const { endIndex, lastDealing: last } = tie;
     if (last !== undefined && last.index > endIndex)
-      throw new Violation(this.name, `${cluster} parted in entry ${endIndex}, and has in ${last.index}: ${last.text}`);
+      throw new Violation(
+        this.name,
+        `${cluster} parted in entry ${endIndex}, yet entry ${last.index} says: ${last.text}`,
+      );
   }
 }

@@ -29,7 +29,7 @@ describe('anytime-parted', () => {
     ['home', 'intentAccepted', { intentId: 'x' }],
     ['eu-1', 'groupSet', { intentId: 'x' }],
   ] as const)('an entry of %s after the parting is found: %s', (cluster, kind, details) => {
-    expect(() => removed().logs(cluster, 6, kind, details)).toThrow(`${cluster} parted in entry 5, and has in 6`);
+    expect(() => removed().logs(cluster, 6, kind, details)).toThrow(`${cluster} parted in entry 5, yet entry 6 says`);
   });
 
   test('a move to the site that is done without its confirmation is found', () => {
