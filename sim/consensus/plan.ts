@@ -1,6 +1,6 @@
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
-import type { FaultGroup } from '../faults/fault.ts';
+import type { FaultGroup } from '../faults/kinds/fault.ts';
 import { drawPlan, firstLossChance, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
 import { leaseDriftMax } from '../faults/settings.ts';
 

@@ -1,12 +1,12 @@
-import { agentFaults } from './agents.ts';
-import { aimedFaults } from './aimed.ts';
-import { clockFaults } from './clocks.ts';
-import { copyFaults, diskFaults } from './disks.ts';
-import type { Fault, FaultGroup } from './fault.ts';
-import { holderFaults } from './holders.ts';
-import { machineFaults } from './machines.ts';
-import { networkFaults } from './network.ts';
-import { operatorFaults } from './operators.ts';
+import { agentFaults } from './kinds/agents.ts';
+import { aimedFaults } from './kinds/aimed.ts';
+import { clockFaults } from './kinds/clocks.ts';
+import { copyFaults, diskFaults } from './kinds/disks.ts';
+import type { Fault, FaultGroup } from './kinds/fault.ts';
+import { holderFaults } from './kinds/holders.ts';
+import { machineFaults } from './kinds/machines.ts';
+import { networkFaults } from './kinds/network.ts';
+import { operatorFaults } from './kinds/operators.ts';
 
 const all = {
   ...networkFaults,

@@ -2,8 +2,8 @@ import type { Operators } from '../clients/operators.ts';
 import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';
 import { type FaultKind, faults } from './catalog.ts';
-import type { Scene } from './fault.ts';
-import { Moments } from './moments.ts';
+import type { Scene } from './kinds/fault.ts';
+import { Moments } from './kinds/moments.ts';
 import type { Strike } from './strike.ts';
 
 /** Carries out the strikes of a plan, each at its time, and ends each after its duration. */

@@ -1,5 +1,5 @@
 import type { FaultKind } from './catalog.ts';
-import type { Variant } from './fault.ts';
+import type { Variant } from './kinds/fault.ts';
 
 /** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
 export interface Strike {

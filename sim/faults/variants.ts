@@ -1,6 +1,6 @@
 import type { Random } from '../engine/random.ts';
 import { type FaultKind, faults } from './catalog.ts';
-import type { Variant } from './fault.ts';
+import type { Variant } from './kinds/fault.ts';
 import type { Strike } from './strike.ts';
 
 /** The variants that strikes of a kind have by chance. Each draws from a random stream of its own. */

@@ -1,7 +1,7 @@
 import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
-import type { FaultGroup } from '../faults/fault.ts';
+import type { FaultGroup } from '../faults/kinds/fault.ts';
 import { calmPlan, drawPlan, gap, type Plan, type SitesStrike, type Wishes } from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
 

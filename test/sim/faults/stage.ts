@@ -8,7 +8,7 @@ import { counter } from '../../../sim/agents/counter.ts';
 import { Operators } from '../../../sim/clients/operators.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
 import { Director } from '../../../sim/faults/director.ts';
-import type { Moment } from '../../../sim/faults/moments.ts';
+import type { Moment } from '../../../sim/faults/kinds/moments.ts';
 import { Losses } from '../../../sim/oracle/losses.ts';
 import type { World } from '../../../sim/world/world.ts';
 import { activated, bytes, created, ledgerOf, placed, report, votersAre } from '../checkers/planted.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { soon } from './moves.ts';
 import { repeatMessage } from './repeated-message.ts';

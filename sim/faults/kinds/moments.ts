@@ -1,11 +1,11 @@
-import { type Entry, entryKinds } from '../../consensus/entry.ts';
-import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { isMergeTask } from '../../node/core/model/branch.ts';
-import { readMessageId } from '../../node/core/model/message-id.ts';
-import { type Command, decodeCommand } from '../../node/core/state-machine/command.ts';
-import type { Message, MessageOf, NodeId } from '../../node/core/wire/message.ts';
-import type { Observer } from '../engine/checker.ts';
+import { type Entry, entryKinds } from '../../../consensus/entry.ts';
+import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
+import { keys } from '../../../node/core/log/records.ts';
+import { isMergeTask } from '../../../node/core/model/branch.ts';
+import { readMessageId } from '../../../node/core/model/message-id.ts';
+import { type Command, decodeCommand } from '../../../node/core/state-machine/command.ts';
+import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
+import type { Observer } from '../../engine/checker.ts';
 
 /** Critical moments of the protocols: a fault right behind one of them is more likely to find a defect than any other. */
 export type Moment =

@@ -1,6 +1,6 @@
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import type { World } from '../world/world.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { World } from '../../world/world.ts';
 import { acceptLoss } from './accepting.ts';
 import { clockRateMin, setClockRate } from './clocks.ts';
 import { type Fault, fault, type Scene } from './fault.ts';

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
-import type { Cut } from '../engine/reach.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Cut } from '../../engine/reach.ts';
 import { aim, aimInSeries } from './aim.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { disturbMerge } from './merges.ts';

@@ -1,7 +1,7 @@
-import { keys } from '../../node/core/log/records.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import type { Disk, DiskCopy, DiskTrouble } from '../engine/disk.ts';
+import { keys } from '../../../node/core/log/records.ts';
+import { fromBytes } from '../../../node/core/primitives/text.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Disk, DiskCopy, DiskTrouble } from '../../engine/disk.ts';
 import { anyRunning, type Fault, fault, type Scene } from './fault.ts';
 import { crashFor, hosted } from './moves.ts';
 import { messageKeptMs, witnesses } from './witnesses.ts';

@@ -1,8 +1,8 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
-import type { Operators } from '../clients/operators.ts';
-import type { Random } from '../engine/random.ts';
-import type { Losses } from '../oracle/losses.ts';
-import type { World } from '../world/world.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operators } from '../../clients/operators.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Losses } from '../../oracle/losses.ts';
+import type { World } from '../../world/world.ts';
 import type { Moment, OnMoment } from './moments.ts';
 
 /** A special form of a fault. The plan names it, so a new one does not change what a kept plan does. */
