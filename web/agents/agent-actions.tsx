@@ -48,7 +48,7 @@ function ChangeContainer({ agent: { id, container_name: container } }: { agent: 
 
 function CancelMove({ agent: { id, host_name: host } }: { agent: Agent }) {
   const act = async (): Promise<string> => {
-    await request(agentPath(id, '/migration'), { method: 'DELETE' });
+    await request(agentPath(id, '/migration?unseal=false'), { method: 'DELETE' });
     return `${id} stays on ${host}.`;
   };
   return (

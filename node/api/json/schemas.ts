@@ -323,6 +323,15 @@ export const GroupWriteQuery = Type.Object({
 });
 export type GroupWriteQuery = Static<typeof GroupWriteQuery>;
 
+export const CancelMigrationQuery = Type.Object({
+  unseal: Type.Optional(
+    Type.Enum(['true', 'false'], {
+      description: '`false`: only cancels a move. A copy that is `sealed` stays so, and the answer is `agentSealed`',
+    }),
+  ),
+});
+export type CancelMigrationQuery = Static<typeof CancelMigrationQuery>;
+
 export const ReadQuery = Type.Object({ consistency: Type.Optional(Consistency) });
 export type ReadQuery = Static<typeof ReadQuery>;
 

@@ -5,6 +5,7 @@ import { AgentAnswer, RecoveryAnswer, StateAnswer } from '../json/answers.ts';
 import { list, orNull, text } from '../json/fields.ts';
 import {
   AgentParams,
+  CancelMigrationQuery,
   DeployBody,
   ListQuery,
   MigrateBody,
@@ -167,11 +168,17 @@ export const agentRoutes: readonly Route[] = [
     method: 'DELETE',
     url: `${base}/agents/:agent/migration`,
     summary: 'Cancels a move, unless the agent already switches',
-    description: 'Also runs a copy that is `sealed` for a move to or from a site that can no longer end.',
+    description:
+      'Also runs a copy that is `sealed` for a move to or from a site that can no longer end, unless `unseal` is `false`.',
     answer: OneAgent,
-    errors: ['agentUnknown', 'migrationUnknown', 'migrationSwitched'],
+    errors: ['agentUnknown', 'migrationUnknown', 'migrationSwitched', 'agentSealed'],
     params: AgentParams,
-    handle: (api, request) => changed(api, { type: 'cancelMigration', agent: agentOf(request) }),
+    querystring: CancelMigrationQuery,
+    handle: (api, request) => {
+      const operation = { type: 'cancelMigration' as const, agent: agentOf(request) };
+      const { unseal } = request.query as CancelMigrationQuery;
+      return changed(api, unseal === 'false' ? { ...operation, unseal: false } : operation);
+    },
   },
   {
     method: 'PUT',

@@ -223,6 +223,9 @@ export function checkMigrate(f: Fields): string | undefined {
   return f.wait === undefined || typeof f.wait === 'boolean' ? undefined : 'wait';
 }
 
+export const checkCancelMigration: Check = (f) =>
+  f.unseal === undefined || typeof f.unseal === 'boolean' ? checkAgent(f) : 'unseal';
+
 export function checkSetTopics(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
   return isTopics(f.topics) ? checkNotOfBlobs('agent', f.agent) : `topics: at most ${limits.topicsOfAgentMax} names`;

@@ -117,8 +117,11 @@ export type Operation =
       reason?: string;
       wait?: boolean;
     }
-  /** Cancels a migration, as long as the agent still answers on its old node. */
-  | { type: 'cancelMigration'; agent: string }
+  /**
+   * Cancels a migration, as long as the agent still answers on its old node. Also runs a sealed copy whose move between
+   * home and a site can no longer end, unless `unseal` is false.
+   */
+  | { type: 'cancelMigration'; agent: string; unseal?: boolean }
   /** Replaces the topics that the agent subscribes to. */
   | { type: 'setTopics'; agent: string; topics: string[] }
   /**

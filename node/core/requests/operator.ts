@@ -204,8 +204,9 @@ export class Operator {
     if (refused !== undefined) end(refused);
   }
 
-  cancelMigration({ agent }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): void {
-    if (this.siteAgents.cancel(agent, by, done)) return;
+  cancelMigration(operation: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): void {
+    if (this.siteAgents.cancel(operation, by, done)) return;
+    const { agent } = operation;
     this.#decisions.propose({ kind: 'migrationCancel', agent, by }, (result) =>
       done(result.ok ? this.#outcomeOfMove(agent, undefined) : result),
     );

@@ -282,7 +282,7 @@ describe('task, state, migrate and delete', () => {
 
   it('migrate --cancel cancels a move, and otherwise a target is required', async () => {
     expect((await conclave('migrate', 'counter', '--cancel')).code).toBe(0);
-    expect(here.node.asked.at(-1)).toEqual({ type: 'cancelMigration', agent: 'counter' });
+    expect(here.node.asked.at(-1)).toEqual({ type: 'cancelMigration', agent: 'counter', unseal: false });
     expect((await conclave('migrate', 'counter')).err).toMatch(/Name the target node/);
   });
 

@@ -174,6 +174,19 @@ describe('an operator', () => {
     expect(roaming.state().counts).toEqual({ 1: 1, 2: 1 });
   });
 
+  test("cannot run home's copy by a cancellation that the site's removal has overtaken", () => {
+    const roaming = single('overtaken');
+    const { home, site, sites } = roaming;
+    sites.line().delay(300);
+    begin(roaming, 'eu-1', 'switching');
+    sites.runUntil(() => roaming.runsOn().includes('a1'));
+    home.result({ type: 'siteRemove', site: 'eu-1' });
+    sites.runUntil(() => roaming.phases.includes('unknown'));
+    expect(said(home.ask({ type: 'cancelMigration', agent: roamer, unseal: false }))).toMatch(/^agentSealed/);
+    site.result(task(roamer, 1));
+    expect([roaming.view().sealed, roaming.runsOn()]).toEqual([{ isOrphaned: true }, ['a1']]);
+  });
+
   test('of a site that leaves in a move finds the agent sealed, and decides about it', () => {
     const roaming = single('left');
     const { site, sites } = roaming;

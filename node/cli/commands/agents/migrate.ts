@@ -44,7 +44,7 @@ export function registerMigrate(program: Command, session: Session): void {
         if (isAcross && [node, at, home, cancel, host].filter((given) => given !== undefined).length > 1)
           throw new UsageError('Give only one of a node, "--at", "--home" and "--cancel". Nothing was changed.');
         let answer: FullAgent & { already_there?: boolean };
-        if (cancel) answer = (await client.delete<{ agent: FullAgent }>(`${path}/migration`)).agent;
+        if (cancel) answer = await cancelMove(client, path);
         else if (isAcross) answer = await moveBetweenSites(client, agent, at, wait ? tell : undefined);
         else {
           const before = await client.getFromLeader<FullAgent>(path);
@@ -68,6 +68,16 @@ export function registerMigrate(program: Command, session: Session): void {
         print(session.console, json, answer, () => text);
       }),
     );
+}
+
+/**
+ * Runs a sealed copy only if that needs a decision already. Otherwise a request that is delayed until a site's removal
+ * would run home's copy of an agent that may be running at the site.
+ */
+async function cancelMove(client: Client, path: string): Promise<FullAgent> {
+  const { sealed } = await client.getFromLeader<FullAgent>(path);
+  const unseal = sealed?.orphaned === true;
+  return (await client.delete<{ agent: FullAgent }>(`${path}/migration?unseal=${unseal}`)).agent;
 }
 
 /** Waits for the end of the migration, and prints its progress. Throws `CommandRefused` when the migration failed. */

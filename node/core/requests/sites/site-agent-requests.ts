@@ -69,16 +69,18 @@ export class SiteAgentRequests {
   }
 
   /** Cancels a move, or unseals a copy whose move can no longer end. Returns false if there is neither. */
-  cancel(agent: string, by: Serial, done: Done<'cancelMigration'>): boolean {
+  cancel({ agent, unseal = true }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): boolean {
     const onResult = (result: Result): void => done(result.ok ? this.#viewOf(agent) : result);
     const move = this.#state.siteMoves.openOf(agent).find(({ phase }) => phase !== 'aborting');
-    const record = this.#state.agents.get(agent);
+    const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
     if (move !== undefined)
       this.#decisions.propose(
         { kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by },
         onResult,
       );
-    else if (record?.sealedFor !== undefined) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
+    else if (isSealed && unseal) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
+    // A parting may have overtaken this request. Its sender has not made sure that the agent runs nowhere else.
+    else if (isSealed) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
     else if (atSite(this.#state, agent) !== undefined)
       conclude(this.#decisions, errors.migrationUnknown({ agent }), by, onResult);
     else return false;

@@ -34,6 +34,17 @@ describe('agents at remote sites', () => {
     expect((await here.conclave('agent', 'a')).out).toMatch(/sealed.*conclave migrate a --cancel.*conclave delete a/s);
   });
 
+  it('migrate --cancel asks to run a sealed copy only if its move could no longer end before', async () => {
+    here.node.answers.agent = () => moving('switching', undefined, { sealed: { isOrphaned: false } });
+    await here.conclave('migrate', 'a', '--cancel');
+    here.node.answers.agent = () => moving('unknown', 'the site was removed', { sealed: { isOrphaned: true } });
+    await here.conclave('migrate', 'a', '--cancel');
+    expect(asked('cancelMigration')).toEqual([
+      { type: 'cancelMigration', agent: 'a', unseal: false },
+      { type: 'cancelMigration', agent: 'a' },
+    ]);
+  });
+
   it('task does not try again when the line is cut, which would hide that the task may have run', async () => {
     here.node.answers.task = () => {
       throw errors.siteUnreachable({ site: 'eu-1', sinceMs: 0, mayHaveHappened: true });
