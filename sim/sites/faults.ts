@@ -112,9 +112,9 @@ const request =
   };
 
 /** A parting is hardest in the middle of a move. */
-const parting = (type: 'siteRemove' | 'homeLeave'): SitesFault => ({
+const parting = (type: 'siteRemove' | 'homeLeave', moment: Moment = 'move step'): SitesFault => ({
   ...aimed(
-    'move step',
+    moment,
     request(({ operators }, { cluster }) => operators.parting.begin(type, cluster)),
   ),
   share: 0.15,
@@ -145,6 +145,7 @@ export const sitesFaults = {
   atMoveStep: aimed('move step'),
   siteRemove: parting('siteRemove'),
   homeLeave: parting('homeLeave'),
+  siteRemoveAtCommit: parting('siteRemove', 'move to a site committed'),
   // Once in a run: a late copy of an earlier request would bring back addresses that no longer work.
   homeAddresses: {
     like: 'reset',

@@ -12,7 +12,8 @@ export type Moment =
   | 'intent applied'
   | 'events sent'
   | 'call answered'
-  | 'move step';
+  | 'move step'
+  | 'move to a site committed';
 
 /** Called with the name of the site concerned, in the middle of a step: what follows is to be scheduled. */
 export type OnMoment = (site: string) => void;
@@ -36,10 +37,11 @@ export class SitesMoments {
     this.#watches.push({ moment, onMoment });
   }
 
-  #onEntry(cluster: string, { kind, details: { site, intentId, move } }: Report): void {
+  #onEntry(cluster: string, { kind, details: { site, intentId, move, direction } }: Report): void {
     const name = cluster === home ? site : cluster;
     if (typeof name !== 'string') return;
     if (move !== undefined) this.#notify('move step', name);
+    if (kind === 'siteMoveCommitted' && direction === 'out') this.#notify('move to a site committed', name);
     if (kind === 'intentAccepted') this.#notify('intent accepted', name);
     if (intentId !== undefined && cluster !== home) this.#notify('intent applied', name);
   }

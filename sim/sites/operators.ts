@@ -10,7 +10,7 @@ import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { RemoteSites } from '../faults/plan.ts';
-import { Parting, partsIn } from './parting.ts';
+import { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /** What the owners allow at the beginning and at the end of a run. */
@@ -44,7 +44,7 @@ export class SitesOperators {
     this.#all = all;
     this.#settings = settings;
     this.#random = all.home.world.random.fork('operators of sites');
-    this.parting = new Parting(all, (cluster, operation) => this.#ask(cluster, operation));
+    this.parting = new Parting(all, (...request) => this.#ask(...request));
   }
 
   get isIdle(): boolean {
@@ -114,8 +114,7 @@ export class SitesOperators {
 
   #drawMove(random: Random): Operation {
     const agent = random.pick(roamers);
-    // A cancellation that arrives after a parting runs home's sealed copy, whether or not the agent runs at the site.
-    if (random.chance(0.15) && !partsIn(this.#settings)) return { type: 'cancelMigration', agent };
+    if (random.chance(0.15)) return { type: 'cancelMigration', agent, unseal: false };
     // Mostly the way that is open: from home to a site, or back.
     const isOutward = this.#all.home.ledger.agents.has(agent) === random.chance(0.9);
     const site = isOutward ? random.pick(this.#all.sites).cluster.name : undefined;

@@ -1,12 +1,11 @@
-import type { AgentView, Operation } from '../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { Parted } from '../checkers/anytime/sites/parted.ts';
 import { onEntry } from '../checkers/anytime/sites/sites-checker.ts';
-import type { RemoteSites } from '../faults/plan.ts';
+import { Violation } from '../engine/checker.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
-/** Whether a site may part from home in a run. */
-export const partsIn = ({ strikes }: RemoteSites): boolean =>
-  strikes.some(({ kind }) => kind === 'siteRemove' || kind === 'homeLeave');
+/** Repeats a request until its outcome is known. */
+type Send = (cluster: Cluster, operation: Operation, done?: (outcome: Outcome) => void) => void;
 
 /**
  * The operators who end the tie between home and a site, and clean up afterwards as `docs/sites.md` tells them to. Only
@@ -14,18 +13,28 @@ export const partsIn = ({ strikes }: RemoteSites): boolean =>
  */
 export class Parting {
   readonly #all: SitesWorld;
-  readonly #send: (cluster: Cluster, operation: Operation) => void;
+  readonly #send: Send;
   /** The agents of which home has said that it keeps a sealed copy. No other copy at home may need a decision. */
-  readonly #unconfirmed = new Set<unknown>();
+  readonly #unconfirmed = new Set<string>();
   #site: Cluster | undefined;
 
-  /** `send` repeats a request until its outcome is known. */
-  constructor(all: SitesWorld, send: (cluster: Cluster, operation: Operation) => void) {
+  constructor(all: SitesWorld, send: Send) {
     this.#all = all;
     this.#send = send;
     all.home.world.watch(
-      onEntry(({ kind, details }) => kind === 'siteMoveUnconfirmed' && this.#unconfirmed.add(details['agent'])),
+      onEntry(({ kind, details }) => kind === 'siteMoveUnconfirmed' && this.#onUnconfirmed(String(details['agent']))),
     );
+  }
+
+  /** A cancellation of the move arrives now, too late. It must not run home's copy: the site may be running the agent. */
+  #onUnconfirmed(agent: string): void {
+    const { home } = this.#all;
+    this.#unconfirmed.add(agent);
+    const expectRefusal = ({ ok }: Outcome): void => {
+      if (ok) throw new Violation('anytime-parted', `home accepted a late cancellation of the move of ${agent}`);
+    };
+    const cancellation = { type: 'cancelMigration', agent, unseal: false } as const;
+    home.world.timeline.after(0, () => this.#send(home, cancellation, expectRefusal));
   }
 
   /** The site that parts, from the first request on. */
