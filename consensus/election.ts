@@ -45,12 +45,15 @@ export class Election {
 
   deadlineMs(): number {
     if (this.#state.role === 'leader' || !this.#state.mayStand) return Number.POSITIVE_INFINITY;
-    return Math.min(this.#deadlineMs, this.#failover?.atMs ?? Number.POSITIVE_INFINITY);
+    const dueMs = Math.min(this.#deadlineMs, this.#failover?.atMs ?? Number.POSITIVE_INFINITY);
+    return Math.max(dueMs, this.#state.grantedUntilMs);
   }
 
   tick(): void {
-    const { role, mayStand, nowMs } = this.#state;
+    const { role, mayStand, nowMs, grantedUntilMs } = this.#state;
     if (role === 'leader' || !mayStand) return;
+    // A candidate votes for itself, which a lease rules out like any other vote.
+    if (nowMs < grantedUntilMs) return;
     if (this.#state.isDiskStalled) {
       // The node's vote for itself would not become durable, so it leaves the election to other voters.
       this.#failover = undefined;
@@ -257,9 +260,9 @@ export class Election {
    * was partitioned or removed could depose a leader that the other voters still hear.
    */
   #holdsOnToLeader(): boolean {
-    const { role, leader, nowMs, heardLeaderMs, options } = this.#state;
-    if (role === 'leader') return true;
-    // Leases require that voters always wait, even after a restart, before which they may have heard a leader.
+    const { role, leader, nowMs, heardLeaderMs, grantedUntilMs, options } = this.#state;
+    if (role === 'leader' || nowMs < grantedUntilMs) return true;
+    // A leader of an earlier version takes every reply for a lease, also one from before this node's start.
     if (options.leaseReads) return nowMs - Math.max(heardLeaderMs, this.#startedMs) < options.electionTimeoutMsMin;
     return leader !== '' && !this.#leaderLost && nowMs - heardLeaderMs < options.electionTimeoutMsMin;
   }

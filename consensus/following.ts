@@ -44,7 +44,11 @@ export class Following {
     // Append requests have delivered the entries that the snapshot covers.
     if (this.#assembly !== undefined && this.#assembly.index <= state.commitIndex) this.#forget();
     if (body === undefined) this.#events.rejected();
-    else if (request.round > 0) state.sendLate(from, { type: 'appendReply', body });
+    else if (request.round > 0) {
+      const leaseMs = from === state.leader ? state.grantLease() : 0;
+      if (leaseMs > 0) body.leaseMs = leaseMs;
+      state.sendLate(from, { type: 'appendReply', body });
+    }
   }
 
   /**

@@ -2,7 +2,7 @@ import { isWithinLimits } from './backlog.ts';
 import { type Configuration, encodeConfiguration, isUsable, votersChanged } from './configuration.ts';
 import { entryKinds } from './entry.ts';
 import { copyOf, stamped } from './input.ts';
-import { reachedByMajority } from './quorum.ts';
+import { majorityOf, reachedByMajority } from './quorum.ts';
 import { type ReadRefusal, Reads } from './reads.ts';
 import { Relays } from './relays.ts';
 import { Replication } from './replication.ts';
@@ -174,14 +174,16 @@ export class Leadership {
   }
 
   /**
-   * Whether the leader has a lease: a majority heard it so recently that it elects no other leader yet (thesis, 6.4.1).
-   * The lease ends once this leader has asked another voter to campaign, since that election does not wait.
+   * Whether the leader has a lease: a majority has promised to elect no other leader yet (thesis, 6.4.1). Other
+   * acknowledgements do not count, since a voter without `leaseReads` does not wait. The lease ends once this leader has
+   * asked another voter to campaign, since that election does not wait either.
    */
   #hasLease(): boolean {
-    // Other voters may not have scaled their timeouts, so the lease has the unscaled length.
-    const { nowMs, givenOptions: options } = this.#state;
+    const { id, nowMs, options, voters } = this.#state;
     if (!options.leaseReads || this.#hasTransferred) return false;
-    return nowMs < this.quorumAckMs() + options.electionTimeoutMsMin * (1 - options.clockDriftMax);
+    const { progress } = this.replication;
+    const granters = voters.filter((voter) => voter === id || nowMs < (progress.get(voter)?.leaseUntilMs ?? nowMs));
+    return granters.length >= majorityOf(voters.length);
   }
 
   transferTo(to: string, reason: string): boolean {

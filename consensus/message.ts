@@ -67,6 +67,11 @@ export interface AppendReply {
   round: number;
   /** Time of the reply by the follower's own clock, ms since it started; missing when the request was of an earlier term. */
   sentMs?: number;
+  /**
+   * The follower grants a lease: for this long after it got the request, ms, it neither votes nor campaigns, except in a
+   * leadership transfer. Missing without `leaseReads`, in replies to a relay, and from earlier versions.
+   */
+  leaseMs?: number;
 }
 
 /** A part of a snapshot, for a follower that needs entries which the leader has compacted. */
@@ -169,6 +174,7 @@ const checks: { [K in RaftMessageType]: (body: Bodies[K]) => string | undefined 
     countFault('conflictTerm', body.conflictTerm) ??
     countFault('round', body.round) ??
     optionalCountFault('sentMs', body.sentMs) ??
+    optionalCountFault('leaseMs', body.leaseMs) ??
     flagFault('success', body.success),
   snapshotChunk: checkChunk,
   snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flagFault('installed', body.installed),

@@ -66,9 +66,10 @@ export interface RaftOptions {
    */
   diskStallMsMax: number;
   /**
-   * Lease reads: the leader answers reads without a round of heartbeats while a majority answered it within
-   * `electionTimeoutMsMin`. If false, each read is confirmed. Must be the same on all voters. Leases depend on clocks,
-   * see `clockDriftMax`, and rule out fast elections: a voter then holds on to its leader until this time has passed.
+   * Lease reads: the leader answers reads without a round of heartbeats while a majority has granted it a lease. A
+   * follower with this option grants one of `electionTimeoutMsMin` with each reply. If false, each read is confirmed.
+   * Voters may differ in it. Leases depend on clocks, see `clockDriftMax`, and rule out fast elections: a voter holds on
+   * to its leader until the lease has ended.
    */
   leaseReads: boolean;
   /**

@@ -5,6 +5,11 @@ import type { LogBase, Snapshot } from './snapshot.ts';
 export interface HardState {
   term: number;
   vote: string;
+  /**
+   * Length of the leases that the node grants, ms; missing when none can still run. After a restart the node waits this
+   * long, whatever its options are then.
+   */
+  leaseMs?: number;
 }
 
 /** One atomic batch for the disk, in this order: the hard state, the snapshot, removals from the log, new entries. */

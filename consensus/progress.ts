@@ -48,6 +48,8 @@ export class Progress implements ProgressView {
   nextIndex: number;
   /** Number of the newest request that the follower answered. */
   ackedRound = 0;
+  /** When the last lease that the follower granted ends, by this node's clock. */
+  leaseUntilMs = Number.NEGATIVE_INFINITY;
   /** Time in the follower's last reply, by the follower's own clock; 0 when unknown. */
   reportedMs = 0;
   /** Time at which the follower's connection last closed. */

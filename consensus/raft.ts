@@ -278,6 +278,7 @@ export class Raft {
   campaign(nowMs: number): boolean {
     this.#observe(nowMs);
     if (this.role !== 'follower' || this.leader !== '' || !this.#state.isVoter) return false;
+    if (this.#state.nowMs < this.#state.grantedUntilMs) return false;
     this.#election.askForVotes();
     return true;
   }

@@ -207,6 +207,10 @@ export class Replication {
     const answer = progress.answered(reply.round);
     this.acks += 1;
     progress.reportedMs = reply.sentMs ?? 0;
+    if (answer !== undefined && reply.leaseMs !== undefined) {
+      // The follower got the request no earlier than it was sent, and its clock may run faster than this one.
+      progress.leaseUntilMs = answer.flight.sentMs + reply.leaseMs * (1 - this.#state.options.clockDriftMax);
+    }
     if (reply.success) {
       progress.matched(reply.matchIndex);
       if (progress.transfer !== undefined) {

@@ -70,6 +70,8 @@ export class State {
   readonly #startedMs: number;
   /** Time of the leader's last heartbeat; on a former leader, the time at which a majority had last answered it. */
   heardLeaderMs = Number.NEGATIVE_INFINITY;
+  /** When the last lease that this node has granted ends, including those from before its start. */
+  grantedUntilMs: number;
   /** The highest commit index that any leader reported. */
   leaderCommitIndex = 0;
   /** A time up to which this node has everything that was committed. */
@@ -104,11 +106,16 @@ export class State {
   #late: Outgoing[] | undefined;
 
   constructor(init: RaftInit) {
-    const { term, vote } = init.hardState;
+    const { term, vote, leaseMs } = init.hardState;
     if (typeof init.id !== 'string' || init.id === '') throw new Error('A node needs an id.');
     checkMoment(init.nowMs);
     if (!Number.isSafeInteger(term) || term < 0 || typeof vote !== 'string') {
       throw new Error(`The stored term ${term} cannot be used. Nothing was changed. Let this node join anew.`);
+    }
+    if (leaseMs !== undefined && !(Number.isSafeInteger(leaseMs) && leaseMs > 0)) {
+      throw new Error(
+        `The stored lease of ${leaseMs} ms cannot be used. Nothing was changed. Let this node join anew.`,
+      );
     }
     this.id = init.id;
     this.options = completeOptions(init.options);
@@ -118,7 +125,8 @@ export class State {
     this.patience = new Patience(this.options, () => this.isLarge);
     this.nowMs = init.nowMs;
     this.#startedMs = init.nowMs;
-    this.#hardState = { term, vote };
+    this.#hardState = leaseMs === undefined ? { term, vote } : { term, vote, leaseMs };
+    this.grantedUntilMs = init.nowMs + (leaseMs ?? Number.NEGATIVE_INFINITY);
     this.log = new Log(init.entries.map(copyOfEntry), term, init.base ?? noBase);
     const { snapshotBytesMax } = this.options;
     const snapshotBytes = init.snapshot?.data.byteLength ?? 0;
@@ -260,8 +268,25 @@ export class State {
     const standing = this.#hardState;
     if (term < standing.term) throw new Error(`term ${term} behind ${standing.term}`);
     if (term === standing.term && standing.vote !== '' && vote !== standing.vote) throw new Error('a second vote');
-    this.#hardState = { term, vote };
+    this.#hardState = { ...standing, term, vote };
     this.#hardStateChanged = true;
+  }
+
+  /**
+   * Grants the leader a lease from now on, and returns its length in ms; 0 without `leaseReads`. The length is unscaled,
+   * so that a slower timeout profile does not lengthen it. Only a late message may announce the lease, since its length
+   * must be on disk first.
+   */
+  grantLease(): number {
+    const { term, vote, leaseMs: storedMs = 0 } = this.#hardState;
+    const leaseMs = this.options.leaseReads ? Math.floor(this.givenOptions.electionTimeoutMsMin) : 0;
+    // A longer lease from before the start stays on disk until it has ended: the node may restart once more.
+    if (leaseMs > storedMs || (leaseMs < storedMs && this.nowMs >= this.#startedMs + storedMs)) {
+      this.#hardState = leaseMs === 0 ? { term, vote } : { term, vote, leaseMs };
+      this.#hardStateChanged = true;
+    }
+    if (leaseMs > 0) this.grantedUntilMs = Math.max(this.grantedUntilMs, this.nowMs + leaseMs);
+    return leaseMs;
   }
 
   /** Returns all changes that are not on disk yet, as one batch. */

@@ -1,16 +1,17 @@
 import { describe, expect, it, test } from 'vitest';
-import type { RaftMessage } from '../../consensus/raft.ts';
+import { type HardState, Raft, type RaftMessage } from '../../consensus/raft.ts';
 import { Cluster } from './cluster.ts';
-import { append, elect, logOf, saidTo, settle, single, success } from './single.ts';
+import { append, elect, logOf, saidTo, settle, single, success, voteRequest } from './single.ts';
 
 const voters = ['a', 'b', 'c'];
 
-/** A leader of three nodes whose first entry is committed; `at` is its time. */
-function ready(options?: Parameters<typeof single>[3]) {
+/** A leader of three nodes whose first entry is committed; `atMs` is its time, and `b` has granted `leaseMs`. */
+function ready(options?: Parameters<typeof single>[3], leaseMs?: number) {
   const raft = single('a', logOf(voters, []), 1, { commitDelayMsMax: 0, ...options });
   const atMs = 1_300;
   const output = elect(raft, ['b', 'c'], atMs);
-  raft.receive('b', success(output, 'b', raft.lastIndex), atMs);
+  const { type, body } = success(output, 'b', raft.lastIndex);
+  raft.receive('b', { type, body: { ...body, ...(leaseMs !== undefined && { leaseMs }) } } as RaftMessage, atMs);
   settle(raft);
   return { raft, atMs };
 }
@@ -178,8 +179,8 @@ describe("the age of a node's log", () => {
 describe('a lease', () => {
   const options = { leaseReads: true, electionTimeoutMsMin: 600, clockDriftMax: 0.1 };
 
-  it('a lease answers reads without a round while a majority has replied lately', () => {
-    const { raft, atMs } = ready(options);
+  it('a lease answers reads without a round while a majority has granted it', () => {
+    const { raft, atMs } = ready(options, 600);
     raft.read(atMs + 500);
     const leased = settle(raft);
     expect(leased.reads).toHaveLength(1);
@@ -188,15 +189,35 @@ describe('a lease', () => {
     expect(settle(raft).reads).toEqual([]);
   });
 
+  it.each([
+    ['votes and replies that grant none', options, undefined],
+    ['a shorter lease that has ended', options, 100],
+    ['a leader without the option', {}, 600],
+  ])('a read needs a round with %s', (_, own, leaseMs) => {
+    const { raft, atMs } = ready(own, leaseMs);
+    raft.read(atMs + 95);
+    const output = settle(raft);
+    expect(output.reads).toEqual([]);
+    raft.receive('b', success(output, 'b', raft.lastIndex), atMs + 96);
+    expect(settle(raft).reads).toHaveLength(1);
+  });
+
+  it('a voter that was just added counts for no lease before it replies', () => {
+    const { raft, atMs } = ready(options, 600);
+    expect(raft.changeConfiguration({ voters: [...voters, 'd'], learners: [] }, atMs).ok).toBe(true);
+    raft.read(atMs + 1);
+    expect(settle(raft).reads).toEqual([]);
+  });
+
   it('a lease keeps its length when the timeouts are scaled, since other voters may not have scaled theirs', () => {
-    const { raft, atMs } = ready(options);
+    const { raft, atMs } = ready(options, 600);
     raft.scaleTimeouts(5);
     raft.read(atMs + 545);
     expect(settle(raft).reads).toEqual([]);
   });
 
   it('a lease ends at a leadership transfer, whose target does not wait', () => {
-    const { raft, atMs } = ready(options);
+    const { raft, atMs } = ready(options, 600);
     raft.transferLeadership('b', atMs);
     const told = settle(raft);
     expect(saidTo(told, 'b', 'transferLeadership')).toHaveLength(1);
@@ -227,5 +248,61 @@ describe('a lease', () => {
     cluster.hangUp(leader);
     cluster.leader();
     expect(cluster.nowMs - startMs).toBeLessThan(300);
+  });
+});
+
+describe('a follower that grants leases', () => {
+  const entries = logOf(voters, []);
+  const granted = { term: 2, vote: 'a', leaseMs: 600 };
+  const started = (hardState: HardState, leaseReads = false, log = entries): Raft =>
+    new Raft({ id: 'b', hardState, entries: log, options: { leaseReads }, random: () => 0, nowMs: 0 });
+
+  function heartbeat(raft: Raft, nowMs: number) {
+    raft.receive('a', append(2, entries[0], []), nowMs);
+    const output = settle(raft);
+    return { leaseMs: saidTo(output, 'a', 'appendReply')[0]?.leaseMs, stored: output.persist?.hardState };
+  }
+
+  function grantsVote(raft: Raft, nowMs: number): boolean | undefined {
+    raft.receive('c', voteRequest(3, entries[0]), nowMs);
+    return saidTo(settle(raft), 'c', 'voteReply')[0]?.granted;
+  }
+
+  it('stores the unscaled length once, with its first reply, and keeps it in later terms', () => {
+    const raft = started({ term: 2, vote: 'a' }, true);
+    raft.scaleTimeouts(2);
+    expect(heartbeat(raft, 0)).toEqual({ leaseMs: 600, stored: granted });
+    expect(heartbeat(raft, 700)).toEqual({ leaseMs: 600, stored: undefined });
+    raft.receive('c', voteRequest(3, entries[0], { transfer: true }), 701);
+    expect(settle(raft).persist?.hardState).toEqual({ term: 3, vote: 'c', leaseMs: 600 });
+  });
+
+  it('refuses its vote until the lease has ended, after a restart without the option', () => {
+    const raft = started(granted);
+    expect([grantsVote(raft, 599), grantsVote(raft, 600)]).toEqual([false, true]);
+    expect(grantsVote(started({ term: 2, vote: 'a' }), 0)).toBe(true);
+  });
+
+  it('does not campaign until the lease has ended, after a restart without the option', () => {
+    const raft = started(granted);
+    raft.peerLost('a', 1);
+    raft.tick(599);
+    expect([raft.campaign(599), raft.role, raft.deadlineMs()]).toEqual([false, 'follower', 600]);
+    raft.tick(600);
+    expect(raft.role).toBe('preCandidate');
+  });
+
+  it('waits as the only voter too, since a leader that removes itself leads until that is committed', () => {
+    expect(started(granted, true, logOf(['b'], [])).deadlineMs()).toBe(600);
+  });
+
+  it('grants none without the option, and removes the stored length once the last lease has ended', () => {
+    const raft = started(granted);
+    expect(heartbeat(raft, 599)).toEqual({ leaseMs: undefined, stored: undefined });
+    expect(heartbeat(raft, 600)).toEqual({ leaseMs: undefined, stored: { term: 2, vote: 'a' } });
+  });
+
+  it('does not start from a stored length that is no time', () => {
+    expect(() => started({ ...granted, leaseMs: Number.NaN })).toThrow('The stored lease');
   });
 });

@@ -1,5 +1,5 @@
 import type { Configuration } from '../../../consensus/configuration.ts';
-import type { Entry, EntryName, LogBase, Persist, Snapshot } from '../../../consensus/raft.ts';
+import type { Entry, EntryName, HardState, LogBase, Persist, Snapshot } from '../../../consensus/raft.ts';
 import type { Write } from '../interface/effect.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson } from '../primitives/text.ts';
@@ -8,7 +8,7 @@ import { keys, writeEntry, writeJson } from './records.ts';
 
 /** A node's copy of the replicated log as its disk has it. */
 export interface StoredLog {
-  hardState: { term: number; vote: string };
+  hardState: HardState;
   entries: Entry[];
   /** The position after which the stored entries begin; undefined when they begin with the log itself. */
   base: LogBase | undefined;

@@ -112,8 +112,8 @@ export interface Settings extends TaskLimits {
   /** Time-out of an operation without a deadline of its own. */
   operationTimeoutMs: number;
   /**
-   * Whether the leader answers reads under a lease, without a round of heartbeats, while a majority has answered
-   * recently; see `leaseReads` of the consensus options.
+   * Whether the leader answers reads under a lease, without a round of heartbeats, and whether this node grants
+   * leases as a follower; see `leaseReads` of the consensus options.
    */
   leaseReads: boolean;
   /** Limits of consensus that differ from its defaults. For the simulator, whose logs and snapshots are small. */
