@@ -23,6 +23,11 @@ export interface ClientSettings {
   readChance: number;
   /** Number of clients that only read. Each stays at the same node as long as that node answers. */
   readers: number;
+  /**
+   * Whether the first reader asks any node each time. Only such a client reaches a new leader while the lease of a
+   * former one may still run: the others wait longer than that for their answers.
+   */
+  hasRoamingReader: boolean;
   /** Maximum number of requests that a client has under way. Above 1 it sends them in bursts, without waiting. */
   underWayMax: number;
 }
@@ -36,6 +41,7 @@ export const defaultClients: ClientSettings = {
   patienceMs: 2_000,
   readChance: 0.4,
   readers: 2,
+  hasRoamingReader: false,
   underWayMax: 1,
 };
 
@@ -54,6 +60,7 @@ interface Session {
 interface Client {
   name: string;
   isReader: boolean;
+  isRoaming: boolean;
   random: Random;
   /** Number of requests whose outcome the client knows. */
   done: number;
@@ -102,13 +109,14 @@ export class Clients {
     this.#commands = commands;
     this.#settings = { ...defaultClients, ...settings };
     const random = world.random.fork('clients');
-    const { clients, readers } = this.#settings;
+    const { clients, readers, hasRoamingReader } = this.#settings;
     this.#clients = Array.from({ length: clients + readers }, (_, i) => {
       const isReader = i >= clients;
       const name = isReader ? `reader-${i + 1 - clients}` : `client-${i + 1}`;
       return {
         name,
         isReader,
+        isRoaming: hasRoamingReader && i === clients,
         random: random.fork(name),
         done: 0,
         begun: 0,
@@ -272,7 +280,7 @@ export class Clients {
       return this.#again(client, question, leader);
     }
     question.isAnswered = true;
-    client.leader = node;
+    client.leader = client.isRoaming ? undefined : node;
     client.done += 1;
     const isAtLimit = client.underWay === this.#settings.underWayMax;
     client.underWay -= 1;

@@ -3,6 +3,7 @@ import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } fr
 import type { FaultGroup } from '../faults/kinds/fault.ts';
 import { drawPlan, firstLossChance, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
 import { leaseDriftMax } from '../faults/settings.ts';
+import type { Strike } from '../faults/strike.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'wipe', 'aimed'];
 
@@ -36,10 +37,26 @@ function drawPressure(random: Random, clockDriftMax: number): Pressure {
   };
 }
 
+/** Time between two strikes at the leader, and their duration, ms: longer than a lease, and than an election after it. */
+const unplugEveryMs = 4_000;
+const unpluggedMs = 1_000;
+
+/** Adds strikes that cut the leader off. Leases are at risk only then, and few other strikes close all its connections. */
+function withUnpluggedLeaders(random: Random, { strikes, faultsMs }: Plan): Strike[] {
+  const all = [...strikes];
+  for (let atMs = random.below(unplugEveryMs); atMs < faultsMs; atMs += unplugEveryMs) {
+    all.push({ atMs, kind: 'unplug', lastsMs: unpluggedMs, draw: random.below(2 ** 31), variant: 'unpluggedLeader' });
+  }
+  return all.sort((a, b) => a.atMs - b.atMs);
+}
+
 /** Draws the plan for a run of consensus alone, with only the faults that apply to it. */
 export function drawConsensusPlan(seed: string, wishes: Wishes = {}): Plan {
   const wanted = wishes.faults ?? consensusFaults;
   const plan = drawPlan(seed, { ...wishes, faults: consensusFaults.filter((kind) => wanted.includes(kind)) });
   const pressure = drawPressure(new Random(seed).fork('pressure'), plan.clockDriftMax);
+  if (plan.mixedSettings?.leaseReads !== undefined && wanted.includes('unplug') && !plan.faultsFromStart) {
+    plan.strikes = withUnpluggedLeaders(new Random(seed).fork('unplugged leaders'), plan);
+  }
   return { ...plan, ...(plan.network.lossChance !== 0 && { firstLossChance }), alone: 'consensus', pressure };
 }

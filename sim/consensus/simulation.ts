@@ -15,6 +15,7 @@ import { guarded } from '../engine/guard.ts';
 import { defaultNetwork } from '../engine/network.ts';
 import { Random } from '../engine/random.ts';
 import { Director } from '../faults/director.ts';
+import { settingsOfStart } from '../faults/mixed-settings.ts';
 import type { Plan } from '../faults/plan.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
@@ -76,11 +77,14 @@ export class ConsensusSimulation {
       ...(plan.gatherMsMax !== undefined && { gatherMsMax: plan.gatherMsMax }),
       clockOffsetMsMax: plan.clockOffsetMsMax,
       clockDriftMax: plan.clockDriftMax,
-      clocksAlwaysRun: settings.options.leaseReads === true,
+      clocksAlwaysRun: (plan.mixedSettings?.leaseReads ?? [settings.options.leaseReads]).includes(true),
       network: plan.network,
       disk: plan.disk,
       ...(plan.rejoins !== undefined && { rejoins: plan.rejoins }),
-      createNode: (init) => createVoter(init, voters, settings),
+      createNode: (init) => {
+        const { leaseReads = settings.options.leaseReads ?? false } = settingsOfStart(plan, init.start);
+        return createVoter(init, voters, { ...settings, options: { ...settings.options, leaseReads } });
+      },
     });
     const { world, commands } = this;
     const disk = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
@@ -103,6 +107,7 @@ export class ConsensusSimulation {
       ...(thinkMsMin !== undefined && { thinkMsMin }),
       ...(thinkMsMax !== undefined && { thinkMsMax }),
       ...(plan.pressure && { underWayMax: plan.pressure.underWayMax }),
+      hasRoamingReader: plan.mixedSettings?.leaseReads !== undefined,
     });
     this.losses = new Losses(world, ledger, () => this.members.inQuestion);
     this.director = new Director(world, this.losses, new Operators(world));

@@ -28,6 +28,7 @@ import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
 import { drawLastStrike } from './last-strike.ts';
+import { drawMixedSettings, type MixedSettings, valuesOf } from './mixed-settings.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
 import type { Strike } from './strike.ts';
 import { drawOpenings, drawVariant } from './variants.ts';
@@ -107,6 +108,8 @@ export interface Plan {
    * Settings of the nodes that differ from the defaults: small limits, so that a minute has many snapshots of the log.
    */
   settings?: Partial<Settings>;
+  /** Settings that each start of a node draws anew, in place of those above; none when omitted. */
+  mixedSettings?: MixedSettings;
   /** Messages and requests that reach a node within this time are passed to it together, ms; 0 when omitted. */
   gatherMsMax?: number;
   /** Time limit of a task without a later deadline, ms; see `RunnerSettings`. */
@@ -262,7 +265,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
   const operators = wishes.faults === undefined ? drawOperators(random, plot) : {};
-  const needed = operators.gateways && settingsForGateways;
+  const fixed = { ...limits, ...(operators.gateways && settingsForGateways) };
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
@@ -279,8 +282,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
-    settings:
-      nodes <= smallMax ? { ...drawSettings(random.fork('settings'), clockDriftMax), ...limits, ...needed } : {},
+    ...(nodes <= smallMax ? drawNodeSettings(random, wishes, clockDriftMax, fixed) : { settings: {} }),
     gatherMsMax: random.fork('gather').pick([0, 0.3, 2]),
     // With the shorter limit many tasks have a later deadline. The reaction of a user's own code to a cancellation
     // could not be replayed.
@@ -308,6 +310,12 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(wishes.faults === undefined && faultsMs > 0 && isOn('loss') && drawLateFaults(random)),
   };
 }
+
+/** Draws the settings of the nodes. `fixed`: those that other parts of the plan need. */
+const drawNodeSettings = (random: Random, wishes: Wishes, clockDriftMax: number, fixed: Partial<Settings>) => ({
+  settings: { ...drawSettings(random.fork('settings'), clockDriftMax), ...fixed },
+  ...drawMixedSettings(random.fork('mixed'), clockDriftMax, wishes.faults !== undefined),
+});
 
 /** A network that loses messages loses a few more during the recovery, where no later fault makes a node send them again. */
 export const firstLossChance = 0.5;
@@ -547,7 +555,7 @@ export function worldOf(plan: Plan) {
     ...(joins !== undefined && { joins }),
     ...(plan.expect !== undefined && { expect: plan.expect }),
     ...(plan.growsTo !== undefined && { growsTo: plan.growsTo }),
-    clocksAlwaysRun: settings?.leaseReads === true,
+    clocksAlwaysRun: valuesOf(plan, 'leaseReads').includes(true),
     runner: { ...(chunkBytes !== undefined && { chunkBytes }), ...(taskTimeoutMs !== undefined && { taskTimeoutMs }) },
     // Nodes stand on the same site in pairs.
     profile: (index: number) => ({

@@ -9,7 +9,7 @@ import type { Random } from '../engine/random.ts';
  */
 export const leaseDriftMax = 0.02;
 
-/** Draws the settings of the nodes, which are the same at all of them. */
+/** Draws the settings of the nodes, which are the same at all of them unless `mixed-settings.ts` overrides them. */
 export function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
   return {
     votersMax: random.fork('voters').pick([3, 5, 5, 7]),

@@ -1,4 +1,5 @@
 import { faultKinds } from '../faults/catalog.ts';
+import { areMixedSettings } from '../faults/mixed-settings.ts';
 import { nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
 import { sitesFaults } from '../sites/faults.ts';
 
@@ -78,6 +79,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (!areStrikes(plan.strikes, faultKinds)) return 'plan.strikes';
   if (plan.lastStrike !== undefined && !areStrikes([plan.lastStrike], faultKinds)) return 'plan.lastStrike';
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
+  if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   for (const part of [
     'network',

@@ -102,6 +102,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ lastStrike, ...plan }) => lastStrike && plan,
   ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
+  ({ mixedSettings, ...plan }) => mixedSettings && plan,
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   (plan) => {

@@ -53,6 +53,7 @@ import { guarded } from '../engine/guard.ts';
 import type { Program } from '../engine/program.ts';
 import { Director } from '../faults/director.ts';
 import { Healing } from '../faults/healing.ts';
+import { settingsOfStart, valuesOf } from '../faults/mixed-settings.ts';
 import { type Plan, worldOf } from '../faults/plan.ts';
 import { staggerReturn } from '../faults/staggered-return.ts';
 import { Flows } from '../flows/flows.ts';
@@ -227,7 +228,8 @@ export class Simulation {
 
   #createNode(given: NodeInit): SimNode {
     const logVersionMax = this.upgrades?.start(given.id);
-    const init = logVersionMax === undefined ? given : { ...given, settings: { ...given.settings, logVersionMax } };
+    const settings = { ...given.settings, ...settingsOfStart(this.plan, given.start) };
+    const init = { ...given, settings: logVersionMax === undefined ? settings : { ...settings, logVersionMax } };
     const { workload, ledger, plan } = this;
     const agentOn = (node: NodeId) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node);
     return this.aroundNode(init, (own) => (plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own)));
@@ -392,7 +394,7 @@ export class Simulation {
       ...this.foreignAgents(),
     ];
     // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
-    const { host: patience } = timeoutProfiles[this.plan.settings?.timeoutProfile ?? defaultSettings.timeoutProfile];
+    const patience = Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name].host));
     awaitSettled(this.world, { ...settled, excused, mayFail }, patience * settleWithinMs);
   }
 
@@ -551,7 +553,7 @@ export class Simulation {
     const isEligible = (agent: string): boolean => this.#isEligible(agent, all);
     const wanted = (): string[] => [...this.wanted(), ...more()];
     this.#settle({
-      votersMax: this.plan.settings?.votersMax ?? defaultSettings.votersMax,
+      votersMax: Math.min(...valuesOf(this.plan, 'votersMax')),
       nonVoters: this.admissions?.nonVoters,
       wanted: () => wanted().filter(isEligible),
       excused: () => [...wanted().filter((agent) => !isEligible(agent)), ...this.operators.unsettledAgents],

@@ -44,6 +44,7 @@ export function clusterSpeed(seed: string): Speed {
     ...drawn,
     tallies,
     settings: {},
+    mixedSettings: {},
     agentsMax: 100,
     strikes: drawn.strikes.filter(({ kind }) => faults[kind].group !== 'aimed').filter((_, i) => i % strikesKept === 0),
   };

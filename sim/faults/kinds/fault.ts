@@ -19,6 +19,8 @@ export type Variant =
   | 'missedDeletion'
   /** `atPlacement`: a new holder gets the state, but not the log. */
   | 'laggingHolder'
+  /** `unplug`: the node is the leader, whose lease may still run when the others have replaced it. */
+  | 'unpluggedLeader'
   /** `olderCopy`: all nodes restart with the copy, and so know of the lost writes only from their disks. */
   | 'outage'
   /** `twoFounders`: the node that gave the pledge restarts, and so knows of it only from its disk. */

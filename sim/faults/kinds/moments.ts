@@ -12,6 +12,7 @@ export type Moment =
   | 'pledge'
   | 'vote'
   | 'term'
+  | 'heartbeat'
   | 'voter change'
   | 'snapshot'
   | 'placement'
@@ -40,14 +41,16 @@ const momentsOfMessage: Said = {
   branchCopy: ({ branch, base }) => only('merge', branch !== '' && !base),
   replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => isMergeTask(task))),
   branchDone: () => ['merge'],
-  appendRequest: ({ entries }) =>
-    entries.flatMap((entry) => {
-      if (entry.kind === entryKinds.configuration) return only('voter change', true);
-      const placement = placementIn(entry);
-      if (placement === undefined) return [];
-      return [placement.migration === undefined ? 'placement' : 'switch-over'];
-    }),
+  appendRequest: ({ entries, leader }) =>
+    entries.length === 0 ? only('heartbeat', leader === '') : entries.flatMap(momentsOfEntry),
 };
+
+function momentsOfEntry(entry: Entry): readonly Moment[] {
+  if (entry.kind === entryKinds.configuration) return ['voter change'];
+  const placement = placementIn(entry);
+  if (placement === undefined) return [];
+  return [placement.migration === undefined ? 'placement' : 'switch-over'];
+}
 
 /** The command of a log entry, if it places an agent. */
 export function placementIn({ kind, data }: Entry): Extract<Command, { kind: 'agentPlace' }> | undefined {

@@ -21,6 +21,14 @@ function split(scene: Scene, parts: number): void {
   scene.mend(lastsMs, () => world.mend(cut));
 }
 
+function unplug(scene: Scene, node: NodeId): void {
+  const { world } = scene;
+  const others = world.nodes.filter((other) => other !== node);
+  const cut = world.partition([[node], others], 'lost');
+  for (const other of others) world.network.halfReset(other, node);
+  scene.mend(scene.lastsMs, () => world.mend(cut));
+}
+
 /** Faults between machines. Loss, duplication and delay of single messages are settings of a run's network. */
 export const networkFaults = {
   partition: fault('partition', 'the network splits in two, and connections stay open', (scene) => split(scene, 2)),
@@ -70,12 +78,8 @@ export const networkFaults = {
     isolate(scene, [node], others, lastsMs);
   }),
   unplug: fault('partition', 'one node is cut off, and only the others notice that its connections closed', (scene) => {
-    const { world, random } = scene;
-    const node = random.pick(world.nodes);
-    const others = world.nodes.filter((other) => other !== node);
-    const cut = world.partition([[node], others], 'lost');
-    for (const other of others) world.network.halfReset(other, node);
-    scene.mend(scene.lastsMs, () => world.mend(cut));
+    if (scene.variant !== 'unpluggedLeader') return unplug(scene, scene.random.pick(scene.world.nodes));
+    scene.next('heartbeat', (leader) => scene.mend(0, () => unplug(scene, leader)));
   }),
   reset: fault('network', 'a connection closes, and both ends notice', (scene) => {
     const pair = twoNodes(scene);
