@@ -1,5 +1,6 @@
 // Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
 const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
+const recoveryDecisions = '^node/recover/(advice|recovery-plan|survivor)\\.ts$';
 
 /** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
 const orders = {
@@ -143,8 +144,24 @@ module.exports = {
       from: { path: '^(node/runtime|node/api|sim)/' },
       to: {
         path: ours,
-        pathNot: '^($1|node/core|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
+        pathNot: [
+          '^($1|node/core|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
+          recoveryDecisions,
+        ],
       },
+    },
+    {
+      name: 'live-node-knows-no-recovery',
+      severity: 'error',
+      from: { path: '^node/(runtime|api)/' },
+      to: { path: recoveryDecisions },
+    },
+    {
+      name: 'recovery-decides-without-disk',
+      comment: 'The simulator runs these files on its own disks.',
+      severity: 'error',
+      from: { path: recoveryDecisions },
+      to: { pathNot: ['^(node/core|consensus)/', recoveryDecisions] },
     },
     {
       name: 'backup-knows-core-only',

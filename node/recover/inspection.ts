@@ -1,21 +1,5 @@
-import { majorityOf } from '../../consensus/quorum.ts';
-import { byLog, isRemoved, lostVoters, nameOf, openSurvivor, type Survivor } from './survivor.ts';
-
-/** An inspected directory: the survivor in it, or the reason why it cannot be used. */
-export type Inspected = { directory: string } & (
-  | { survivor: Survivor; problem: undefined }
-  | { survivor: undefined; problem: string }
-);
-
-export interface Inspection {
-  inspected: Inspected[];
-  /** Best survivor to recover from; undefined when there is none. */
-  best: Survivor | undefined;
-  /** Arguments of `conclave` for the recovery; undefined when none is advisable. */
-  command: string[] | undefined;
-  /** The next step and its reason, in a sentence or two. */
-  advice: string;
-}
+import { adviseOn, type Inspected, type Inspection } from './advice.ts';
+import { openSurvivor } from './data-directory.ts';
 
 /**
  * Inspects data directories of stopped nodes and finds the best one to recover from. Changes no stored data, although
@@ -24,14 +8,7 @@ export interface Inspection {
 export async function inspect(directories: readonly string[]): Promise<Inspection> {
   const found: Inspected[] = [];
   for (const directory of directories) found.push(await look(directory));
-  const readable = found.flatMap(({ survivor }) => survivor ?? []);
-  const inspected = found.map((one): Inspected => {
-    if (one.survivor === undefined || !isRemoved(one.survivor, readable)) return one;
-    return { directory: one.directory, survivor: undefined, problem: `${one.survivor.name} was removed for good.` };
-  });
-  const usable = inspected.flatMap(({ survivor }) => (survivor && survivor.voters.length > 0 ? [survivor] : []));
-  const all = inspected.flatMap(({ survivor }) => survivor ?? []);
-  return { inspected, ...advise(usable, all) };
+  return adviseOn(found);
 }
 
 async function look(directory: string): Promise<Inspected> {
@@ -42,40 +19,4 @@ async function look(directory: string): Promise<Inspected> {
   } catch (error) {
     return { directory, survivor: undefined, problem: (error as Error).message };
   }
-}
-
-function advise(usable: readonly Survivor[], all: readonly Survivor[]): Omit<Inspection, 'inspected'> {
-  const [best] = [...usable].sort(byLog);
-  if (best === undefined) {
-    const advice = 'None of these can be recovered from. Look for data directories of other nodes.';
-    return { best, command: undefined, advice };
-  }
-  const { recovered } = best;
-  const others = all.filter(({ node, cluster }) => node !== best.node && cluster !== '');
-  const begun = recovered?.cluster === best.cluster ? recovered : undefined;
-  const strange = others.filter(({ cluster }) => cluster !== best.cluster && cluster !== begun?.from);
-  if (strange.length > 0) {
-    const ids = [...new Set([best, ...strange].map(({ cluster }) => cluster))];
-    const advice = `These are of different clusters (${ids.join(', ')}). Inspect those of one only.`;
-    return { best: undefined, command: undefined, advice };
-  }
-  if (others.some(({ cluster }) => cluster !== best.cluster)) {
-    const advice = `A recovery from ${best.name} was begun and is not complete. The same command completes it.`;
-    return { best, command: commandFor(best, others, begun?.from ?? ''), advice };
-  }
-  const present = best.voters.filter((voter) => all.some(({ node }) => node === voter));
-  if (present.length >= majorityOf(best.voters.length)) {
-    const advice = `${present.length} of ${best.voters.length} voters are here, a majority: start them, there is nothing to recover.`;
-    return { best, command: undefined, advice };
-  }
-  const lost = lostVoters(best, present).map((voter) => nameOf(best, voter));
-  const advice =
-    `The best survivor is ${best.name}: its log ends last, at term ${best.lastTerm}, index ${best.lastIndex}. ` +
-    `Go on only if ${lost.join(', ')} will never come back: what only they knew is lost then.`;
-  return { best, command: commandFor(best, others, best.cluster), advice };
-}
-
-function commandFor(best: Survivor, others: readonly Survivor[], cluster: string): string[] {
-  const followers = others.flatMap(({ directory }) => ['--and', directory]);
-  return ['recover', '--force-new-cluster', best.directory, ...followers, '--confirm', cluster];
 }

@@ -2,7 +2,9 @@
 
 export { IdentityDamaged } from '../runtime/network/identity.ts';
 export { StoreBusy, StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } from '../runtime/store/store-errors.ts';
-export { RecoverIncomplete, type Recovery, type RecoveryOptions, recover } from './disaster-recovery.ts';
-export { type Inspected, type Inspection, inspect } from './inspection.ts';
+export type { Inspected, Inspection } from './advice.ts';
+export { RecoverIncomplete, type RecoveryOptions, recover } from './disaster-recovery.ts';
+export { inspect } from './inspection.ts';
+export type { Recovery } from './recovery-plan.ts';
 export { type Salvage, type SalvagedAgent, salvage } from './snapshots.ts';
 export { RecoverRefused, type Survivor } from './survivor.ts';

@@ -11,7 +11,8 @@ import { decodeCommand } from '../core/state-machine/command.ts';
 import { encodeState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
 import { publicKeysFile } from '../runtime/network/key-files.ts';
-import { byLog, openSurvivor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
+import { openSurvivor } from './data-directory.ts';
+import { byLog, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
 
 /** What the snapshots have of an agent that has run. Everything after `step` is gone. */
 export interface SalvagedAgent {

@@ -1,6 +1,3 @@
-import { access } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
 import { Raft } from '../../consensus/raft.ts';
@@ -14,10 +11,6 @@ import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { decodeCommand, joinsIn } from '../core/state-machine/command.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
-import { loadIdentity } from '../runtime/network/identity.ts';
-import type { Store } from '../runtime/runner/ports.ts';
-import { openStore } from '../runtime/store/store.ts';
-import { StoreDamaged } from '../runtime/store/store-errors.ts';
 
 /** Record of a recovery, in the store of the node whose log the new cluster starts from. */
 export interface Recovered {
@@ -53,12 +46,9 @@ export interface Survivor {
   recovered: Recovered | undefined;
 }
 
-const keepIt = 'Keep this directory as it is, and recover from another one.';
-
-/** A survivor whose store is open, so that no node can start on it meanwhile. */
-export interface OpenSurvivor {
+/** A survivor with the records of its store. */
+export interface StoredSurvivor {
   survivor: Survivor;
-  store: Store;
   records: ReadonlyMap<string, Uint8Array>;
 }
 
@@ -67,53 +57,10 @@ export class RecoverRefused extends Error {
   override readonly name = 'RecoverRefused';
 }
 
-/**
- * Opens the data directory of a stopped node. Throws `RecoverRefused` when there is none, `StoreBusy` while a node runs
- * on it, and `StoreDamaged` or `IdentityDamaged` when its data is damaged.
- */
-export async function openSurvivor(given: string): Promise<OpenSurvivor> {
-  const directory = resolve(given);
-  for (const part of ['identity.key', 'store']) {
-    await access(join(directory, part)).catch(() => {
-      throw new RecoverRefused(
-        `${directory} is no data directory of a node: there is no "${part}" in it. Nothing was changed. ` +
-          'Give the directory that CONCLAVE_DATA names.',
-      );
-    });
-  }
-  const node = peerIdFromPrivateKey(await loadIdentity(directory)).toString();
-  const store = await open(join(directory, 'store'));
-  try {
-    const records = await store.load();
-    return { survivor: read(directory, node, records), store, records };
-  } catch (error) {
-    await store.close();
-    throw error;
-  }
-}
-
-/**
- * Opens the store. For a damaged one, the usual advice to start again from the other nodes would destroy what is left
- * here.
- */
-async function open(directory: string): Promise<Store> {
-  try {
-    return await openStore(directory);
-  } catch (error) {
-    if (error instanceof StoreDamaged) throw new StoreDamaged(directory, error.what, keepIt);
-    throw error;
-  }
-}
-
-function read(directory: string, node: NodeId, records: ReadonlyMap<string, Uint8Array>): Survivor {
-  let restored: Restored;
-  let raft: Raft;
-  try {
-    restored = restore(records);
-    raft = new Raft({ id: node, ...restored.log, random: () => 0, nowMs: 0 });
-  } catch (error) {
-    throw new StoreDamaged(join(directory, 'store'), (error as Error).message, keepIt);
-  }
+/** Reads the records of a stopped node. Throws if they are no valid log and replicas. */
+export function readSurvivor(directory: string, node: NodeId, records: ReadonlyMap<string, Uint8Array>): Survivor {
+  const restored = restore(records);
+  const raft = new Raft({ id: node, ...restored.log, random: () => 0, nowMs: 0 });
   const { voters, learners } = raft.configuration();
   const names = namesIn(restored.log);
   const state = stateAfter(restored.log);

@@ -11,8 +11,8 @@ import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { senderOf } from '../../node/core/tasks/mail.ts';
-import { type Recovery } from '../../node/recover/disaster-recovery.ts';
 import { inspect } from '../../node/recover/inspection.ts';
+import { type Recovery } from '../../node/recover/recovery-plan.ts';
 import { loadIdentity } from '../../node/runtime/network/identity.ts';
 import { openStore } from '../../node/runtime/store/store.ts';
 import {

@@ -1,0 +1,233 @@
+import { encodeConfiguration } from '../../consensus/configuration.ts';
+import { type Entry, entryKinds } from '../../consensus/entry.ts';
+import { majorityOf } from '../../consensus/quorum.ts';
+import type { Write } from '../core/interface/effect.ts';
+import { keys, writeEntry, writeJson } from '../core/log/records.ts';
+import { founderMark } from '../core/membership/founding.ts';
+import { restoreJumpMin } from '../core/model/backup/restore.ts';
+import { type Command, encodeCommand } from '../core/state-machine/command.ts';
+import type { NodeId } from '../core/wire/message.ts';
+import {
+  byLog,
+  isRemoved,
+  lostVoters,
+  nameOf,
+  type Recovered,
+  RecoverRefused,
+  type StoredSurvivor,
+  type Survivor,
+} from './survivor.ts';
+
+/** What the operator chose for a recovery. */
+export interface RecoveryChoices {
+  /** Id of the cluster that lost its majority, as the operator typed it. */
+  confirm: string | undefined;
+  /** Whether to start from this log although another survivor has a longer one. */
+  forceThisOne: boolean;
+  /**
+   * Whether agents that lost most of their holders (replicas of their state) continue from what the survivors have,
+   * which may lack acknowledged tasks.
+   */
+  acceptOlderState: boolean;
+  /** Wall clock, ms since 1970, for the audit trail. */
+  atMs: number;
+  /** Eight hexadecimal digits that are unique to this recovery. */
+  nonce: string;
+}
+
+export interface Recovery extends Recovered {
+  /** Node whose log the new cluster starts from. */
+  node: NodeId;
+  name: string;
+  lastTerm: number;
+  lastIndex: number;
+  /** Nodes that follow it. */
+  followers: NodeId[];
+  /** Names of the lost cluster's voters that are not among the survivors. */
+  lostVoters: string[];
+  /** Whether this call completed a recovery that was begun before. */
+  resumed: boolean;
+}
+
+/** Limit for filler entries, which advance the log's index so that no new epoch equals one that a survivor knows. */
+const fillersMax = 100_000;
+
+/** A recovery that is checked and not written yet. */
+export interface RecoveryPlan {
+  recovery: Recovery;
+  /** One batch for each survivor, in the order in which they must be written; empty if that store is done already. */
+  batches: Write[][];
+}
+
+/** Plans the recovery from the log of the first survivor, or the rest of one that was begun. Throws `RecoverRefused`. */
+export function planRecovery(stored: readonly StoredSurvivor[], choices: RecoveryChoices): RecoveryPlan {
+  const [{ survivor }, ...others] = stored as [StoredSurvivor, ...StoredSurvivor[]];
+  refuseTwins(stored);
+  refuseRemoved(stored.map((one) => one.survivor));
+  if (survivor.cluster === '' || survivor.voters.length === 0) {
+    throw refused(`${survivor.directory} knows of no cluster: its log names no voters`, 'Give another survivor.');
+  }
+  const before = resumable(survivor, choices.confirm);
+  for (const other of others) refuseStranger(survivor, other.survivor, before);
+  if (before === undefined) refuseUnlessBest(stored, choices);
+  const { recovered, writes } =
+    before === undefined ? begin(survivor, others, choices) : { recovered: before, writes: [] };
+  const { cluster } = recovered;
+  return {
+    recovery: summaryOf(survivor, others, recovered, before !== undefined),
+    batches: [
+      writes,
+      ...others.map((other) => (other.survivor.cluster === cluster ? [] : toBlankFollower(other, cluster))),
+    ],
+  };
+}
+
+const refused = (what: string, next: string): RecoverRefused =>
+  new RecoverRefused(`${what}. Nothing was changed. ${next}`);
+
+/** Returns an earlier recovery of that cluster from this log, which may have been interrupted. */
+function resumable({ cluster, recovered }: Survivor, confirm: string | undefined): Recovered | undefined {
+  return recovered !== undefined && recovered.cluster === cluster && recovered.from === confirm ? recovered : undefined;
+}
+
+function refuseTwins(stored: readonly StoredSurvivor[]): void {
+  const nodes = stored.map(({ survivor }) => survivor.node);
+  const twin = stored.find(({ survivor }, at) => nodes.indexOf(survivor.node) < at);
+  if (twin === undefined) return;
+  throw refused(`${twin.survivor.directory} is of a node that was given twice`, 'Give one directory of each node.');
+}
+
+function refuseRemoved(survivors: readonly Survivor[]): void {
+  const removed = survivors.find((survivor) => isRemoved(survivor, survivors));
+  if (removed !== undefined)
+    throw refused(`${removed.directory} is of ${removed.name}, which was removed for good`, 'Leave it out.');
+}
+
+function refuseUnlessBest(stored: readonly StoredSurvivor[], { confirm, forceThisOne }: RecoveryChoices): void {
+  const survivors = stored.map(({ survivor }) => survivor);
+  const [first] = survivors as [Survivor, ...Survivor[]];
+  const [best = first] = [...survivors].sort(byLog);
+  if (byLog(first, best) > 0 && !forceThisOne) {
+    throw refused(
+      `${first.directory} is not the best survivor: its log ends at ${endOf(first)}, that of ${best.directory} at ${endOf(best)}`,
+      `Recover from ${best.directory}, or lose what only that one knows with "--force-this-one".`,
+    );
+  }
+  const present = first.voters.filter((voter) => survivors.some(({ node }) => node === voter));
+  if (present.length >= majorityOf(first.voters.length)) {
+    throw refused(
+      `${present.length} of ${first.voters.length} voters are here: that is a majority, and nothing is lost`,
+      'Start these nodes as they are; leave those that cannot be started out of the command.',
+    );
+  }
+  if (confirm === first.cluster) return;
+  const lost = lostVoters(first, present).map((voter) => nameOf(first, voter));
+  throw refused(
+    `${confirm === undefined ? 'This was not confirmed' : `"${confirm}" is not the id of the cluster`}: a new cluster would go on from the log of ` +
+      `${first.name}, up to ${endOf(first)}; what only ${lost.join(', ')} knew is lost for good, and agents most of ` +
+      'whose holders are lost stay without their state',
+    `If those voters never come back, add "--confirm ${first.cluster}".`,
+  );
+}
+
+function refuseStranger(first: Survivor, other: Survivor, before: Recovered | undefined): void {
+  if (before === undefined ? other.cluster === first.cluster : [before.from, before.cluster].includes(other.cluster)) {
+    const isKnown = before === undefined || other.cluster === before.cluster || other.epoch < before.index;
+    if (isKnown) return;
+    throw refused(
+      `${other.directory} knows of epochs up to ${other.epoch}, which the recovered cluster gives to others`,
+      'Leave it out, empty it, and start it as a new node.',
+    );
+  }
+  throw refused(
+    `${other.directory} belongs to cluster ${other.cluster || '(none)'}, and ${first.directory} to ${first.cluster}`,
+    'Leave it out; as a new node with an empty data directory it can join.',
+  );
+}
+
+const endOf = ({ lastTerm, lastIndex }: Survivor): string => `term ${lastTerm}, index ${lastIndex}`;
+
+function begin(
+  survivor: Survivor,
+  others: readonly StoredSurvivor[],
+  { atMs, nonce, acceptOlderState: olderState }: RecoveryChoices,
+): { recovered: Recovered; writes: Write[] } {
+  const { node, lastTerm, lastIndex, cluster: from } = survivor;
+  const survivors = [node, ...others.map((other) => other.survivor.node)];
+  const cluster = nonce + founderMark(node);
+  const term = Math.max(survivor.term, lastTerm) + 1;
+  // An epoch is the log index of a placement. No epoch may occur twice, or a holder would take new state for its own.
+  const epoch = [survivor, ...others.map((other) => other.survivor)].reduce(
+    (most, one) => Math.max(most, one.epoch),
+    0,
+  );
+  const lacking = Math.max(0, epoch - survivor.skipped - lastIndex);
+  // The lost entries may have skipped indexes, which no number of fillers reaches. Only then is the log known to be of a
+  // version that has the command for it.
+  const skips = lacking > fillersMax && (survivor.skipped > 0 || lacking >= restoreJumpMin);
+  const fillers = skips ? 1 : lacking;
+  if (fillers > fillersMax) {
+    throw refused(`the log of ${survivor.name} lacks ${fillers} entries`, 'Recover from a node that knows more.');
+  }
+  const index = lastIndex + survivor.skipped + lacking + 1;
+  const lost = lostVoters(survivor, survivors);
+  const log = { lastTerm, lastIndex };
+  const command: Command = {
+    kind: 'clusterRecovered',
+    atMs,
+    from,
+    cluster,
+    ...log,
+    survivors,
+    lostVoters: lost,
+    olderState,
+    otherLetters: true,
+  };
+  const entries: Entry[] = [];
+  const add = (kind: number, data: Uint8Array): unknown =>
+    entries.push({
+      index: lastIndex + 1 + entries.length,
+      term,
+      kind,
+      data,
+      ...(kind !== entryKinds.command && { atMs }),
+    });
+  const filler = encodeCommand(skips ? { kind: 'indexRaise', above: epoch, atMs } : { kind: 'skip', atMs });
+  for (let count = 0; count < fillers; count++) add(entryKinds.command, filler);
+  add(entryKinds.command, encodeCommand(command));
+  add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
+  const recovered: Recovered = { from, cluster, index };
+  const writes = [
+    writeJson(keys.cluster, cluster),
+    writeJson(keys.recovered, recovered),
+    writeJson(keys.hardState, { term, vote: '' }),
+    ...entries.map(writeEntry),
+  ];
+  return { recovered, writes };
+}
+
+/**
+ * Turns a survivor into an empty follower. The node keeps its identity and the agents' states; the log and the votes,
+ * which belonged to the lost cluster, are removed.
+ */
+function toBlankFollower({ records }: StoredSurvivor, cluster: string): Write[] {
+  const log = [...records.keys()].filter((key) => key.startsWith(keys.raftPrefix));
+  return [
+    ...log.map((key) => ({ key, value: undefined })),
+    writeJson(keys.hardState, { term: 0, vote: '' }),
+    writeJson(keys.cluster, cluster),
+  ];
+}
+
+function summaryOf(
+  survivor: Survivor,
+  others: readonly StoredSurvivor[],
+  recovered: Recovered,
+  resumed: boolean,
+): Recovery {
+  const { node, name, lastTerm, lastIndex } = survivor;
+  const followers = others.map((other) => other.survivor.node);
+  // After an earlier recovery the log names the new voter only, so the lost voters are not known.
+  const lost = resumed ? [] : lostVoters(survivor, [node, ...followers]).map((voter) => nameOf(survivor, voter));
+  return { ...recovered, node, name, lastTerm, lastIndex, followers, lostVoters: lost, resumed };
+}
