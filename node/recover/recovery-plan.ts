@@ -5,6 +5,7 @@ import type { Write } from '../core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../core/log/records.ts';
 import { founderMark } from '../core/membership/founding.ts';
 import { restoreJumpMin } from '../core/model/backup/restore.ts';
+import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import {
@@ -61,7 +62,8 @@ export interface RecoveryPlan {
 
 /** Plans the recovery from the log of the first survivor, or the rest of one that was begun. Throws `RecoverRefused`. */
 export function planRecovery(stored: readonly StoredSurvivor[], choices: RecoveryChoices): RecoveryPlan {
-  const [{ survivor }, ...others] = stored as [StoredSurvivor, ...StoredSurvivor[]];
+  const [first, ...others] = stored as [StoredSurvivor, ...StoredSurvivor[]];
+  const { survivor } = first;
   refuseTwins(stored);
   refuseRemoved(stored.map((one) => one.survivor));
   if (survivor.cluster === '' || survivor.voters.length === 0) {
@@ -73,11 +75,12 @@ export function planRecovery(stored: readonly StoredSurvivor[], choices: Recover
   const { recovered, writes } =
     before === undefined ? begin(survivor, others, choices) : { recovered: before, writes: [] };
   const { cluster } = recovered;
+  const log = logAfter(first, writes);
   return {
     recovery: summaryOf(survivor, others, recovered, before !== undefined),
     batches: [
       writes,
-      ...others.map((other) => (other.survivor.cluster === cluster ? [] : toBlankFollower(other, cluster))),
+      ...others.map((other) => (other.survivor.cluster === cluster ? [] : toFollower(other, log, cluster))),
     ],
   };
 }
@@ -206,15 +209,28 @@ function begin(
   return { recovered, writes };
 }
 
+/** The records of the Raft log in a store after a batch, with a hard state that has voted for no node. */
+function logAfter({ records }: StoredSurvivor, writes: readonly Write[]): Map<string, Uint8Array | undefined> {
+  const all = [...records, ...writes.map(({ key, value }) => [key, value] as const)];
+  const log = new Map(all.filter(([key]) => key.startsWith(keys.raftPrefix)));
+  const { term } = fromJson(fromBytes(log.get(keys.hardState) as Uint8Array)) as { term: number };
+  return log.set(keys.hardState, writeJson(keys.hardState, { term, vote: '' }).value);
+}
+
 /**
- * Turns a survivor into an empty follower. The node keeps its identity and the agents' states; the log and the votes,
- * which belonged to the lost cluster, are removed.
+ * Turns a survivor into a follower. The node keeps its identity and the agents' states; its log is replaced by that of
+ * the new cluster. With an empty log it would pass through the lost cluster's configurations while it catches up, and
+ * could be elected by one of them.
  */
-function toBlankFollower({ records }: StoredSurvivor, cluster: string): Write[] {
-  const log = [...records.keys()].filter((key) => key.startsWith(keys.raftPrefix));
+function toFollower(
+  { records }: StoredSurvivor,
+  log: ReadonlyMap<string, Uint8Array | undefined>,
+  cluster: string,
+): Write[] {
+  const stale = [...records.keys()].filter((key) => key.startsWith(keys.raftPrefix) && !log.has(key));
   return [
-    ...log.map((key) => ({ key, value: undefined })),
-    writeJson(keys.hardState, { term: 0, vote: '' }),
+    ...stale.map((key) => ({ key, value: undefined })),
+    ...[...log].map(([key, value]) => ({ key, value })),
     writeJson(keys.cluster, cluster),
   ];
 }

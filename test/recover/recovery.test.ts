@@ -65,15 +65,15 @@ describe('a recovery of the cluster', () => {
     ]);
   });
 
-  test('a follower keeps its identity, its starts and its states, and nothing of the log', async () => {
+  test('a follower keeps its identity, its starts and its states, and gets the log of the new cluster', async () => {
     const { best, other } = await remains({}, { epoch: 8 });
     const before = await recordsOf(other.directory);
     const { cluster } = await recoverFrom(best, [other]);
     const after = await recordsOf(other.directory);
-    expect([...after.keys()].filter((key) => key.startsWith('raft/'))).toEqual([keys.hardState]);
     const { restored, raft } = await readBack(other.directory);
-    expect(restored).toMatchObject({ cluster, boot: 4, log: { hardState: { term: 0, vote: '' }, entries: [] } });
-    expect(raft.configuration().voters).toEqual([]);
+    expect(restored).toMatchObject({ cluster, boot: 4, log: { hardState: { term: 5, vote: '' } } });
+    expect(restored.log).toEqual((await readBack(best.directory)).restored.log);
+    expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
     expect(after.get(keys.holder('counter'))).toEqual(before.get(keys.holder('counter')));
     expect(peerIdFromPrivateKey(await loadIdentity(other.directory)).toString()).toBe(other.node);
   });
@@ -134,8 +134,7 @@ describe('a recovery of the cluster', () => {
     const state = new ClusterState();
     loadState(state, restored.log.snapshot?.data ?? new Uint8Array());
     expect(all.map(({ node }) => state.members.has(node))).not.toContain(false);
-    const left = [...(await recordsOf(other.directory)).keys()].filter((key) => key.startsWith(keys.raftPrefix));
-    expect(left).toEqual([keys.hardState]);
+    expect((await readBack(other.directory)).restored.log).toEqual(restored.log);
   });
 
   test.each([true, false])(
@@ -193,7 +192,10 @@ describe('a recovery of the cluster', () => {
     expect((await inspect([best.directory, other.directory])).command).toEqual(commandFor(best, other));
     const again: Recovery = await recoverFrom(best, [other], { nonce: 'cccc3333' });
     expect(again).toMatchObject({ cluster: first.cluster, index: first.index, resumed: true });
-    expect((await readBack(other.directory)).restored).toMatchObject({ cluster: first.cluster, log: { entries: [] } });
+    expect((await readBack(other.directory)).restored).toMatchObject({
+      cluster: first.cluster,
+      log: (await readBack(best.directory)).restored.log,
+    });
     expect(await recordsOf(best.directory)).toEqual(bestAfter);
     const otherAfter = await recordsOf(other.directory);
     expect(await recoverFrom(best, [other])).toMatchObject({ cluster: first.cluster, resumed: true });
