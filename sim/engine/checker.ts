@@ -15,6 +15,8 @@ export interface WorldAct {
  * `Violation` at the very step that breaks an invariant.
  */
 export interface Observer {
+  /** The observer judges nothing, and stays when the world goes on with another cluster. */
+  readonly outlastsCluster?: true;
   /** A node sent a message to another node or, without `to`, by gossip. */
   sent?(node: NodeId, cluster: string, message: Message, to: NodeId | undefined): void;
   /** An event is about to be passed to a node. */

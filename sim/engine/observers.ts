@@ -1,6 +1,6 @@
 import type { Observer } from './checker.ts';
 
-type Hook = keyof Observer;
+type Hook = Exclude<keyof Observer, 'outlastsCluster'>;
 type Callback<H extends Hook> = NonNullable<Observer[H]>;
 type Callbacks = { readonly [H in Hook]-?: Callback<H>[] };
 
@@ -19,12 +19,20 @@ export class Observers implements Callbacks {
   readonly acted: Callback<'acted'>[] = [];
   readonly asked: Callback<'asked'>[] = [];
   readonly answered: Callback<'answered'>[] = [];
+  readonly #lasting: Observer[] = [];
 
   constructor(observers: readonly Observer[]) {
     for (const observer of observers) this.add(observer);
   }
 
+  /** Removes all observers but those that outlast a cluster. */
+  dismiss(): void {
+    for (const hook of Object.keys(this) as Hook[]) this[hook].length = 0;
+    for (const observer of this.#lasting.splice(0)) this.add(observer);
+  }
+
   add(observer: Observer): void {
+    if (observer.outlastsCluster) this.#lasting.push(observer);
     for (const hook of Object.keys(this) as Hook[]) {
       const callback = observer[hook] as ((...args: unknown[]) => void) | undefined;
       if (callback !== undefined) (this[hook] as unknown[]).push(callback.bind(observer));

@@ -27,6 +27,7 @@ import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
+import { type DisasterSettings, drawDisaster } from './disaster.ts';
 import { drawLastStrike } from './last-strike.ts';
 import { drawMixedSettings, type MixedSettings, valuesOf } from './mixed-settings.ts';
 import { drawSettings, drawTaskLimits } from './settings.ts';
@@ -155,6 +156,8 @@ export interface Plan {
   register?: RegisterSettings;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
+  /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
+  disaster?: DisasterSettings;
   strikes: Strike[];
   /** One more fault, when the cluster has recovered from the others; none when omitted. */
   lastStrike?: Strike;
@@ -348,13 +351,14 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
 }
 
 /**
- * Draws backups or upgrades. Restores and registrants need a newer log, which a member that is lost with an older program
- * would keep from them.
+ * Draws backups or upgrades, and a disaster. Restores and registrants need a newer log, which a member that is lost with
+ * an older program would keep from them.
  */
 function drawUpkeep(random: Random, { guests }: Wishes, registrants?: RegistrantSettings): Partial<Plan> {
   const backups = guests === undefined ? drawBackups(random.fork('backups')) : undefined;
   const upgrades = registrants === undefined ? drawUpgrades(random.fork('upgrades')) : undefined;
-  return backups ?? (upgrades === undefined ? {} : { upgrades });
+  const disaster = guests === undefined && drawDisaster(random.fork('disaster'));
+  return { ...(backups ?? (upgrades && { upgrades })), ...disaster };
 }
 
 /** Draws agents for the end of some runs: more than one for each node, so that a node is chosen again. */

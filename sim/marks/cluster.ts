@@ -76,6 +76,18 @@ export const clusterMarks = new MarkTable()
   .mark('webhook-progress-lost', 'A delivery to the webhook could not be recorded in the log.')
   .on('answered', ({ operation, outcome }) => operation.type === 'webhookNext' && operation.through > 0 && !outcome.ok)
 
+  .mark('recovered-from-a-learner', 'A new cluster went on from the log of a node that did not vote.')
+  .on('acted', described(/^recovered from the log of the learner/))
+  .mark('recovered-past-unknown-epochs', 'A recovery skipped indexes, as a survivor knew epochs beyond the best log.')
+  .on('acted', described(/^recovered from .* skipping [1-9]/))
+  .mark('recovery-interrupted', 'A recovery had written only some of the survivors, and was run again.')
+  .on('acted', described(/^the recovery is interrupted/))
+  .mark(
+    'agent-waits-after-a-recovery',
+    'An agent lost most of its holders with the majority, and waited for an operator.',
+  )
+  .on('acted', described(/^an agent waits after the recovery/))
+
   .mark('drain-undone-on-the-way', 'An operator undid a drain that was not done.')
   .on('drainUndone', ({ node }, { last }) => last('drainBegun', node, 'drainDone'))
   .mark('drain-overdue', 'A drain was not done when its deadline passed.')

@@ -38,6 +38,7 @@ export const marks = new MarkTable(raftMarks, clusterMarks, agentMarks, moveMark
  * a checker asserts "always". The class observes the world and changes nothing in it.
  */
 export class Marks implements Observer {
+  readonly outlastsCluster = true;
   /** Number of hits of each mark, without the marks that were not hit. */
   readonly hit = new Map<string, number>();
   readonly #scene: Scene;

@@ -20,6 +20,7 @@ type Report = Extract<Effect, { type: 'report' }>['report'];
  * cut off.
  */
 export class Recorder implements Observer {
+  readonly outlastsCluster = true;
   readonly #world: World;
   readonly #events: RecordedEvent[] = [];
   readonly #spans: RecordedSpan[] = [];

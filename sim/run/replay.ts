@@ -80,6 +80,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.lastStrike !== undefined && !areStrikes([plan.lastStrike], faultKinds)) return 'plan.lastStrike';
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
+  if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   for (const part of [
     'network',

@@ -100,6 +100,7 @@ const simpler: readonly Candidate[] = [
   ),
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
+  ({ disaster, ...plan }) => disaster && plan,
   ({ lastStrike, ...plan }) => lastStrike && plan,
   ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
   ({ mixedSettings, ...plan }) => mixedSettings && plan,

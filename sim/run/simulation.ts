@@ -66,6 +66,7 @@ import { chooseMajority } from '../oracle/majority.ts';
 import type { SimNode } from '../world/host.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { type SharedTime, World } from '../world/world.ts';
+import { Disaster } from './disaster/disaster.ts';
 import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
@@ -677,6 +678,7 @@ export class Simulation {
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
+    if (this.plan.disaster) new Disaster(this, this.plan.disaster, settleWithinMs).run();
     world.act('phase', 'world', 'every promise held');
   }
 }

@@ -29,6 +29,7 @@ interface Machine {
  * that is refused and no member, as its log tells the operator; a member has to get along with what it has.
  */
 export class WorldKeys implements Observer {
+  readonly outlastsCluster = true;
   readonly #network: Network;
   readonly #timeline: Timeline;
   readonly #machines = new Map<NodeId, Machine>();

@@ -175,6 +175,11 @@ export class World {
     this.#observers.add(observer);
   }
 
+  /** Ends the watch of all observers that do not outlast a cluster. Only between two steps. */
+  dismissObservers(): void {
+    this.#observers.dismiss();
+  }
+
   /** Adds the program of a type whose code needs the world. */
   install(type: string, program: Program): void {
     this.#programs.set(type, program);

@@ -5,7 +5,16 @@ import { type BuildFailure, build, type Plugin } from 'esbuild';
 import { flowsCode } from '../sim/flows/flows-code.ts';
 import { applyMutant, type Mutant } from './mutant.ts';
 
-const folders = ['consensus', 'strategies', 'node/core', 'node/store', 'node/flows', 'sdk/flow', 'sim'] as const;
+const folders = [
+  'consensus',
+  'strategies',
+  'node/core',
+  'node/store',
+  'node/flows',
+  'node/recover',
+  'sdk/flow',
+  'sim',
+] as const;
 
 /**
  * Runs a swarm's seeds from 1 up, prints a line of JSON for each, and ends with the first failed one. Only the parent

@@ -1,0 +1,340 @@
+import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
+import { keys } from '../../../node/core/log/records.ts';
+import { defaultSettings, timeoutProfiles } from '../../../node/core/model/settings.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Inspection } from '../../../node/recover/advice.ts';
+import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
+import { ElectedByMajority } from '../../checkers/anytime/elected-by-majority.ts';
+import { SameState } from '../../checkers/anytime/holders/same-state.ts';
+import { OneLeaderPerTerm } from '../../checkers/anytime/one-leader-per-term.ts';
+import { SameLog } from '../../checkers/anytime/same-log.ts';
+import { awaitSettled, type Settled } from '../../checkers/eventually-settled.ts';
+import { deploymentOf } from '../../clients/deployment.ts';
+import type { Operators } from '../../clients/operators.ts';
+import { addressIndexOf } from '../../engine/addresses.ts';
+import { type Observer, Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import { Director } from '../../faults/director.ts';
+import {
+  chooseSurvivors,
+  type DisasterSettings,
+  drawDisasterStrikes,
+  interruptCatchUp,
+  letLag,
+} from '../../faults/disaster.ts';
+import { Healing } from '../../faults/healing.ts';
+import type { Plan } from '../../faults/plan.ts';
+import type { Losses } from '../../oracle/losses.ts';
+import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
+import type { World } from '../../world/world.ts';
+import { inspect, recover } from './command.ts';
+import { type CountedTask, Load } from './load.ts';
+import { checker, LostHistory, Promises } from './promises.ts';
+
+/** A cluster that has settled, and whose clients are done. */
+export interface Doomed {
+  plan: Plan;
+  world: World;
+  losses: Losses;
+  limits: LoweredLimits;
+  operators: Operators;
+  workload: { agents: readonly string[] };
+  tallies: { agents: readonly string[] } | undefined;
+  desks: { agents: readonly string[] } | undefined;
+  admissions: { nonVoters: ReadonlySet<NodeId> } | undefined;
+}
+
+const pollMs = 300;
+const strangerMs = 1_500;
+
+/**
+ * Loses a majority for good under load and faults, and follows the steps of docs/operations.md. The run's checkers assume
+ * one history, so they are done before; the new cluster gets checkers of its own.
+ */
+export class Disaster {
+  readonly #cluster: Doomed;
+  readonly #world: World;
+  readonly #settings: DisasterSettings;
+  readonly #random: Random;
+  readonly #counters: readonly string[];
+  readonly #load: Load;
+  readonly #withinMs: number;
+  #lost: NodeId[] = [];
+  /** Agents that the operator has deleted for good. */
+  readonly #deleted = new Set<string>();
+  /** Every agent that the lost or the new cluster may have. */
+  readonly #agents = new Set<string>();
+
+  constructor(cluster: Doomed, settings: DisasterSettings, withinMs: number) {
+    this.#cluster = cluster;
+    this.#world = cluster.world;
+    this.#settings = settings;
+    this.#random = cluster.world.random.fork('disaster');
+    this.#counters = cluster.workload.agents;
+    this.#load = new Load(cluster.world, this.#counters);
+    // An operator's slower profile may have outlasted the faults.
+    this.#withinMs = timeoutProfiles.busy.host * withinMs;
+  }
+
+  run(): void {
+    const world = this.#world;
+    const history = new LostHistory(this.#cluster.losses.ledger);
+    const survivors = this.#loseMajority(history);
+    const inspection = inspect(world, survivors);
+    world.act('phase', 'world', `the inspection says: ${inspection.advice}`);
+    if (inspection.best === undefined) throw this.#failure(`nothing can be recovered: ${inspection.advice}`);
+    if (inspection.command === undefined) {
+      // The voters have changed since the survivors were chosen. The advice to start them must be right, too.
+      this.#heal(survivors);
+      return this.#settle({ wanted: [] });
+    }
+    const { acceptsOlderState } = this.#settings;
+    const best = inspection.best.node;
+    const promises = new Promises(world, { history, best, survivors, counters: this.#counters, acceptsOlderState });
+    const cluster = this.#recover(inspection, survivors);
+    for (const fate of new Set(promises.fates.values()))
+      world.act('phase', 'world', `an agent ${fate} after the recovery`);
+    this.#startSurvivors(best, survivors, promises);
+    if (this.#random.chance(0.4)) this.#returnWithOldDisk();
+    this.#replaceLost(best);
+    this.#mendAgents(promises);
+    this.#judge(promises, cluster);
+  }
+
+  /** Returns the survivors. All nodes are off then. */
+  #loseMajority(history: LostHistory): NodeId[] {
+    const world = this.#world;
+    const { ledger } = this.#cluster.losses;
+    const { faultsMs } = this.#settings;
+    world.dismissObservers();
+    world.watch(ledger);
+    world.watch(history);
+    for (const agent of ledger.agents.keys()) this.#agents.add(agent);
+    for (const node of world.running) history.applied.set(node, this.#applied(node));
+    for (const agent of this.#counters)
+      for (const serial of Object.keys(this.#countsOf(agent))) history.counted({ agent, serial: Number(serial) });
+    const survivors = chooseSurvivors(world, ledger, this.#random);
+    world.act('phase', 'world', `faults begin again, which only ${survivors.join(', ')} will survive`);
+    letLag(world, ledger, survivors, this.#random.fork('lag'), faultsMs);
+    this.#load.run(world.nowMs + faultsMs, history);
+    this.#strike('before');
+    this.#lost = world.nodes.filter((node) => !survivors.includes(node));
+    for (const node of world.nodes) {
+      world.callOff(node);
+      world.crash(node, 'silent');
+    }
+    for (const agent of ledger.agents.keys()) this.#agents.add(agent);
+    world.dismissObservers();
+    // Operators repeat their commands, and groups replace their agents.
+    world.watch({
+      reported: (_node, { kind, details }) => {
+        if (kind === 'agentsCreated') for (const agent of (details.agents ?? []) as string[]) this.#agents.add(agent);
+      },
+    });
+    world.heal();
+    // Frames that are under way would not outlast the time that an operator needs.
+    world.runFor(10_000);
+    return survivors;
+  }
+
+  #applied(node: NodeId): number {
+    return this.#world.reports.get(node)?.findLast(({ index }) => index > 0)?.index ?? 0;
+  }
+
+  #strike(when: 'before' | 'after'): void {
+    const { faultsMs } = this.#settings;
+    const director = new Director(this.#world, this.#cluster.losses, this.#cluster.operators);
+    director.begin(drawDisasterStrikes(this.#random.fork(when), faultsMs, when));
+    this.#world.runFor(faultsMs);
+    director.end();
+  }
+
+  /** Returns the id of the new cluster. */
+  #recover({ command = [], best }: Inspection, survivors: readonly NodeId[]): string {
+    const world = this.#world;
+    const { acceptsOlderState } = this.#settings;
+    if (survivors.length > 1 && this.#random.chance(0.3)) {
+      recover(world, command, acceptsOlderState, 1 + this.#random.below(survivors.length - 1));
+      world.act('fault', 'world', 'the recovery is interrupted');
+    }
+    const { cluster, index, lastIndex } = recover(world, command, acceptsOlderState);
+    const role = best?.voters.includes(best.node) ? 'voter' : 'learner';
+    const skipped = index - 1 - lastIndex - (best?.skipped ?? 0);
+    world.act('phase', 'world', `recovered from the log of the ${role} ${best?.node}, skipping ${skipped} indexes`);
+    return cluster;
+  }
+
+  #startSurvivors(best: NodeId, survivors: readonly NodeId[], promises: Promises): void {
+    const world = this.#world;
+    const read = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
+    const sameLog = new SameLog();
+    for (const node of survivors) {
+      const writes = world
+        .host(node)
+        .disk.keys('')
+        .map((key) => ({ key, value: read(node, key) }));
+      sameLog.durable(node, writes);
+    }
+    const checkers = [new OneLeaderPerTerm(), new ElectedByMajority(read), sameLog, new SameState(), promises];
+    for (const each of checkers) world.watch(without(this.#lost, each));
+    // The faults of the new cluster must not start them.
+    for (const node of this.#lost) world.gone.add(node);
+    if (this.#random.chance(0.5)) interruptCatchUp(world, best, this.#settings.faultsMs);
+    for (const node of survivors) world.restart(node);
+    this.#load.run(world.nowMs + this.#settings.faultsMs, promises);
+    this.#strike('after');
+    this.#heal(survivors);
+    this.#settle({ wanted: [] });
+  }
+
+  #heal(nodes: readonly NodeId[]): void {
+    const healing = new Healing(this.#world);
+    this.#world.watch(healing);
+    healing.heal(nodes);
+  }
+
+  /** A lost node starts on its old disk after all, and must not become a member. */
+  #returnWithOldDisk(): void {
+    const world = this.#world;
+    const nodes = world.running;
+    // A node that was added just before the disaster may know of no cluster, and joins the new one like any other.
+    const node = this.#random.pick(this.#lost.filter((lost) => world.host(lost).disk.read(keys.cluster) !== undefined));
+    world.gone.delete(node);
+    world.restart(node);
+    world.runFor(strangerMs);
+    const seen = this.#ask({ type: 'nodes' }, nodes).find(({ id }) => id === node);
+    if (seen?.membership === 'alive') throw this.#failure(`${node} is a member with the disk of the lost cluster`);
+    world.crash(node);
+    world.gone.add(node);
+  }
+
+  /** Gives the lost nodes empty data directories, `CONCLAVE_EXPECT=0` and a survivor's address. */
+  #replaceLost(survivor: NodeId): void {
+    const world = this.#world;
+    for (const node of this.#lost) {
+      const heir = world.addNode(0, addressIndexOf(world.host(node).profile), 0);
+      world.host(heir).join.push(...world.host(survivor).profile.addresses);
+      world.act('mend', node, `starts with an empty data directory, as ${heir}`);
+    }
+    world.runFor(pollMs);
+  }
+
+  /** Accepts the best checkpoint of each agent that waits, and deletes those of which nothing is left. */
+  #mendAgents(promises: Promises): void {
+    const { fates } = promises;
+    const needy = (): string[] =>
+      [...fates].flatMap(([agent, fate]) => (fate === 'waits' || fate === 'is lost' ? [agent] : []));
+    const deleted = new Set<string>();
+    this.#poll(() => {
+      for (const { id: node, drain } of this.#ask({ type: 'nodes' })) if (drain) this.#send({ type: 'undrain', node });
+      const views = this.#ask({ type: 'agents', consistency: 'leader' });
+      for (const { id: agent, stuck } of views.filter(({ id }) => needy().includes(id))) {
+        const [best] = stuck?.survivors ?? [];
+        if (best !== undefined) this.#send({ type: 'recoverAgent', agent, epoch: best.epoch, sequence: best.sequence });
+        // The surviving holder may not have got its copy yet.
+        else if (fates.get(agent) === 'is lost' || (stuck !== undefined && !promises.hasReplica(agent))) {
+          deleted.add(agent);
+          this.#send({ type: 'delete', agent });
+        }
+      }
+      const left = needy().filter((agent) => this.#wanted.includes(agent));
+      return left.length === 0 ? undefined : `no operator can continue or delete ${left.join(', ')}`;
+    });
+    for (const agent of deleted) {
+      if (!this.#counters.includes(agent)) {
+        this.#deleted.add(agent);
+        continue;
+      }
+      const { source: _, ...deployment } = deploymentOf('counter', 1, 3);
+      this.#ask({ ...deployment, request: `again-${agent}`, name: agent });
+    }
+  }
+
+  /** Agents that have to run in the end. The others may lack room, or belong to operators who have left. */
+  get #wanted(): string[] {
+    const { tallies, desks } = this.#cluster;
+    return [...this.#counters, ...(tallies?.agents ?? []), ...(desks?.agents ?? [])].filter(
+      (agent) => !this.#deleted.has(agent),
+    );
+  }
+
+  #judge(promises: Promises, cluster: string): void {
+    const { plan, admissions, limits } = this.#cluster;
+    const votersMax = plan.settings?.votersMax ?? defaultSettings.votersMax;
+    this.#settle({ wanted: this.#wanted, votersMax, nonVoters: admissions?.nonVoters });
+    const shown = this.#ask({ type: 'status' }).cluster;
+    if (shown !== cluster) throw this.#failure(`the cluster is ${shown}, not ${cluster}`);
+    if (!promises.isInAuditTrail) throw this.#failure('no node reported the recovery');
+    this.#awaitTasks(promises);
+    const mayRepeat = limits.isLowered('resultsMax');
+    for (const agent of this.#counters)
+      this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent), mayRepeat));
+    const { keys: listed } = this.#ask({ type: 'kvList', prefix: 'disaster-', consistency: 'linearizable' });
+    const lacking = promises.keys.find((owed) => !listed.some(({ key }) => key === owed));
+    if (lacking !== undefined)
+      throw this.#failure(`the key ${lacking} is gone, although a survivor had applied its write`);
+  }
+
+  /** Waits until every counter has acknowledged a new task: one that keeps failing counts as settled. */
+  #awaitTasks(promises: Promises): void {
+    const silent = new Set(this.#counters);
+    const counted = (task: CountedTask): void => {
+      silent.delete(task.agent);
+      promises.counted(task);
+    };
+    this.#poll(() => {
+      for (const agent of silent) this.#load.count(this.#random.pick(this.#world.running), agent, { counted });
+      return silent.size === 0 ? undefined : `no task is acknowledged by ${[...silent].join(', ')}`;
+    });
+  }
+
+  #settle(settled: Settled): void {
+    const world = this.#world;
+    const wanted = settled.wanted as readonly string[];
+    const excused = (): string[] => [...this.#agents].filter((agent) => !wanted.includes(agent));
+    awaitSettled(world, { ...settled, excused, mayFail: true }, this.#withinMs);
+  }
+
+  #countsOf(agent: string) {
+    return countsIn(this.#ask({ type: 'state', agent, ttlMs: 3_000 }).state);
+  }
+
+  #send(operation: OperationOf<OperationType>): void {
+    this.#world.request(this.#random.pick(this.#world.running), operation);
+  }
+
+  /** Repeats an operation until it succeeds. */
+  #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }, nodes = this.#world.running): Results[T] {
+    const world = this.#world;
+    let result: unknown;
+    this.#poll(() => {
+      const asked = world.request(this.#random.pick(nodes), operation);
+      world.runUntil(() => asked.state !== 'waiting', this.#withinMs, `an answer to ${operation.type}`, checker);
+      if (!asked.outcome?.ok) return `${operation.type} fails: ${asked.outcome?.error.message}`;
+      result = asked.outcome.result;
+      return undefined;
+    });
+    return result as Results[T];
+  }
+
+  /** Waits until nothing is wrong. */
+  #poll(whatIsWrong: () => string | undefined): void {
+    const endMs = this.#world.nowMs + this.#withinMs;
+    for (let wrong = whatIsWrong(); wrong !== undefined; wrong = whatIsWrong()) {
+      if (this.#world.nowMs >= endMs) throw this.#failure(wrong);
+      this.#world.runFor(pollMs);
+    }
+  }
+
+  #failure(what: string): Error {
+    return this.#world.failure(what, new Violation(checker, what));
+  }
+}
+
+/** Hides nodes from a checker: a lost node that returns has the history of another cluster. */
+const without = (nodes: readonly NodeId[], observer: Observer): Observer => ({
+  sent: (node, ...rest) => nodes.includes(node) || observer.sent?.(node, ...rest),
+  durable: (node, ...rest) => nodes.includes(node) || observer.durable?.(node, ...rest),
+  reported: (node, ...rest) => nodes.includes(node) || observer.reported?.(node, ...rest),
+  started: (node, ...rest) => nodes.includes(node) || observer.started?.(node, ...rest),
+});

@@ -1,0 +1,167 @@
+import type { Report } from '../../../node/core/interface/effect.ts';
+import { isBranch } from '../../../node/core/model/branch.ts';
+import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { restore, stateOnDisk } from '../../../node/core/replication/restored.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { stateAfter } from '../../../node/recover/survivor.ts';
+import type { CounterState } from '../../agents/counter.ts';
+import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
+import { type Checker, type Observer, Violation } from '../../engine/checker.ts';
+import type { Ledger } from '../../oracle/ledger.ts';
+import type { World } from '../../world/world.ts';
+import { type CountedTask, firstSerial, type LoadEvents } from './load.ts';
+
+export const checker = 'eventually-recovered';
+
+type Counts = CounterState['counts'];
+
+/** What the docs promise an agent, by the number of its holders that survived; later, what the operator made of it. */
+export type Fate = 'continues' | 'continues from an older state' | 'waits' | 'is lost' | 'is deleted';
+
+/** What clients were told by the lost cluster, and how much of its log the survivors knew to be committed. */
+export class LostHistory implements Observer, LoadEvents {
+  /** `epoch`: the task was acknowledged in this epoch or an earlier one. */
+  readonly tasks: (CountedTask & { epoch: number })[] = [];
+  readonly keys = new Map<string, number>();
+  /** The highest log index that each node has applied. */
+  readonly applied = new Map<NodeId, number>();
+  readonly #ledger: Ledger;
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+  }
+
+  reported(node: NodeId, { index }: Report): void {
+    this.applied.set(node, Math.max(index, this.applied.get(node) ?? 0));
+  }
+
+  counted(task: CountedTask): void {
+    const { placement, before } = this.#ledger.agents.get(task.agent) ?? {};
+    this.tasks.push({ ...task, epoch: (placement ?? before)?.epoch ?? Infinity });
+  }
+
+  written(key: string, index: number): void {
+    this.keys.set(key, index);
+  }
+}
+
+/** The stopped survivors of a lost cluster. */
+export interface Remains {
+  history: LostHistory;
+  best: NodeId;
+  survivors: readonly NodeId[];
+  counters: readonly string[];
+  acceptsOlderState: boolean;
+}
+
+/** Holds a recovered cluster to what docs/operations.md promises. Reads the disks before the recovery changes them. */
+export class Promises implements Checker, LoadEvents {
+  readonly name = checker;
+  readonly fates = new Map<string, Fate>();
+  readonly keys: string[];
+  /** The serials that each counter must have. */
+  readonly #owed = new Map<string, Set<number>>();
+  /** The serials in each survivor's replicas; none if the agent is no counter. */
+  readonly #replicas = new Map<NodeId, Map<string, number[]>>();
+  readonly #held = new Set<string>();
+  /** The highest epoch on any survivor's disk. */
+  #epoch = 0;
+  #recoveredAt = Infinity;
+
+  constructor(world: World, { history, best, survivors, counters, acceptsOlderState }: Remains) {
+    const applied = Math.max(...survivors.map((node) => history.applied.get(node) ?? 0));
+    this.keys = [...history.keys].flatMap(([key, index]) => (index <= applied ? [key] : []));
+    const { agents } = stateAfter(restore(world.host(best).disk.load()).log);
+    for (const node of survivors) this.#readReplicas(world, node, counters, (agent) => agents.get(agent)?.created ?? 0);
+    for (const { id, active } of agents.values()) {
+      const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
+      const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState);
+      this.fates.set(id, fate);
+      if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
+      // Tasks of later epochs may be on nodes of which only the lost decisions knew.
+      const known = history.tasks.filter(
+        ({ agent, epoch }) => agent === id && epoch <= Math.min(applied, active?.epoch ?? 0),
+      );
+      const isLeft = (serial: number): boolean =>
+        left.some((node) => this.#replicas.get(node)?.get(id)?.includes(serial));
+      const serials = known.map(({ serial }) => serial);
+      if (fate === 'continues') this.#owe(id, serials);
+      if (fate === 'continues from an older state') this.#owe(id, serials.filter(isLeft));
+    }
+  }
+
+  #readReplicas(world: World, node: NodeId, counters: readonly string[], createdOf: (agent: string) => number): void {
+    const replicas = new Map<string, number[]>();
+    this.#replicas.set(node, replicas);
+    for (const [agent, held] of restore(world.host(node).disk.load()).holders) {
+      const { epoch, sealedEpoch } = held.record;
+      if (!isBranch(agent)) this.#epoch = Math.max(this.#epoch, epoch, sealedEpoch);
+      if (epoch === 0 || epoch < createdOf(agent)) continue;
+      replicas.set(agent, []);
+      if (!counters.includes(agent)) continue;
+      const state = stateOnDisk(agent, defaultSettings, held).state.bytes();
+      replicas.set(agent, Object.keys(countsIn(state.subarray(0, decodeMailbox(state).length))).map(Number));
+    }
+  }
+
+  #owe(agent: string, serials: readonly number[]): void {
+    const owed = this.#owed.get(agent) ?? new Set();
+    for (const serial of serials) owed.add(serial);
+    this.#owed.set(agent, owed);
+  }
+
+  /** Whether a surviving holder has a state of the agent. It may not have got its copy before the disaster. */
+  hasReplica(agent: string): boolean {
+    return this.#held.has(agent);
+  }
+
+  get isInAuditTrail(): boolean {
+    return this.#recoveredAt < Infinity;
+  }
+
+  reported(node: NodeId, { index, kind, details }: Report): void {
+    if (kind === 'clusterRecovered') {
+      this.#recoveredAt = index;
+      if (index > this.#epoch) return;
+      throw new Violation(
+        checker,
+        `the new cluster begins at index ${index}, and a survivor knows of epoch ${this.#epoch}`,
+      );
+    }
+    if (index <= this.#recoveredAt) return;
+    const agent = String(details.agent);
+    const fate = this.fates.get(agent);
+    if (kind === 'agentActive' && (fate === 'waits' || fate === 'is lost'))
+      throw new Violation(checker, `${node} reports ${agent} as active, which ${fate}: most of its holders are gone`);
+    if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
+    if (kind !== 'agentRecovered' || fate !== 'waits') return;
+    this.fates.set(agent, 'continues from an older state');
+    this.#owe(agent, this.#replicas.get(String(details.from))?.get(agent) ?? []);
+  }
+
+  counted({ agent, serial, send }: CountedTask): void {
+    this.#owe(agent, [serial]);
+    // A message to an agent that waits for an operator, or that the operator deletes, may be given up.
+    if (send !== undefined && this.fates.get(send.to)?.startsWith('continues')) this.#owe(send.to, [send.serial]);
+  }
+
+  written(key: string): void {
+    this.keys.push(key);
+  }
+
+  /** `mayRepeat`: the deduplication window is so short that a task may take effect twice. */
+  whatIsWrongWith(agent: string, counts: Counts, mayRepeat: boolean): string | undefined {
+    const lacking = [...(this.#owed.get(agent) ?? [])].filter((serial) => counts[serial] === undefined);
+    if (lacking.length > 0)
+      return `${agent}, which ${this.fates.get(agent)}, lacks ${lacking.length} acknowledged serials, such as ${lacking[0]}`;
+    const twice = Object.keys(counts).find((serial) => Number(serial) > firstSerial && counts[serial] !== 1);
+    return twice === undefined || mayRepeat ? undefined : `${agent} counted serial ${twice} ${counts[twice]} times`;
+  }
+}
+
+function fateOf(left: number, holders: number, acceptsOlderState: boolean): Fate {
+  if (holders === 0 || left > holders / 2) return 'continues';
+  if (left === 0) return 'is lost';
+  return acceptsOlderState ? 'continues from an older state' : 'waits';
+}
