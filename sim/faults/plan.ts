@@ -146,6 +146,8 @@ export interface Plan {
   upgrades?: UpgradeSettings;
   /** An operator who sets and removes accounts, secrets and the like; none when omitted. */
   administrator?: AdministratorSettings;
+  /** Whether a client sends the operations that no other one does. */
+  rareOperations?: true;
   /** Model gateways that borrow from a provider's limit and report usage; none when omitted. */
   gateways?: GatewaySettings;
   /** An operator who reads views and applies plans; none when omitted. */
@@ -345,6 +347,7 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
     ...(admissions && { admissions }),
     ...(keyChanges && { keyChanges }),
     ...(gateways ? { gateways } : administrator && { administrator }),
+    ...(administrator && !gateways && random.fork('rare operations').chance(0.5) && { rareOperations: true }),
     ...(inspector && { inspector }),
     ...(namesakes && { namesakes }),
   };

@@ -81,6 +81,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
+  if ((plan.rareOperations ?? true) !== true) return 'plan.rareOperations';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   for (const part of [
     'network',

@@ -115,6 +115,7 @@ const simpler: readonly Candidate[] = [
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ register, ...plan }) => register && plan,
   ({ administrator, ...plan }) => administrator && plan,
+  ({ rareOperations, ...plan }) => rareOperations && plan,
   ({ gateways, ...plan }) => gateways && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,

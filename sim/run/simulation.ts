@@ -38,6 +38,7 @@ import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import type { Participant } from '../clients/participant.ts';
+import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
 import { RegistrantPrograms } from '../clients/registrants/programs.ts';
@@ -209,6 +210,7 @@ export class Simulation {
     return [
       new Notes(world),
       plan.administrator && new Administrator(world, ledger, plan.administrator),
+      plan.rareOperations && new RareOperations(world, ledger),
       plan.gateways && new Gateways(world, plan.gateways),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
