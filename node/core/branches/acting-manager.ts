@@ -6,9 +6,11 @@ import { limits } from '../model/settings.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { Backoff, delayAfter } from '../primitives/backoff.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import { byPriority } from '../state-machine/priority.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { AutonomyBoard, BranchThere } from './autonomy-board.ts';
 import { branchesIn, isOf } from './autonomy-board.ts';
+import { BranchRoom } from './branch-room.ts';
 import type { BranchOrder } from './branch-runs.ts';
 
 /** What the nodes of a side without a majority report. */
@@ -16,8 +18,7 @@ interface Side {
   reports: Map<NodeId, MessageOf<'autonomy'>>;
   /** The branches on these nodes, and on others that are heard; the one with the highest number comes first. */
   branches: BranchThere[];
-  /** Number of branches that run on each node. */
-  byHost: Map<NodeId, number>;
+  room: BranchRoom;
 }
 
 interface Ordered {
@@ -91,12 +92,15 @@ export class ActingManager {
     // Before the other nodes have reported their branches, the manager would start again what runs already.
     if (nowMs - this.#sinceMs < 2 * this.#board.reportEveryMs) return;
     const branches = branchesIn(this.#board.all()).sort((a, b) => b.number - a.number);
-    const side: Side = { reports: this.#board.autonomous(), branches, byHost: new Map() };
+    const side: Side = { reports: this.#board.autonomous(), branches, room: new BranchRoom(this.#state) };
     for (const there of branches.filter(({ runs }) => runs)) {
-      side.byHost.set(there.node, (side.byHost.get(there.node) ?? 0) + 1);
+      side.room.add(there.node, there.agent);
       if (this.#isGone(there)) this.#close(there);
     }
-    for (const agent of this.#state.agents.autonomous()) this.#look(agent, side);
+    // A host reports a branch only a while after its order.
+    for (const [agent, last] of this.#lastOrders)
+      if (last.tries > 0 && nowMs - last.atMs < this.#startMs(last)) side.room.add(last.host, agent);
+    for (const agent of byPriority(this.#state.agents.autonomous())) this.#look(agent, side);
   }
 
   /** Whether the branch's agent was deleted; another agent may have its name by now. */
@@ -184,11 +188,11 @@ export class ActingManager {
 
   /** Chooses the keepers of a branch and, unless it stays, its host. */
   #place(agent: AgentRecord, side: Side, from: Omit<Part, 'keepers'>, stay?: NodeId): void {
-    const { reports, byHost } = side;
+    const { reports, room } = side;
     const { tries = 0 } = this.#lastOrders.get(agent.id) ?? {};
     const host = stay ?? this.#chooseHost(agent, side);
     if (host === undefined) return;
-    byHost.set(host, (byHost.get(host) ?? 0) + 1);
+    room.add(host, agent.id);
     const others = [...reports.keys()].filter((node) => node !== host).sort();
     const holders = agent.active?.holders ?? [];
     const rank = (node: NodeId): number => (from.sources.includes(node) ? 2 : Number(holders.includes(node)));
@@ -212,19 +216,18 @@ export class ActingManager {
     return number;
   }
 
-  #chooseHost(agent: AgentRecord, { reports, byHost }: Side): NodeId | undefined {
+  #chooseHost(agent: AgentRecord, { reports, room }: Side): NodeId | undefined {
     const knows = (node: NodeId): boolean => (reports.get(node)?.index ?? 0) >= agent.created;
     const present = agent.active?.host ?? '';
     const last = this.#lastOrders.get(agent.id)?.host;
     // The host of the last order, which had no effect, is not ordered again at once.
-    if (reports.has(present) && knows(present) && last !== present) {
+    if (reports.has(present) && knows(present) && last !== present && room.hasRoom(present, agent)) {
       this.reasons.set(agent.id, 'its host is on this side');
       return present;
     }
-    // The reservations in the log may be outdated by now: only the agents that run on this side count.
     const all = candidatesFor(this.#state, this.#loads, agent)
       .filter(({ node }) => reports.has(node) && knows(node))
-      .map((candidate) => ({ ...candidate, agents: byHost.get(candidate.node) ?? 0 }));
+      .map((candidate) => room.seenBy(agent, candidate));
     const others = all.filter(({ node }) => node !== last);
     const elsewhere = decide(agent, others, this.#turn);
     const decision = elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;

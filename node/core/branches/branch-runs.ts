@@ -9,9 +9,10 @@ import type { Holder } from '../replication/holder.ts';
 import { all } from '../replication/replication.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
-import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { BranchHere, BranchRecord, MessageOf, NodeId } from '../wire/message.ts';
 import type { BranchFetches } from './branch-fetches.ts';
+import { BranchRoom } from './branch-room.ts';
 import type { BranchStore, SendMessage } from './branch-store.ts';
 
 export type BranchOrder = MessageOf<'branchOrder'>;
@@ -87,7 +88,15 @@ export class BranchRuns {
     if (sealed > order.number || (run?.order.number ?? 0) >= order.number || agent === undefined) return;
     if (!order.keepers.includes(context.self) || order.sources.length === 0) return;
     if (run?.instance?.isActive && isMore(run.order, order)) this.#askMore(run, order);
-    else this.#follow(key, order, agent.created);
+    else if (this.#hasRoom(agent)) this.#follow(key, order, agent.created);
+  }
+
+  /** The acting manager may have another log than this node, or not know yet what an earlier one has ordered. */
+  #hasRoom(agent: AgentRecord): boolean {
+    const { context, state } = this.#parts;
+    const room = new BranchRoom(state);
+    for (const { order } of this.#runs.values()) room.add(context.self, order.agent);
+    return room.hasRoom(context.self, agent);
   }
 
   #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {

@@ -7,6 +7,7 @@ import { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
+import type { Constraints } from '../../../strategies/need.ts';
 
 type Told = MessageOf<'autonomy'>;
 type Here = Told['branches'][number];
@@ -36,6 +37,8 @@ const here = (more: Partial<Here> = {}): Here => ({
 });
 const state = (epoch = 20, sequence = 4) => ({ agent: 'a', epoch, sequence });
 
+const offer = { labels: [], taints: [], dedicated: [], capacity: [{ name: 'memory', amount: 1_000 }] };
+
 /** The acting manager on n1, in a cluster of five nodes where `host` runs agent `a`; the test sends it reports. */
 class Stage {
   readonly context = {
@@ -60,7 +63,14 @@ class Stage {
   constructor(host = 'n5', partition: 'fenced' | 'autonomous' = 'autonomous') {
     for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) {
       const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10 };
-      this.state.members.set(node, { node, boot: 1, start: node, profile, membership: 'alive', since: 1 });
+      this.state.members.set(node, {
+        node,
+        boot: 1,
+        start: node,
+        profile: { ...profile, offer },
+        membership: 'alive',
+        since: 1,
+      });
     }
     const placement = { epoch: 20, host, boot: 1, holders: [host, 'n2', 'n3'] };
     const agent: AgentRecord = {
@@ -76,7 +86,7 @@ class Stage {
       decision: undefined,
       partition,
     };
-    this.state.agents.set('a', agent);
+    this.state.changeAgent(agent, {});
     this.manager = new ActingManager(this.context, this.state, new LoadBoard(this.context), this.board, (node, order) =>
       this.orders.push([node, order]),
     );
@@ -273,5 +283,54 @@ describe('the acting manager of a side without a majority', () => {
     const orders = stage.after(1_000);
     expect(orders.length).toBeGreaterThan(0);
     for (const order of orders) expect(order).toMatchObject(['n2', { branch: 'b1', close: true }]);
+  });
+});
+
+describe('the room for branches', () => {
+  const port = { ports: [9_000] };
+  const states = [state(), { ...state(), agent: 'b' }];
+
+  /** Agents a and b have the same constraints; b is placed on n4, which is away. Only n1 is on this side at first. */
+  function competing(constraints: Constraints, hostOfA = 'n5', ofB: Partial<AgentRecord> = {}): Stage {
+    const stage = new Stage(hostOfA);
+    const a = { ...(stage.state.agents.get('a') as AgentRecord), constraints };
+    const placement = { epoch: 20, host: 'n4', boot: 1, holders: ['n4', 'n1'] };
+    stage.state.changeAgent(a, {});
+    stage.state.changeAgent({ ...a, id: 'b' }, { placement, active: placement, ...ofB });
+    stage.own = told({ states });
+    return stage;
+  }
+  const ordered = (stage: Stage, ms = 1_000): string[] =>
+    stage.after(ms).map(([node, { agent }]) => `${agent}@${node}`);
+
+  test.each<[string, Constraints]>([
+    ['a port', port],
+    ['a limit per node', { perNodeMax: 1 }],
+    ['memory', { resources: { memory: 600 } }],
+    ['an anti-affinity', { affinities: [{ kind: 'type', to: 't', weight: -100, required: true }] }],
+  ])('a branch that was ordered or runs keeps another off its node by %s', (_, constraints) => {
+    const stage = competing(constraints);
+    expect(ordered(stage)).toEqual(['a@n1']);
+    stage.own = told({ states, branches: [here({ runs: true, active: true, keepers: ['n1'] })] });
+    expect(ordered(stage, 2 * defaultSettings.branchStartMs)).toEqual([]);
+    expect(stage.manager.reasons.get('b')).toMatch(/^no node on this side can take it/);
+    expect(ordered(stage.hears('n2', told()))).toEqual(['b@n2']);
+  });
+
+  test('the agent with the higher priority gets the room', () => {
+    expect(ordered(competing(port, 'n5', { priority: 9 }))).toEqual(['b@n1']);
+  });
+
+  test("an agent's own reservation does not keep its branch off its host", () => {
+    const hosts = ordered(competing(port, 'n1'), 2 * defaultSettings.branchStartMs);
+    expect(hosts.slice(0, 2)).toEqual(['a@n1', 'a@n1']);
+  });
+
+  test('a branch does not begin on a former host whose room the log has given to another agent', () => {
+    const placement = { epoch: 21, host: 'n1', boot: 1, holders: ['n1'] };
+    const stage = competing(port, 'n5', { placement, partition: 'fenced' });
+    const a = stage.state.agents.get('a') as AgentRecord;
+    stage.state.changeAgent(a, { active: { ...placement, epoch: 19 } });
+    expect(ordered(stage.hears('n2', told()))).toEqual(['a@n2']);
   });
 });

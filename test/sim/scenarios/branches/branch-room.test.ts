@@ -1,0 +1,28 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { BranchRoom } from '../../../../node/core/branches/branch-room.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+/** Cuts off a node that holds the states of two autonomous agents with one port; returns the branches that run there. */
+function branchesOnLoneNode(): string[] {
+  const cluster = new Cluster('one port', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+  const { world } = cluster;
+  const spec = { agentType: 'plain-tally', source: 'simulated', count: 2, partition: 'autonomous' } as const;
+  cluster.ask(cluster.leader, deployment('web', { ...spec, constraints: { ports: [9_000] } }));
+  world.runFor(500);
+  const hosts = ['web-1', 'web-2'].map((agent) => cluster.hostOf(agent));
+  const lone = world.nodes.filter((node) => !hosts.includes(node));
+  world.partition([lone]);
+  world.runFor(6_000);
+  const there = world.instances().filter(({ node, agent }) => lone.includes(node) && agent.startsWith('web'));
+  return there.map(({ agent }) => agent.replace(/~.*/, '~'));
+}
+
+test('a node that is cut off runs only one of two branches that need the same port', () => {
+  expect(branchesOnLoneNode()).toEqual(['web-1~']);
+});
+
+test('a host refuses a branch without room, though the acting manager orders it', () => {
+  const unaware = vi.spyOn(BranchRoom.prototype, 'seenBy').mockImplementation((_agent, candidate) => candidate);
+  onTestFinished(() => unaware.mockRestore());
+  expect(branchesOnLoneNode()).toEqual(['web-1~']);
+});
