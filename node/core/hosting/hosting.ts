@@ -125,7 +125,9 @@ export class Hosting {
     const assigned = [agents.idsOn(self), reservations.on(self).agentIds];
     const known = agents.named(...assigned, this.#agents(), this.#holder.agents(), this.output.keys());
     const ids = [...known.map((agent) => agent.id), ...this.#agents(), ...this.#outputCreated.keys()];
-    for (const id of new Set(ids)) this.onDecided(id);
+    // An agent that starts may need the port of one that has left.
+    const left = this.own().filter(({ name }) => this.#epochHere(agents.get(name)) === undefined);
+    for (const id of new Set([...left.map(({ name }) => name), ...ids])) this.onDecided(id);
   }
 
   /** Drops the output of an agent that has left or was deleted. A preempted agent has output without an instance. */

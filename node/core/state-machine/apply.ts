@@ -240,7 +240,8 @@ const appliers: Appliers = {
         ...(registrant !== undefined && { container: registrant }),
         ...(left.length > 0 && { gaveWay: left }),
       },
-      [agent.id, ...left],
+      // The host handles the agents in this order, and has to stop the preempted ones first.
+      [...left, agent.id],
     );
   },
 

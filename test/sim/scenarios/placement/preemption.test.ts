@@ -106,3 +106,41 @@ test('an important agent finds room among ordinary ones, and an equally importan
   expect(status(cluster).agents.find(({ id }) => id === 'high')?.status).toBe('active');
   cluster.finish();
 });
+
+describe('a port that passes from one agent to another', () => {
+  /** A follower runs the agent `low`. Notes the starts and stops on that node from then on. */
+  function withTakenPort() {
+    const settings = { compactEntries: 4, keptEntries: 0 };
+    const cluster = new Cluster('order', { nodes: 3, settings }, { agents: 1, clients: 0 }).begin();
+    const node = cluster.world.nodes.find((one) => one !== cluster.leader) ?? '';
+    const constraints = { ports: [80], affinities: [{ kind: 'node', to: node, weight: 1, required: true } as const] };
+    ask(cluster, deploy('low', 1, { priority: 1, constraints }));
+    const effects: string[] = [];
+    cluster.world.watch({
+      did(at, effect) {
+        if (at === node && (effect.type === 'startAgent' || effect.type === 'stopAgent'))
+          effects.push(`${effect.type} ${effect.agent}`);
+      },
+    });
+    return { cluster, node, effects, high: deploy('high', 1, { priority: 9, preempts: true, constraints }) };
+  }
+
+  test('a node stops a preempted agent before it starts the other one', () => {
+    const { cluster, effects, high } = withTakenPort();
+    ask(cluster, high);
+    expect(effects).toEqual(['stopAgent low', 'startAgent high']);
+  });
+
+  test('a node that installs a snapshot stops agents before it starts others', () => {
+    const { cluster, node, effects, high } = withTakenPort();
+    const { world, leader } = cluster;
+    const cut = world.partition([[node]]);
+    world.request(leader, { type: 'delete', agent: 'low' });
+    world.runFor(20);
+    world.request(leader, high);
+    for (let i = 0; i < 12; i++) ask(cluster, { type: 'kvPut', key: `k${i}`, value: new Uint8Array() });
+    world.mend(cut);
+    world.runUntil(() => effects.length >= 2, 5_000);
+    expect(effects).toEqual(['stopAgent low', 'startAgent high']);
+  });
+});
