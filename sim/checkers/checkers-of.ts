@@ -2,11 +2,10 @@ import { keys } from '../../node/core/log/records.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { offeredBy } from '../agents/picky.ts';
-import type { Operators } from '../clients/operators.ts';
 import type { Checker } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
+import type { Eligibility } from '../oracle/eligibility.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import { ProposalTimes } from '../oracle/proposal-times.ts';
 import { entryOf } from '../oracle/written.ts';
@@ -44,6 +43,9 @@ import { OlderDisk } from './anytime/older-disk.ts';
 import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
+import { AllOrNone } from './anytime/placement/all-or-none.ts';
+import { JustPreemption } from './anytime/placement/just-preemption.ts';
+import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
 import { SameLog } from './anytime/same-log.ts';
@@ -62,7 +64,7 @@ import { Spread } from './eventually-spread.ts';
 interface Judged {
   world: World;
   ledger: Ledger;
-  operators: Operators;
+  eligibility: Eligibility;
   acceptedLosses: AcceptedLosses;
   plan: Plan;
   /** Checkers that other parts of the simulator query as well. */
@@ -74,7 +76,7 @@ interface Judged {
 
 /** Returns the checkers that judge every run, after every step. */
 export function checkersOf(judged: Judged): Checker[] {
-  const { world, ledger, operators, acceptedLosses, plan, leaders, acknowledgements, linearizable } = judged;
+  const { world, ledger, acceptedLosses, plan, leaders, acknowledgements, linearizable } = judged;
   const clockMs = (node: NodeId): number => world.clockMs(node);
   const read = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
   const isOlder = (node: NodeId): boolean => world.host(node).disk.isOlder;
@@ -118,10 +120,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new Fenced(world, ledger, acceptedLosses),
     new Startable(world, settings),
     acknowledgements,
-    new SoundPlacement(ledger, {
-      offered: (node) => offeredBy(world.host(node).profile),
-      needs: (agent) => operators.needs(agent),
-    }),
+    ...placementCheckers(judged),
     ...(loses(plan) ? [] : [justlyDead(world, proposals)]),
     new HeardAlive({
       ...times,
@@ -152,6 +151,12 @@ const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: Node
   new SameState(),
   new WholeState(),
   new KeptUntilSettled(),
+];
+
+const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checker[] => [
+  new SoundPlacement(ledger, eligibility),
+  new SoundInstances(eligibility, (node) => world.host(node).runner?.instances() ?? []),
+  ...(plan.picky ? [new AllOrNone(ledger, eligibility), new JustPreemption(eligibility)] : []),
 ];
 
 const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [

@@ -19,7 +19,11 @@ export function expectAutonomy(world: World, losses: Losses, clients: Autonomous
   const agent = random.pick(clients.agents);
   const holders = losses.ledger.agents.get(agent)?.active?.holders ?? [];
   const isMinority = (node: NodeId): boolean => world.running.includes(node) && !losses.isQuorum(new Set([node]));
-  const [node] = random.shuffle(holders.filter(isMinority));
+  const takesAnyAgent = (node: NodeId): boolean => {
+    const { taints = [], dedicated = [] } = world.host(node).profile.offer ?? {};
+    return taints.length + dedicated.length === 0;
+  };
+  const [node] = random.shuffle(holders.filter(isMinority).filter(takesAnyAgent));
   if (node === undefined) return;
   world.act('phase', 'world', `${node} is cut off, and has to go on with ${agent} alone`);
   const cut = world.partition([[node]]);

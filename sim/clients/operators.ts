@@ -8,7 +8,7 @@ import type { World } from '../world/world.ts';
 import { retried } from './retried.ts';
 
 /** Placement strategies: single ones, and a combination of two. */
-const deployStrategies = [
+export const deployStrategies = [
   'round_robin',
   'least_loaded',
   'capability_match',

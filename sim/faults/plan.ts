@@ -11,6 +11,7 @@ import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { crewMax } from '../clients/operators.ts';
+import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawCancelChance } from '../clients/tallies/cancellations.ts';
@@ -156,6 +157,8 @@ export interface Plan {
   namesakes?: NamesakeSettings;
   /** Clients that read and change one key; none when omitted. */
   register?: RegisterSettings;
+  /** Nodes with labels, taints and counted resources, and agents with constraints; none when omitted. */
+  picky?: PickySettings;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
   /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
@@ -276,7 +279,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const faultsFromStart = random.fork('from start').chance(0.2);
   const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
-  return {
+  return withPicky(random.fork('picky'), wishes, {
     seed,
     nodes,
     ...drawFounding(random.fork('expect'), nodes),
@@ -313,7 +316,19 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
       plot,
     }),
     ...(wishes.faults === undefined && faultsMs > 0 && isOn('loss') && drawLateFaults(random)),
-  };
+  });
+}
+
+/**
+ * Adds constraints to some of the runs that can have them. Taints would leave too little room where nodes are nearly full
+ * or agents depend on registrants, and an invitation replaces the site and the labels of a node.
+ */
+function withPicky(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const { nodes, sites = 1, agentsMax, admissions, registrants } = plan;
+  const isOrdinary = chosen === undefined && guests === undefined && nodes <= smallMax;
+  if (!isOrdinary || agentsMax < 100 || admissions || registrants?.remoteAgents || !random.chance(0.5)) return plan;
+  // The probes take the place of the agents that are spread at the end, whose checker knows no taints.
+  return { ...plan, spreadAgents: 0, picky: drawPicky(random, nodes, sites) };
 }
 
 /** Draws the settings of the nodes. `fixed`: those that other parts of the plan need. */
@@ -567,7 +582,7 @@ export function worldOf(plan: Plan) {
     // Nodes stand on the same site in pairs.
     profile: (index: number) => ({
       agentsMax: plan.agentsMax,
-      ...offersOf(index),
+      ...offersOf(index, plan.picky?.nodes[index]),
       site: `site-${1 + (Math.floor(index / 2) % (plan.sites ?? 1))}`,
       ...((plan.perMachine ?? 1) > 1 && { machine: `machine-${1 + Math.floor(index / (plan.perMachine ?? 1))}` }),
     }),

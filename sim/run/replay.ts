@@ -1,3 +1,4 @@
+import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
 import { nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
@@ -83,6 +84,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
   if ((plan.rareOperations ?? true) !== true) return 'plan.rareOperations';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
+  if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   for (const part of [
     'network',
     'disk',
@@ -102,6 +104,16 @@ function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): 
     isCount(strike.lastsMs, 1e9) &&
     isCount(strike.draw, 2 ** 31);
   return Array.isArray(strikes) && strikes.every(isStrike);
+}
+
+function isPicky(picky: PickySettings | null): boolean {
+  if (!Array.isArray(picky?.nodes) || !Array.isArray(picky.sets) || !Array.isArray(picky.probes)) return false;
+  const { nodes, sets, probes, everyMs, cutOffMs = 0 } = picky;
+  if (!isCount(cutOffMs, 1e9)) return false;
+  const isSet = (set: PickySet): boolean =>
+    pickyTypes.includes(set?.type) && isCount(set.count, 100) && Array.isArray(set.needs?.capabilities);
+  const areNodes = nodes.every((node) => [node?.labels, node?.taints, node?.dedicated].every(Array.isArray));
+  return areNodes && sets.length > 0 && [...sets, ...probes].every(isSet) && isCount(everyMs, 1e9) && everyMs > 0;
 }
 
 function areSites(sites: RemoteSites | null): boolean {

@@ -112,6 +112,15 @@ const simpler: readonly Candidate[] = [
     return { ...plan, registrants };
   },
   ({ admissions, ...plan }) => admissions && plan,
+  ({ picky, ...plan }) => picky && plan,
+  (plan) => (plan.picky?.probes.length ? { ...plan, picky: { ...plan.picky, probes: [] } } : undefined),
+  ...[2, 1, 0].map(
+    (at): Candidate =>
+      ({ picky, ...plan }) =>
+        picky && picky.sets.length > Math.max(1, at)
+          ? { ...plan, picky: { ...picky, sets: picky.sets.toSpliced(at, 1) } }
+          : undefined,
+  ),
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ register, ...plan }) => register && plan,
   ({ administrator, ...plan }) => administrator && plan,

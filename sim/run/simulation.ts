@@ -8,7 +8,6 @@ import { correspondent, correspondentName } from '../agents/correspondent.ts';
 import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';
 import { inbox } from '../agents/inbox.ts';
-import { offeredBy, whatIsMissing } from '../agents/picky.ts';
 import { plainTally, tally } from '../agents/tally.ts';
 import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { Restored } from '../checkers/anytime/backup/restored.ts';
@@ -38,6 +37,8 @@ import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import type { Participant } from '../clients/participant.ts';
+import { PickyOperator } from '../clients/placement/picky-operator.ts';
+import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
@@ -60,6 +61,7 @@ import { staggerReturn } from '../faults/staggered-return.ts';
 import { Flows } from '../flows/flows.ts';
 import { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
+import type { Eligibility } from '../oracle/eligibility.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { Losses } from '../oracle/losses.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
@@ -108,6 +110,7 @@ export class Simulation {
   /** The agents in the registrants, from the start of these programs on. */
   remoteCounters: RemoteCounters | undefined;
   readonly operators: Operators;
+  readonly eligibility: Eligibility;
   readonly admissions: Admissions | undefined;
   readonly upgrades: RollingUpgrades | undefined;
   readonly #participants: readonly Participant[];
@@ -155,6 +158,7 @@ export class Simulation {
         desk,
         booth: desk,
         [spreadType]: plainTally,
+        ...Object.fromEntries(pickyTypes.map((type) => [type, tally])),
         [namesake]: tally,
         [partner]: tally,
         [inboxType]: inbox,
@@ -180,6 +184,7 @@ export class Simulation {
     this.linearizable.losses = this.acceptedLosses;
     this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
+    this.eligibility = eligibilityOf(this, plan.picky);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
       this.workload.poke([agent], entryNode);
       this.tallies?.poke(agent, entryNode);
@@ -217,6 +222,7 @@ export class Simulation {
       plan.register && new Register(world, plan.register),
       plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub),
       plan.keyChanges && new KeyChanges(world, plan.keyChanges),
+      plan.picky && new PickyOperator(world, ledger, this.eligibility, plan.picky),
     ].filter((participant) => participant !== undefined);
   }
 
@@ -410,7 +416,6 @@ export class Simulation {
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
   #isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean {
-    const needs = this.operators.needs(agent);
     const isRemote = this.remoteCounters?.agents.includes(agent) === true;
     return [...nodes].some((node) => {
       if (isRemote && !this.registrants?.serves(node)) return false;
@@ -418,8 +423,7 @@ export class Simulation {
       // ones.
       const record = this.ledger.agents.get(agent);
       if (this.ledger.members.get(node)?.draining && (record?.placement?.host !== node || record.waits)) return false;
-      const others = this.ledger.othersOn(node, agent).map((other) => this.operators.needs(other));
-      return whatIsMissing(needs, offeredBy(this.world.host(node).profile), others) === undefined;
+      return this.eligibility.fits(this.eligibility.tenant(agent), node);
     });
   }
 

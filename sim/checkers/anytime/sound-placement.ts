@@ -1,14 +1,9 @@
 import type { EffectOf } from '../../../node/core/interface/effect.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
-import { type Needs, type Offered, whatIsMissing } from '../../agents/picky.ts';
+import { whatIsMissing, whyWrongCompany } from '../../agents/picky.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
-
-/** What the world knows about nodes and agents beyond the reports. */
-export interface Capacities {
-  offered(node: NodeId): Offered;
-  needs(agent: string): Needs;
-}
 
 /**
  * No agent is placed on a node that is dead, has left, is draining, is ineligible or is full at that index of the
@@ -17,16 +12,19 @@ export interface Capacities {
 export class SoundPlacement implements Checker {
   readonly name = 'anytime-sound-placement';
   readonly #ledger: Ledger;
-  readonly #capacities: Capacities;
+  readonly #eligibility: Eligibility;
+  /** The target of each agent's last move. */
+  readonly #targets = new Map<string, NodeId>();
   #index = 0;
 
   /** Judges each decision after the ledger has recorded it, so the ledger must be registered as an observer first. */
-  constructor(ledger: Ledger, capacities: Capacities) {
+  constructor(ledger: Ledger, eligibility: Eligibility) {
     this.#ledger = ledger;
-    this.#capacities = capacities;
+    this.#eligibility = eligibility;
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
+    if (kind === 'migrationBegun') this.#targets.set(String(details['agent']), String(details['target']));
     // When a later decision was reported first, the cluster state at this index is no longer known.
     if (index <= this.#index || index < this.#ledger.index) return;
     if (kind === 'agentActive') this.#expectLatest(index, details as { agent: string; epoch: number });
@@ -58,8 +56,25 @@ export class SoundPlacement implements Checker {
     const there = [...holdersBefore, ...(active?.holders ?? [])];
     const taken = holders.find((holder) => isDraining(holder) && !there.includes(holder));
     if (taken !== undefined) return `its new holder ${taken} is draining`;
-    const others = this.#ledger.othersOn(host, agent).map((other) => this.#capacities.needs(other));
-    const missing = whatIsMissing(this.#capacities.needs(agent), this.#capacities.offered(host), others);
+    const eligibility = this.#eligibility;
+    const missing =
+      whatIsMissing(eligibility.tenant(agent), eligibility.offered(host), eligibility.without(agent)(host)) ??
+      // An agent stays on its host when others come or go.
+      (before?.host === host ? undefined : this.#whyWrongCompany(agent, host));
     return missing && `the host ${missing}`;
+  }
+
+  /** An affinity is also met by an agent with room reserved on the host: for a move, or for its first placement. */
+  #whyWrongCompany(agent: string, host: NodeId): string | undefined {
+    const eligibility = this.#eligibility;
+    const { affinities } = eligibility.tenant(agent);
+    if (affinities === undefined) return undefined;
+    const there = eligibility.without(agent)(host);
+    const expected = [...this.#ledger.agents].flatMap(([other, { placement, before }]) =>
+      (placement ?? before) === undefined || this.#targets.get(other) === host ? [eligibility.tenant(other)] : [],
+    );
+    const [near, far] = [affinities.filter(({ weight }) => weight > 0), affinities.filter(({ weight }) => weight < 0)];
+    const offered = eligibility.offered(host);
+    return whyWrongCompany(far, offered, there) ?? whyWrongCompany(near, offered, [...there, ...expected]);
   }
 }

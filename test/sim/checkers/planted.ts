@@ -4,6 +4,8 @@ import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
 import type { Event } from '../../../node/core/interface/event.ts';
 import { writeEntry, writeHolder, writeResult } from '../../../node/core/log/records.ts';
 import type { Message, MessageOf, MessageType } from '../../../node/core/wire/message.ts';
+import type { Declared, Offered } from '../../../sim/agents/picky.ts';
+import { Eligibility } from '../../../sim/oracle/eligibility.ts';
 import { Ledger } from '../../../sim/oracle/ledger.ts';
 
 /** Records, messages and reports for tests of checkers: real ones, with the fields that matter to a test. */
@@ -123,4 +125,17 @@ export function ledgerOf(...reports: Report[]): Ledger {
   const ledger = new Ledger();
   for (const one of reports) ledger.reported('n1', one);
   return ledger;
+}
+
+/** The oracle for agents with these declarations, on nodes with 1,000 MB and whatever `offers` adds. */
+export function eligibilityOf(
+  ledger: Ledger,
+  declared: Record<string, Partial<Declared>>,
+  offers: (node: string) => Partial<Offered> = () => ({}),
+): Eligibility {
+  const plain = { site: 's', capabilities: [], agentsMax: 100, labels: [], taints: [], dedicated: [] };
+  return new Eligibility(ledger, {
+    offered: (node) => ({ ...plain, node, capacity: { memory: 1_000 }, ...offers(node) }),
+    declared: (agent) => ({ capabilities: [], ...declared[agent] }),
+  });
 }

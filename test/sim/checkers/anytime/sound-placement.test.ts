@@ -3,15 +3,17 @@ import type { EffectOf } from '../../../../node/core/interface/effect.ts';
 import type { Needs } from '../../../../sim/agents/picky.ts';
 import { SoundPlacement } from '../../../../sim/checkers/anytime/sound-placement.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
-import { activated, created, joined, placed, report } from '../planted.ts';
+import { activated, created, eligibilityOf, joined, placed, report } from '../planted.ts';
 
 type Report = EffectOf<'report'>['report'];
 
 const needs: { [agent: string]: Partial<Needs> } = {
   c: { capabilities: ['gpu>=2'] },
-  d: { memory: 600, ports: [80] },
-  e: { memory: 600 },
+  d: { resources: { memory: 600 }, ports: [80] },
+  e: { resources: { memory: 600 } },
   f: { ports: [80] },
+  near: { affinities: [{ kind: 'agent', to: 'a', weight: 1, required: true }] },
+  far: { affinities: [{ kind: 'type', to: 'counter', weight: -1, required: true }] },
 };
 
 /**
@@ -20,17 +22,17 @@ const needs: { [agent: string]: Partial<Needs> } = {
  */
 function watching() {
   const ledger = new Ledger();
-  const checker = new SoundPlacement(ledger, {
-    offered: (node) => ({ agentsMax: 2, memory: 1_000, capabilities: node === 'n3' ? ['gpu=2'] : ['gpu=1'] }),
-    needs: (agent) => ({ capabilities: [], ...needs[agent] }),
-  });
+  const checker = new SoundPlacement(
+    ledger,
+    eligibilityOf(ledger, needs, (node) => ({ agentsMax: 2, capabilities: node === 'n3' ? ['gpu=2'] : ['gpu=1'] })),
+  );
   const tell = (...reports: Report[]): void => {
     for (const one of reports) {
       ledger.reported('n1', one);
       checker.reported('n1', one);
     }
   };
-  tell(joined(1, 'n1'), joined(2, 'n2'), joined(3, 'n3'), created(4, 'a', 'b', 'c', 'd', 'e', 'f'));
+  tell(joined(1, 'n1'), joined(2, 'n2'), joined(3, 'n3'), created(4, 'a', 'b', 'c', 'd', 'e', 'f', 'near', 'far'));
   return { tell, checker };
 }
 
@@ -45,6 +47,13 @@ test('the activation of an epoch that a later placement has replaced is a violat
   tell(placed(5, 'a', 'n1', 5, ['n1']), activated(6, 'a', 5));
   tell(placed(7, 'a', 'n2', 7, ['n2']), placed(8, 'a', 'n3', 8, ['n3']));
   expect(() => tell(activated(9, 'a', 7))).toThrow('entry 9 activates epoch 7 of a, which has epoch 8');
+});
+
+test('an affinity is met by room that is reserved, and need not hold for an agent that stays', () => {
+  const { tell } = watching();
+  tell(placed(5, 'near', 'n3', 5, ['n3']), placed(6, 'a', 'n1', 6, ['n1']), placed(7, 'near', 'n3', 7, ['n3']));
+  tell(report(8, 'migrationBegun', { agent: 'a', target: 'n2' }), placed(9, 'near', 'n2', 9, ['n2']));
+  expect(() => tell(placed(10, 'near', 'n3', 10, ['n3']))).toThrow('breaks the affinity');
 });
 
 const dead = report(5, 'memberDead', { node: 'n2', boot: 1 });
@@ -63,10 +72,12 @@ test.each<[string, Report[]]>([
   ['the host lacks gpu>=2', [placed(5, 'c', 'n1', 5, ['n1'])]],
   ['the host has 3 agents, at most 2 are allowed', [...full, placed(7, 'c', 'n3', 7, ['n3'])]],
   [
-    'the host has 1000 MB of memory, and 1200 are taken',
+    'the host has 1000 of memory, and 1200 are taken',
     [placed(5, 'd', 'n1', 5, ['n1']), placed(6, 'e', 'n1', 6, ['n1'])],
   ],
   ['the host has given port 80 to another one', [placed(5, 'd', 'n1', 5, ['n1']), placed(6, 'f', 'n1', 6, ['n1'])]],
+  ['breaks the affinity to agent a', [placed(5, 'a', 'n1', 5, ['n1']), placed(6, 'near', 'n2', 6, ['n2'])]],
+  ['breaks the anti-affinity to type counter', [placed(5, 'a', 'n1', 5, ['n1']), placed(6, 'far', 'n1', 6, ['n1'])]],
 ])('a violation: %s', (wrong, reports) => {
   const { tell } = watching();
   tell(...reports.slice(0, -1));

@@ -1,0 +1,101 @@
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { isToAgents, meets, type Tenant } from '../../agents/picky.ts';
+import type { Eligibility } from '../../oracle/eligibility.ts';
+import type { Ledger } from '../../oracle/ledger.ts';
+import { declaredBy, type PickySet } from './picky-sets.ts';
+
+/** Says what a healthy cluster still owes to the agents of a set. Each answer is a sentence, or undefined for nothing. */
+export class Placed {
+  readonly #ledger: Ledger;
+  readonly #eligibility: Eligibility;
+  readonly #runs: (agent: string, node: NodeId) => boolean;
+
+  /** `runs`: whether a node has an instance of the agent. */
+  constructor(ledger: Ledger, eligibility: Eligibility, runs: (agent: string, node: NodeId) => boolean) {
+    this.#ledger = ledger;
+    this.#eligibility = eligibility;
+    this.#runs = runs;
+  }
+
+  agentsOf({ type }: PickySet): string[] {
+    return [...this.#ledger.agents].flatMap(([agent, record]) => (record.type === type ? [agent] : []));
+  }
+
+  /** The node on which the agent runs in its latest epoch. */
+  hostOf(agent: string): NodeId | undefined {
+    const { placement, active } = this.#ledger.agents.get(agent) ?? {};
+    const isActive = placement !== undefined && placement.epoch === active?.epoch;
+    return isActive && this.#runs(agent, placement.host) ? placement.host : undefined;
+  }
+
+  /** Agents that fit somewhere run, and on a node that meets the present requirements of their group. */
+  whatWaits(set: PickySet, isLost: (agent: string) => boolean): string | undefined {
+    const agents = this.agentsOf(set);
+    if (set.isGroup && agents.length !== set.count)
+      return `group ${set.type} has ${agents.length} of ${set.count} agents`;
+    if (agents.length === 0) {
+      const node = this.#nodeFor({ ...declaredBy(set), name: `${set.type}-1`, type: set.type });
+      return node && `the deployment of ${set.type} is refused, though ${node} can take an agent`;
+    }
+    const gang = set.together ? agents.filter((agent) => this.#isNew(agent)) : [];
+    for (const name of agents.filter((agent) => !isLost(agent))) {
+      const agent = this.#eligibility.tenant(name);
+      const wrong = gang.includes(name) ? this.#whyGangWaits(agent, gang.length) : this.#whyWaits(agent);
+      if (wrong !== undefined) return wrong;
+    }
+    return undefined;
+  }
+
+  #isNew(agent: string): boolean {
+    const { placement, before } = this.#ledger.agents.get(agent) ?? {};
+    return placement === undefined && before === undefined;
+  }
+
+  #nodeFor(agent: Tenant): NodeId | undefined {
+    return this.#eligibility.openNodes.find((node) => this.#eligibility.fits(agent, node));
+  }
+
+  #whyGangWaits(agent: Tenant, size: number): string | undefined {
+    const fits = this.#eligibility.roomFor(agent, size) === size;
+    return fits ? `${agent.name} waits, though there is room for its gang of ${size}` : undefined;
+  }
+
+  #whyWaits(agent: Tenant): string | undefined {
+    const { name, later } = agent;
+    const [host, node] = [this.hostOf(name), this.#nodeFor(agent)];
+    if (host === undefined) return node ? `${name} waits, though ${node} can take it` : this.#whyNoPreemption(agent);
+    if (node === undefined || later === undefined || meets(later, this.#eligibility.offered(host), []))
+      return undefined;
+    return `${name} stays on ${host}, though only nodes like ${node} meet the new requirements of its group`;
+  }
+
+  /** With a spread or an affinity to agents, the room also depends on which agents stay. */
+  #whyNoPreemption(agent: Tenant): string | undefined {
+    const { name, priority = 0, preempts, spread, affinities = [] } = agent;
+    if (preempts !== true || spread !== undefined || affinities.some(isToAgents)) return undefined;
+    const all = this.#eligibility.without(name);
+    const staying = (node: NodeId): Tenant[] => all(node).filter((other) => (other.priority ?? priority) >= priority);
+    const node = this.#eligibility.openNodes.find((one) => this.#eligibility.fits(agent, one, staying));
+    return node && `${name} waits, though it can preempt agents on ${node}`;
+  }
+
+  /** The agents of a new set are spread as declared, and each has a node that it prefers if there is one. */
+  whatIsMisplaced(set: PickySet): string | undefined {
+    const eligibility = this.#eligibility;
+    for (const name of this.agentsOf(set)) {
+      const agent = eligibility.tenant(name);
+      const counts = [...eligibility.countsBySite(agent, eligibility.without('')).values()];
+      if (Math.max(...counts) - Math.min(...counts) > (agent.spread?.skewMax ?? set.count))
+        return `the sites have ${counts.join(', ')} agents of ${set.type}, whose skew may be ${agent.spread?.skewMax}`;
+      const [wish] = agent.affinities ?? [];
+      const host = this.hostOf(name);
+      if (wish === undefined || host === undefined) continue;
+      const isLiked = (node: NodeId): boolean =>
+        meets(wish, eligibility.offered(node), eligibility.without(name)(node));
+      const better = eligibility.openNodes.find((node) => eligibility.fits(agent, node) && isLiked(node));
+      if (better !== undefined && !isLiked(host))
+        return `${name} is on ${host}, though ${better} meets its preference about ${wish.kind} ${wish.to}`;
+    }
+    return undefined;
+  }
+}
