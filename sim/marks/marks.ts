@@ -9,6 +9,7 @@ import { agentMarks, moveMarks } from './agents.ts';
 import { branchMarks } from './branches.ts';
 import { clusterMarks } from './cluster.ts';
 import type { Details, Observation, Observations } from './observations.ts';
+import { placementMarks } from './placement.ts';
 import { raftMarks } from './raft.ts';
 import { Scene } from './scene.ts';
 import { stateMarks } from './states.ts';
@@ -31,7 +32,16 @@ const eventOf = namesOf('event');
 const effectOf = namesOf('effect');
 
 /** The marks of runs of the whole program. */
-export const marks = new MarkTable(raftMarks, clusterMarks, agentMarks, moveMarks, branchMarks, stateMarks, taskMarks);
+export const marks = new MarkTable(
+  raftMarks,
+  clusterMarks,
+  agentMarks,
+  moveMarks,
+  placementMarks,
+  branchMarks,
+  stateMarks,
+  taskMarks,
+);
 
 /**
  * Counts how often a run reached each of the marks. These are "sometimes" assertions over many runs (Antithesis), whereas
