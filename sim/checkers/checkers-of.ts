@@ -56,6 +56,7 @@ import { MessageInTime } from './anytime/tasks/message-in-time.ts';
 import { MessagesInOrder } from './anytime/tasks/messages-in-order.ts';
 import { OwnProgress } from './anytime/tasks/own-progress.ts';
 import { RecalledFirst } from './anytime/tasks/recalled-first.ts';
+import { RetryHasAge } from './anytime/tasks/retry-has-age.ts';
 import { TaskInTime } from './anytime/tasks/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
 import { ReadableLog } from './anytime/upgrade/readable-log.ts';
@@ -162,6 +163,7 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
 const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
   new TaskInTime((node) => world.clockMs(node)),
   new RecalledFirst(),
+  new RetryHasAge(),
   new MessagesInOrder(ledger),
   // Only desks give deadlines to messages for other agents.
   ...(plan.desks?.optionsChance ? [messageInTime(world)] : []),
