@@ -1,5 +1,6 @@
 import { keys } from '../../node/core/log/records.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
+import { Node } from '../../node/core/node.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Checker } from '../engine/checker.ts';
@@ -119,7 +120,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new SameResults({ running: () => world.running, read }),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new Fenced(world, ledger, acceptedLosses),
-    new Startable(world, settings),
+    new Startable(world, (init) => new Node({ ...init, settings })),
     acknowledgements,
     ...placementCheckers(judged),
     ...(loses(plan) ? [] : [justlyDead(world, proposals)]),

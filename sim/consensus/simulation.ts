@@ -8,6 +8,7 @@ import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../checkers/anytime/same-log.ts';
 import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
 import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
+import { Startable } from '../checkers/anytime/startable.ts';
 import { expectSteady, highestTerm } from '../checkers/eventually-steady.ts';
 import { Operators } from '../clients/operators.ts';
 import { defaultDisk } from '../engine/disk.ts';
@@ -98,6 +99,7 @@ export class ConsensusSimulation {
       new SoundRelay(),
       new SoundSnapshot(indexOfState),
       new DurableBeforeSaid(disk),
+      new Startable(world, (init) => new ConsensusNode(init, voters, settings)),
       commands,
     ];
     for (const observer of [ledger, this.members, ...checkers]) world.watch(observer);

@@ -1,5 +1,4 @@
-import type { Settings } from '../../../node/core/model/settings.ts';
-import { Node } from '../../../node/core/node.ts';
+import type { NodeInit } from '../../../node/core/node.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
@@ -12,11 +11,11 @@ import type { World } from '../../world/world.ts';
 export class Startable implements Checker {
   readonly name = 'anytime-startable';
   readonly #world: World;
-  readonly #settings: Partial<Settings>;
+  readonly #createNode: (init: NodeInit) => unknown;
 
-  constructor(world: World, settings: Partial<Settings> = {}) {
+  constructor(world: World, createNode: (init: NodeInit) => unknown) {
     this.#world = world;
-    this.#settings = settings;
+    this.#createNode = createNode;
   }
 
   ended(node: NodeId): void {
@@ -44,6 +43,6 @@ export class Startable implements Checker {
     const records = new Map(disk.keys('').map((key) => [key, disk.read(key) ?? noBytes]));
     const at = { nowMs: this.#world.clockMs(id), wallMs: 0 };
     const drawn = { join: [], expect: 0, random: () => 0.5 };
-    new Node({ id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at, settings: this.#settings });
+    this.#createNode({ id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at });
   }
 }

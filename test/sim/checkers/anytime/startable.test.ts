@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import { Node } from '../../../../node/core/node.ts';
 import { StateBytes } from '../../../../node/core/replication/state-bytes.ts';
 import { Startable } from '../../../../sim/checkers/anytime/startable.ts';
 import { Random } from '../../../../sim/engine/random.ts';
@@ -10,7 +11,7 @@ import { bytes, putEntry, putHolder } from '../planted.ts';
 /** A world in which each node has written this batch. */
 function written(...writes: Write[]) {
   const { world } = scriptedWorld((event) => (event.type === 'wake' ? [{ type: 'persist', id: 1, writes }] : []));
-  const checker = new Startable(world);
+  const checker = new Startable(world, (init) => new Node(init));
   world.watch(checker);
   world.run(1_000);
   return { world, checker };
