@@ -20,6 +20,7 @@ export const consensusFaults: readonly (FaultKind | AmbientKind)[] = [
 function drawPressure(random: Random, clockDriftMax: number): Pressure {
   return {
     underWayMax: random.pick([1, 4, 12, 30]),
+    aimsAtLeader: true,
     options: {
       entriesPerMessageMax: random.pick([1, 2, 7, 256]),
       messageBytesMax: random.pick([1, 300, 512 * 1024]),

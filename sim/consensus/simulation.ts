@@ -11,6 +11,7 @@ import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
 import { Startable } from '../checkers/anytime/startable.ts';
 import { expectSteady, highestTerm } from '../checkers/eventually-steady.ts';
 import { Operators } from '../clients/operators.ts';
+import type { Observer } from '../engine/checker.ts';
 import { defaultDisk } from '../engine/disk.ts';
 import { guarded } from '../engine/guard.ts';
 import { defaultNetwork } from '../engine/network.ts';
@@ -49,6 +50,15 @@ const removalChance = 0.5;
 
 /** Creates one voter of a cluster. Tests use it to insert a voter with a defect. */
 export type CreateVoter = (init: NodeInit, founders: readonly NodeId[], settings: ConsensusSettings) => SimNode;
+
+/** Consensus alone reports no elections, so the faults that aim at the leader learn of it from its append requests. */
+const notingLeader = (ledger: Ledger): Observer => ({
+  sent(node, _cluster, { type, body }) {
+    if (type !== 'appendRequest' || body.term <= ledger.term) return;
+    ledger.leader = body.leader || node;
+    ledger.term = body.term;
+  },
+});
 
 /**
  * One run of a plan with consensus alone. Faults occur while clients put commands into the log. Then a bare majority of
@@ -103,6 +113,7 @@ export class ConsensusSimulation {
       commands,
     ];
     for (const observer of [ledger, this.members, ...checkers]) world.watch(observer);
+    if (plan.pressure?.aimsAtLeader) world.watch(notingLeader(ledger));
     const { clients, thinkMsMin, thinkMsMax } = plan.workload;
     this.clients = new Clients(world, commands, {
       ...(clients !== undefined && { clients }),

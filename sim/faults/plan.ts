@@ -76,6 +76,8 @@ export interface Pressure {
   underWayMax: number;
   /** Options of consensus that differ from the defaults. */
   options: Partial<RaftOptions>;
+  /** Whether faults know which node leads. The stored plans without it run as they did. */
+  aimsAtLeader?: boolean;
 }
 
 /** Everything that defines a run; plain JSON, so that a run can be stored, repeated and minimized. */
