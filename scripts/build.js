@@ -133,6 +133,9 @@ function bundles() {
       outfile: 'dist/cli.mjs',
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
+      minifyWhitespace: true,
+      // Node prints the whole line of an uncaught error.
+      lineLimit: 160,
     },
     {
       ...program,
