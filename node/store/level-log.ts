@@ -57,7 +57,8 @@ function readFragment(file: Uint8Array, at: number, blockEnd: number): { type: n
   }
   const body = file.subarray(at + 6, end);
   if (masked(crc32c(body)) !== crc) {
-    if (isUnwritten(file, end) || (hasHole(file, at, end) && isLastRecord(file, end))) return undefined;
+    // The length may be what is damaged, and reach over later records: the search for them cannot begin at `end`.
+    if (isUnwritten(file, end) || (hasHole(file, at, end) && isLastRecord(file, at))) return undefined;
     throw new LogDamaged(`the checksum at byte ${at} is wrong`);
   }
   return { type: body[0] as number, data: body.subarray(1) };

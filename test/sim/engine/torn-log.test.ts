@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Ledger, type Operation } from '../../../node/store/ledger.ts';
-import { readLog } from '../../../node/store/level-log.ts';
+import { LogDamaged, readLog } from '../../../node/store/level-log.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { encodeLog, misreadTornWrite, tear } from '../../../sim/engine/torn-log.ts';
 
@@ -32,4 +32,11 @@ test('a torn write is detected as such by the production store', () => {
     const batch = [{ key: 'a', value: new Uint8Array(bytes) }];
     for (let i = 0; i < 50; i++) expect(misreadTornWrite(batch, new Random(`${bytes} ${i}`))).toBeUndefined();
   }
+});
+
+test('a damaged length that reaches over the later batches and a page of zeros is not taken for a torn write', () => {
+  const ledger = new Ledger();
+  const log = encodeLog([1, 10_000].map((bytes) => ledger.add([{ key: 'a', value: new Uint8Array(bytes) }])));
+  log.writeUInt16LE(log.readUInt16LE(4) ^ 0x2000, 4);
+  expect(() => readLog(log)).toThrow(LogDamaged);
 });
