@@ -4,7 +4,7 @@ import { markBytes } from '../../node/store/mark.ts';
 import { names, type Step, whyMissing } from '../../node/store/quarantine.ts';
 import { Violation } from './checker.ts';
 import type { Random } from './random.ts';
-import { StoreFiles } from './store-files.ts';
+import { damageFound, StoreFiles } from './store-files.ts';
 import { misreadTornWrite } from './torn-log.ts';
 
 export interface DiskSettings {
@@ -41,10 +41,12 @@ function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** Name of the checker that compares what a start reads with what was written. */
-const damageFound = 'anytime-damage-found';
 /** Number of bytes of a mark that reach the disk if a crash interrupts the write. */
 const markTornBytes = 20;
+/** Probability that the start of an intact store is also tried with flipped bits that cost the node nothing. */
+const trialChance = 0.25;
+/** Number of batches in the database's log; older ones count as moved into its tables. */
+const loggedBatchesMax = 8;
 
 /**
  * The disk of a machine: the files of the node's store, and the one batch in the page cache that is being written. The
@@ -55,7 +57,10 @@ export class Disk {
   readonly #settings: DiskSettings;
   /** Draws how writes are torn, so that this changes no other draw. */
   readonly #tears: Random;
+  readonly #trials: Random;
   #store = new StoreFiles();
+  /** The last durable batches, oldest first. */
+  #loggedBatches: Write[][] = [];
   /** Number of the last batch in the files of the store. */
   #storedBatch = 0;
   /** The values that were written last: what a start has to read from the store, unless it finds damage. */
@@ -78,6 +83,7 @@ export class Disk {
   constructor(random: Random, settings: DiskSettings) {
     this.#random = random;
     this.#tears = random.fork('tears');
+    this.#trials = random.fork('trials');
     this.#settings = settings;
   }
 
@@ -88,6 +94,8 @@ export class Disk {
     const store = this.#stored();
     // The last process may have ended before, during or after the write of a mark.
     store.writeMark(this.#tears.pick([0, markTornBytes, markBytes]));
+    // Only the mark shows some kinds of damage, so nothing is guaranteed if it fails as well.
+    if (!this.isDamaged && this.#trials.chance(trialChance)) this.#tryFlippedBits(store);
     const records = store.open();
     if (typeof records === 'string') {
       if (this.isDamaged) throw new DiskDamaged(records);
@@ -98,6 +106,13 @@ export class Disk {
     }
     this.#names.add(names.store).add(names.identity);
     return new Map(this.#written.entries().map(([key, value]) => [key, value.slice()]));
+  }
+
+  /** Flips a bit of the mark, which must do no harm, and one in a copy of the log, since few runs may lose a disk. */
+  #tryFlippedBits(store: StoreFiles): void {
+    store.flipBitOfMark(this.#trials);
+    const copy = new StoreFiles();
+    if (copy.flipBitOfLog(this.#loggedBatches, this.#trials) !== undefined) copy.open();
   }
 
   /** Returns the store with all durable batches. They are added only here, because most are never read from the files. */
@@ -119,6 +134,7 @@ export class Disk {
     this.batch = batch;
     this.#storedBatch = batch;
     this.#store = store.copy();
+    this.#loggedBatches = [];
     this.#written = new Map(store.values);
   }
 
@@ -173,6 +189,7 @@ export class Disk {
     this.#pageCache = undefined;
     if (batch.length === 0) return batch;
     this.batch += 1;
+    if (this.#loggedBatches.push(batch) > loggedBatchesMax) this.#loggedBatches.shift();
     for (const { key, value } of batch) {
       if (value === undefined) this.#written.delete(key);
       else this.#written.set(key, value);
@@ -201,6 +218,13 @@ export class Disk {
     const key = this.#stored().flipBit(random);
     if (key !== undefined) this.isDamaged = true;
     return key;
+  }
+
+  /** Flips one bit in the database's log. Returns the offset of its byte, or undefined when the disk has no log. */
+  rotLog(random: Random): number | undefined {
+    const at = this.#stored().flipBitOfLog(this.#loggedBatches, random);
+    if (at !== undefined) this.isDamaged = true;
+    return at;
   }
 
   /**

@@ -1,7 +1,13 @@
 import type { Write } from '../../node/core/interface/effect.ts';
 import { Ledger } from '../../node/store/ledger.ts';
+import { LogDamaged, readLog } from '../../node/store/level-log.ts';
 import { MarkSlots, markBytes } from '../../node/store/mark.ts';
+import { Violation } from './checker.ts';
 import type { Random } from './random.ts';
+import { rottenLog } from './torn-log.ts';
+
+/** Name of the checker that compares what a start reads with what was written. */
+export const damageFound = 'anytime-damage-found';
 
 /** What the other process of a copy writes. */
 const otherKey = 'meta/other';
@@ -16,6 +22,10 @@ export class StoreFiles {
   /** Records as they are stored, with their checksums. */
   #database = new Map<string, Buffer>();
   #markFile = Buffer.alloc(markBytes);
+  /** The link of each batch whose mark was written, by its sequence. */
+  #markedLinks = new Map<number, number>();
+  /** The database's log of its last batches. It is encoded only when a fault changes it, since that takes time. */
+  #rottenLog: { log: Buffer; at: number } | undefined;
   /** The values that were written last, whatever faults did to the database since. */
   values: ReadonlyMap<string, Uint8Array> = new Map();
   /** What the running process knows of its store. */
@@ -27,15 +37,21 @@ export class StoreFiles {
     const copy = new StoreFiles();
     copy.#database = new Map(this.#database);
     copy.#markFile = Buffer.from(this.#markFile);
+    copy.#markedLinks = new Map(this.#markedLinks);
+    copy.#rottenLog = this.#rottenLog;
     copy.values = this.values;
     return copy;
   }
 
   /** Reads and checks the files for a new process. Returns the records, or a string that describes the damage. */
   open(): Map<string, Uint8Array> | string {
+    if (this.#rottenLog !== undefined) return damageIn(this.#rottenLog);
     this.#ledger = new Ledger();
     this.#marks = new MarkSlots(this.#markFile);
-    return this.#ledger.restore(this.#database, this.#marks.latest);
+    const { latest } = this.#marks;
+    if (latest !== undefined && this.#markedLinks.get(latest.sequence) !== latest.link)
+      throw new Violation(damageFound, `a start read a mark of batch ${latest.sequence} that was never written`);
+    return this.#ledger.restore(this.#database, latest);
   }
 
   /** Writes all changes since the last call, as one batch. Each changed value must be another object. */
@@ -57,6 +73,7 @@ export class StoreFiles {
     const { bytes, at } = this.#marks.encode(mark);
     bytes.copy(this.#markFile, at, 0, length);
     this.#marks.wrote(mark);
+    this.#markedLinks.set(mark.sequence, mark.link);
   }
 
   /** Flips one bit of a record. Returns its key, or undefined if there is none. */
@@ -68,6 +85,20 @@ export class StoreFiles {
     record[at] = (record[at] as number) ^ (1 << random.below(8));
     this.#database.set(key, record);
     return key;
+  }
+
+  /** Flips one bit in the log of these batches. Returns the offset of its byte, or undefined if there is none. */
+  flipBitOfLog(batches: readonly (readonly Write[])[], random: Random): number | undefined {
+    this.#rottenLog ??= rottenLog(batches, random);
+    return this.#rottenLog?.at;
+  }
+
+  /** Flips one bit in the text of a mark. A start has to ignore that mark, and may not refuse the store for it. */
+  flipBitOfMark(random: Random): void {
+    const written = [...this.#markFile.keys()].filter((at) => this.#markFile[at] !== 0);
+    if (written.length === 0) return;
+    const at = random.pick(written);
+    this.#markFile[at] = (this.#markFile[at] as number) ^ (1 << random.below(8));
   }
 
   /**
@@ -100,4 +131,18 @@ export class StoreFiles {
     if (batches > 0) this.#database = other.#database;
     return batches > 0;
   }
+}
+
+/** Returns what the production code says about a log with a flipped bit. LevelDB itself would skip the batch. */
+function damageIn({ log, at }: { log: Buffer; at: number }): string {
+  try {
+    readLog(log);
+  } catch (error) {
+    if (error instanceof LogDamaged) return `its log: ${error.message}`;
+    throw error;
+  }
+  throw new Violation(
+    damageFound,
+    `a start did not find the flipped bit in byte ${at} of a log of ${log.length} bytes`,
+  );
 }

@@ -68,6 +68,33 @@ export function tear(log: Buffer, from: number, random: Random): Buffer {
 }
 
 /**
+ * Returns a log of these batches with one flipped bit, and the offset of its byte. The damage is always such that no
+ * torn write could explain it. Returns undefined if the log has no such place.
+ */
+export function rottenLog(
+  batches: readonly (readonly Write[])[],
+  random: Random,
+): { log: Buffer; at: number } | undefined {
+  const ledger = new Ledger();
+  const encoded = batches.map((batch) => ledger.add(batch));
+  const log = encodeLog(encoded);
+  const starts = encoded.map((_, count) => encodeLog(encoded.slice(0, count)).length);
+  const lastStart = starts.at(-1) ?? 0;
+  // A last batch on several pages may have only zeros on one of them, as a torn one has.
+  const end = Math.floor(lastStart / pageBytes) === Math.floor((log.length - 1) / pageBytes) ? log.length : lastStart;
+  if (end === 0) return undefined;
+  // Headers are a small part of a log, and most of what its reader decides depends on them.
+  const isInHeader = random.chance(0.5);
+  const drawn = isInHeader
+    ? random.pick(starts.filter((start) => start < end)) + random.below(headerBytes)
+    : random.below(end);
+  // The last bytes of a block may be padding, which is never read.
+  const at = blockBytes - (drawn % blockBytes) < headerBytes ? drawn - headerBytes : drawn;
+  log[at] = (log[at] as number) ^ (1 << random.below(8));
+  return { log, at };
+}
+
+/**
  * Tears the write of a batch behind another one, and reads the log with the production code. Returns what is wrong,
  * unless only the torn batch is missing.
  */

@@ -6,6 +6,7 @@ import type { Strike } from './strike.ts';
 /** The variants that strikes of a kind have by chance. Each draws from a random stream of its own. */
 const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; stream: string }>> = {
   atPlacement: { variant: 'laggingHolder', chance: 0.4, stream: 'lagging holder' },
+  bitRot: { variant: 'rottenLog', chance: 0.5, stream: 'rotten log' },
   holdersLost: { variant: 'slowClock', chance: 0.4, stream: 'slow clock' },
   lateSwitch: { variant: 'drainedTarget', chance: 0.3, stream: 'drained target' },
   missedMoves: { variant: 'missedDeletion', chance: 0.4, stream: 'missed deletion' },

@@ -116,18 +116,25 @@ function damage({ world, losses, lastsMs, mend }: Scene, node: NodeId, text: str
   });
 }
 
-/** Flips a bit of a stored record while the machine is off. */
+/** Flips a bit of a stored record, or of the database's log, while the machine is off. */
 function flipBit(scene: Scene): void {
   const { world, losses, random, lastsMs, mend } = scene;
   const node = random.pick(world.nodes);
   if (!losses.mayLose(node)) return;
   world.crash(node);
-  const key = world.host(node).disk.rot(random);
+  const { disk } = world.host(node);
+  const isInLog = scene.variant === 'rottenLog';
+  const place = isInLog ? disk.rotLog(random) : disk.rot(random);
   mend(lastsMs / 2, () => {
     if (world.host(node).state === 'off') world.restart(node);
   });
   // An empty disk cannot be damaged: the machine continues, and may soon have the only copy of a record.
-  if (key !== undefined) damage(scene, node, `a bit of its record "${key}" turned`);
+  if (place === undefined) return;
+  damage(
+    scene,
+    node,
+    isInLog ? `a bit turned in byte ${place} of its database's log` : `a bit of its record "${place}" turned`,
+  );
 }
 
 /** Copies a disk, and later crashes its node and damages the disk with the help of the copy. `harm` returns what it did. */
@@ -208,7 +215,7 @@ export const diskFaults = {
   diskFull: fault('disk', 'one disk is full, which ends the process', (scene) => trouble(scene, 'full')),
   bitRot: fault(
     'disk',
-    'a bit of a stored record turns while the machine is off; it is replaced by a new one',
+    'a bit of a record or of the write-ahead log turns while the machine is off; it is replaced by a new one',
     flipBit,
     { everyMsMin: 20_000, everyMsMax: 90_000 },
   ),

@@ -23,6 +23,8 @@ export type Variant =
   | 'unpluggedLeader'
   /** `olderCopy`: all nodes restart with the copy, and so know of the lost writes only from their disks. */
   | 'outage'
+  /** `bitRot`: the bit is in the database's log, where the damage must not pass for a torn write. */
+  | 'rottenLog'
   /** `twoFounders`: the node that gave the pledge restarts, and so knows of it only from its disk. */
   | 'restartedPledger';
 

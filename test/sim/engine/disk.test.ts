@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { Disk, DiskDamaged, defaultDisk } from '../../../sim/engine/disk.ts';
 import { Random } from '../../../sim/engine/random.ts';
+import { StoreFiles } from '../../../sim/engine/store-files.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const put = (key: string, ...values: number[]): Write => ({ key, value: bytes(...values) });
@@ -124,7 +125,31 @@ describe('a flipped bit', () => {
     }
   });
 
+  test('a flipped bit in the log is detected when the disk is loaded, and is not taken for a torn write', () => {
+    for (let i = 0; i < 200; i++) {
+      const random = new Random(`log ${i}`);
+      const disk = filled(put('a', 1));
+      for (let left = random.below(4); left > 0; left--) {
+        disk.begin([{ key: 'b', value: new Uint8Array(random.pick([0, 100, 5_000, 40_000])) }]);
+        disk.sync();
+      }
+      disk.rotLog(random);
+      expect(() => disk.load(), `log ${i}`).toThrow(DiskDamaged);
+    }
+  });
+
+  test('a flipped bit in a mark is no reason to refuse the store', () => {
+    for (let i = 0; i < 200; i++) {
+      const store = new StoreFiles();
+      store.write(new Map([['a', bytes(1)]]));
+      store.writeMark();
+      store.flipBitOfMark(new Random(`mark ${i}`));
+      expect(store.open()).toEqual(new Map([['a', bytes(1)]]));
+    }
+  });
+
   test('an empty disk has no bit to flip', () => {
+    expect(newDisk().rotLog(new Random('rot'))).toBeUndefined();
     expect(newDisk().rot(new Random('rot'))).toBeUndefined();
   });
 });
