@@ -1,9 +1,11 @@
+import { majorityOf } from '../../consensus/quorum.ts';
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
+import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import type { Participant } from './participant.ts';
 
@@ -11,11 +13,26 @@ const name = 'eventually-as-told';
 const prefix = 'note-';
 const everyMsMin = 200;
 const everyMsMax = 1_200;
-/** Few enough for one page of keys. */
+/** With those of the bursts, few enough for one page of keys. */
 const notesMax = 50;
+export const noteBurstsMax = 2;
+/** More than the 16 requests that a leader has in flight to a follower. */
+const burstWrites = 24;
+/** Long enough that a leader seldom gets two writes together, and sends them in one request, ms. */
+const burstEveryMs = 4;
+
+/** Draws the number of bursts at a leader that was just cut off; none in most runs. */
+export const drawNoteBursts = (random: Random): { noteBursts?: number } =>
+  random.chance(0.4) ? { noteBursts: 1 + random.below(noteBurstsMax) } : {};
 
 /** Errors that leave open whether the command took effect. */
 const open: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['outcomeUnknown', 'deadlineExceeded', 'internal']);
+
+/** Bursts of writes at the leader that the log elected last, when a fault cuts it off. */
+interface Bursts {
+  count: number;
+  ledger: Pick<Ledger, 'leader' | 'term' | 'voters'>;
+}
 
 /**
  * A client that writes each key once, and never tries again. What a node said about each write must be true at the end:
@@ -26,18 +43,48 @@ export class Notes implements Participant {
   readonly #random: Random;
   /** By key, the answer: whether the write took effect, as far as the client knows. */
   readonly #answers = new Map<string, 'done' | 'refused' | 'unknown'>();
+  readonly #bursts: Bursts | undefined;
+  /** The terms whose leaders got a burst. */
+  readonly #burstTerms = new Set<number>();
 
-  constructor(world: World) {
+  constructor(world: World, bursts?: Bursts) {
     this.#world = world;
     this.#random = world.random.fork('notes');
+    this.#bursts = bursts;
   }
 
   /** Writes until `untilMs`. */
   begin(untilMs: number): void {
+    this.#writeNext(0, untilMs);
+    const world = this.#world;
+    const bursts = this.#bursts;
+    if (bursts === undefined) return;
+    world.watch({
+      acted: ({ kind }) => {
+        // A fault may cut several links in one step.
+        if (kind === 'fault' && world.nowMs < untilMs) world.timeline.after(0, () => this.#burstIfCutOff(bursts));
+      },
+    });
+  }
+
+  #writeNext(number: number, untilMs: number): void {
     const { timeline, running, nowMs } = this.#world;
-    if (nowMs >= untilMs || this.#answers.size >= notesMax) return;
-    if (running.length > 0) this.#write(this.#random.pick(running), `${prefix}${this.#answers.size}`);
-    timeline.after(this.#random.between(everyMsMin, everyMsMax), () => this.begin(untilMs));
+    if (nowMs >= untilMs || number >= notesMax) return;
+    if (running.length > 0) this.#write(this.#random.pick(running), `${prefix}${number}`);
+    const next = running.length > 0 ? number + 1 : number;
+    timeline.after(this.#random.between(everyMsMin, everyMsMax), () => this.#writeNext(next, untilMs));
+  }
+
+  /** A leader that has lost its majority and does not know it yet fills its windows, and gets a long uncommitted tail. */
+  #burstIfCutOff({ count, ledger: { leader, term, voters } }: Bursts): void {
+    const { network, timeline, running } = this.#world;
+    if (leader === undefined || !running.includes(leader)) return;
+    if (this.#burstTerms.size >= count || this.#burstTerms.has(term)) return;
+    const reached = voters.filter((voter) => network.reaches(leader, voter) && network.reaches(voter, leader));
+    if (reached.length >= majorityOf(voters.length)) return;
+    this.#burstTerms.add(term);
+    for (let i = 0; i < burstWrites; i++)
+      timeline.after(i * burstEveryMs, () => this.#write(leader, `${prefix}${term}-${i}`));
   }
 
   #write(node: NodeId, key: string): void {

@@ -10,6 +10,7 @@ import { drawGateways, type GatewaySettings, settingsForGateways } from '../clie
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
+import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
@@ -161,6 +162,8 @@ export interface Plan {
   register?: RegisterSettings;
   /** Nodes with labels, taints and counted resources, and agents with constraints; none when omitted. */
   picky?: PickySettings;
+  /** Largest number of bursts of commands at a leader that was just cut off; none when omitted. */
+  noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
   /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
@@ -360,6 +363,7 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
   const namesakes = drawNamesakes(random.fork('namesakes'));
   const register = drawRegister(random.fork('register'));
   return {
+    ...drawNoteBursts(random.fork('note bursts')),
     ...(register && { register }),
     ...(admissions && { admissions }),
     ...(keyChanges && { keyChanges }),

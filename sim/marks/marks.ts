@@ -15,6 +15,7 @@ import { Scene } from './scene.ts';
 import { stateMarks } from './states.ts';
 import { MarkTable } from './table.ts';
 import { taskMarks } from './tasks.ts';
+import { Windows } from './windows.ts';
 
 /** Returns a function for the names of observations of one sort. It composes each name once, not for each observation. */
 function namesOf<Sort extends string>(sort: Sort): <Type extends string>(type: Type) => `${Sort} ${Type}` {
@@ -52,6 +53,7 @@ export class Marks implements Observer {
   /** Number of hits of each mark, without the marks that were not hit. */
   readonly hit = new Map<string, number>();
   readonly #scene: Scene;
+  readonly #windows = new Windows();
   /** By observation, so that an observation costs only the questions about it. */
   readonly #rules: ReadonlyMap<string, MarkTable['rules']>;
   readonly #subjectRules: ReadonlyMap<string, MarkTable['subjectRules']>;
@@ -82,11 +84,14 @@ export class Marks implements Observer {
     if (body.leader !== '') return this.#see('relayed', node, body, to);
     this.#see('sent appendRequest', node, body, to);
     this.#scene.onAppend(body);
+    if (to !== undefined && body.entries.length > 0)
+      this.#see('in flight', node, this.#windows.sent(node, to, body), to);
   }
 
   happened(node: NodeId, event: Event): void {
     this.#see(eventOf(event.type), node, event);
     if (event.type !== 'message' && event.type !== 'gossip') return;
+    if (event.message.type === 'appendReply') this.#windows.answered(node, event.from, event.message.body);
     this.#see(receivedOf(event.message.type), node, event.message.body, event.from);
   }
 

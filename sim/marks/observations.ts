@@ -37,6 +37,8 @@ export type Observations = {
 } & {
   /** A learner passed an append request of the leader on. */
   relayed: MessageOf<'appendRequest'>;
+  /** A leader sent entries to `scene.peer`, and now waits for the replies to this many such requests. */
+  'in flight': number;
   durable: readonly Write[];
   /** A process started. `wiped`: its disk was empty. */
   started: { wiped: boolean };

@@ -1,3 +1,4 @@
+import { defaultOptions } from '../../consensus/options.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Scene } from './scene.ts';
@@ -53,6 +54,11 @@ export const raftMarks = new MarkTable()
   .on('sent appendReply', ({ success, conflictIndex, conflictTerm }, { entry }) => {
     return !success && conflictTerm !== 0 && entry(conflictIndex + 1)?.term === conflictTerm;
   })
+  // The small windows of some plans are full all the time.
+  .mark('replication-window-full', 'A leader had as many requests in flight to a follower as the default limit allows.')
+  .on('in flight', (requests) => requests === defaultOptions.messagesInFlightMax)
+  .mark('window-filled-while-cut-off', 'A leader that was cut off from the majority filled its window to a follower.')
+  .on('in flight', (requests, scene) => requests === defaultOptions.messagesInFlightMax && isCutOff(scene))
   .mark('committed-while-cut-off', 'A leader announced a commit just after it was cut off from the majority.')
   .on('sent appendRequest', ({ term, commitIndex }, scene) => {
     const before = scene.last('sent appendRequest', scene.node)?.it;

@@ -1,3 +1,4 @@
+import { noteBurstsMax } from '../clients/notes.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
@@ -83,6 +84,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
   if ((plan.rareOperations ?? true) !== true) return 'plan.rareOperations';
+  if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   for (const part of [

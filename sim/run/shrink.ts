@@ -122,6 +122,7 @@ const simpler: readonly Candidate[] = [
           : undefined,
   ),
   ({ namesakes, ...plan }) => namesakes && plan,
+  ({ noteBursts, ...plan }) => (noteBursts === undefined ? undefined : plan),
   ({ register, ...plan }) => register && plan,
   ({ administrator, ...plan }) => administrator && plan,
   ({ rareOperations, ...plan }) => rareOperations && plan,

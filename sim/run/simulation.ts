@@ -213,7 +213,7 @@ export class Simulation {
   #createParticipants(): Participant[] {
     const { world, ledger, limits, plan } = this;
     return [
-      new Notes(world),
+      new Notes(world, plan.noteBursts === undefined ? undefined : { count: plan.noteBursts, ledger }),
       plan.administrator && new Administrator(world, ledger, plan.administrator),
       plan.rareOperations && new RareOperations(world, ledger),
       plan.gateways && new Gateways(world, plan.gateways),

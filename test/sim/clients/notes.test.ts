@@ -3,6 +3,9 @@ import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { Notes } from '../../../sim/clients/notes.ts';
+import { calmPlan } from '../../../sim/faults/plan.ts';
+import { Marks } from '../../../sim/marks/marks.ts';
+import { Simulation } from '../../../sim/run/simulation.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 
 /** A node that gives this answer to every write, and carries it out or not. */
@@ -41,4 +44,20 @@ test('a write with an unknown outcome may have taken effect or not', () => {
   const unknown = refusal(errors.outcomeUnknown({ what: 'write' }));
   write(unknown, true);
   write(unknown, false);
+});
+
+test.each([
+  [{ noteBursts: 1 }, 2],
+  [{}, undefined],
+])('only a burst at a leader that was just cut off fills its windows to both followers (%j)', (bursts, hits) => {
+  const plan = calmPlan('burst', { nodes: 3, faultsMs: 1_000, workload: { agents: 1, clients: 1 }, ...bursts });
+  const simulation = new Simulation(plan);
+  const { world, ledger } = simulation;
+  const marks = new Marks(world);
+  world.watch(marks);
+  simulation.begin();
+  world.partition([[ledger.leader ?? '']]);
+  world.runFor(300);
+  expect(marks.hit.get('replication-window-full')).toBe(hits);
+  expect(marks.hit.get('window-filled-while-cut-off')).toBe(hits);
 });
