@@ -45,6 +45,11 @@ export class Processor {
     return this.#doneMs.every((doneMs) => doneMs > nowMs);
   }
 
+  /** Time for which work that arrives now has to wait, ms. */
+  get waitMs(): number {
+    return Math.max(0, Math.min(...this.#doneMs) - this.#timeline.nowMs);
+  }
+
   /** Gives work to the core that is free first. Returns the time until the work is done, ms. */
   work(ms: number): number {
     const { nowMs } = this.#timeline;

@@ -29,6 +29,7 @@ import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
+import { drawCrowd } from './crowd.ts';
 import { type DisasterSettings, drawDisaster } from './disaster.ts';
 import { drawLastStrike } from './last-strike.ts';
 import { drawMixedSettings, type MixedSettings, valuesOf } from './mixed-settings.ts';
@@ -265,8 +266,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   };
   const ambient = (kind: AmbientKind, values: readonly number[]): number =>
     isOn(kind) ? random.fork(kind).pick(values) : 0;
-  const faultsMs = Math.round((wishes.minutes ?? faultsMinutesDefault) * 60_000);
-  const nodes = wishes.nodes ?? random.fork('nodes').pick(sizesFor(plot));
+  const { nodes, faultsMs, processor } = drawSize(random, wishes, plot);
   // A user's own agents are simulated with the limits that they have on real nodes.
   const limits =
     wishes.faults === undefined && wishes.guests === undefined ? drawTaskLimits(random.fork('task limits')) : {};
@@ -282,7 +282,6 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
-  const processor = drawProcessor(random.fork('processor'), nodes);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
   return withPicky(random.fork('picky'), wishes, {
     seed,
@@ -341,6 +340,15 @@ const drawNodeSettings = (random: Random, wishes: Wishes, clockDriftMax: number,
   settings: { ...drawSettings(random.fork('settings'), clockDriftMax), ...fixed },
   ...drawMixedSettings(random.fork('mixed'), clockDriftMax, wishes.faults !== undefined),
 });
+
+/** Draws the number of nodes, their machine, and the duration of the faults. */
+function drawSize(random: Random, wishes: Wishes, plot: FaultKind | undefined) {
+  const isOrdinary = plot === undefined && Object.keys(wishes).length === 0;
+  const crowd = isOrdinary ? drawCrowd(random.fork('crowd')) : undefined;
+  const faultsMs = Math.round((wishes.minutes ?? crowd?.minutes ?? faultsMinutesDefault) * 60_000);
+  const nodes = wishes.nodes ?? crowd?.processor.nodes ?? random.fork('nodes').pick(sizesFor(plot));
+  return { nodes, faultsMs, processor: crowd?.processor ?? drawProcessor(random.fork('processor'), nodes) };
+}
 
 /** A network that loses messages loses a few more during the recovery, where no later fault makes a node send them again. */
 export const firstLossChance = 0.5;

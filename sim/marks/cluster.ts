@@ -6,6 +6,9 @@ import { MarkTable } from './table.ts';
 
 const isConfiguration = ({ kind }: Entry): boolean => kind === entryKinds.configuration;
 
+/** A wait for the processor that is as long as several handshakes, ms. */
+const longWaitMs = 50;
+
 /** Voters, members, machines, disks, connections and drains. */
 export const clusterMarks = new MarkTable()
   .mark('leader-died-before-its-first-commit', 'A leader died before an entry of its term was committed.')
@@ -39,6 +42,16 @@ export const clusterMarks = new MarkTable()
     const isMended = network.reaches(node, other) && network.reaches(other, node);
     return isMended && isUp(other) && ledger.members.get(other)?.membership === 'alive';
   })
+  .mark('election-on-a-busy-processor', 'A node asked for votes while work queued up for the cores of its machine.')
+  .on('sent voteRequest', (_, { node, world }) => world.host(node).processorWaitMs >= longWaitMs)
+  .mark(
+    'crowd-connected-on-a-busy-processor',
+    'A dozen nodes or more made connections while work queued up for their cores.',
+  )
+  .on(
+    'event connected',
+    (_, { node, world }) => world.host(node).processorWaitMs >= longWaitMs && world.running.length >= 12,
+  )
   .mark('silent-host-lost-its-agents', 'A host that other nodes reach, but that hears no leader, lost its agents.')
   .on('agentPlaced', ({ reason }) => reason.endsWith('hears no leader'))
 

@@ -153,6 +153,11 @@ export class Host {
     this.#inbox.serviceMs = ms;
   }
 
+  /** Time for which new work has to wait for a core of the machine, ms. */
+  get processorWaitMs(): number {
+    return this.#parts.processor?.waitMs ?? 0;
+  }
+
   get disk(): Disk {
     return this.#parts.disk;
   }

@@ -49,6 +49,16 @@ describe('the plan of a run', () => {
     expect(values(({ faultsFromStart }) => faultsFromStart)).toBe(2);
   });
 
+  test('a few short plans have a dozen nodes or more on one machine, unless the user chooses the length', () => {
+    const crowds = plans(500).filter(({ nodes }) => nodes >= 12);
+    expect(crowds.length).toBeGreaterThan(0);
+    expect(crowds.length).toBeLessThan(10);
+    for (const { seed, nodes, processor, faultsMs } of crowds) {
+      expect([processor?.nodes, faultsMs]).toEqual([nodes, 3_000]);
+      expect(drawPlan(seed, { minutes: 1 }).nodes).toBeLessThan(12);
+    }
+  });
+
   test("plans have every value of the settings in a node's environment", () => {
     const drawn = plans(300).map(({ settings }) => ({ ...defaultSettings, ...settings }));
     const values = (name: keyof Settings) => new Set(drawn.map((settings) => settings[name]));
