@@ -14,35 +14,48 @@ export function highestTerm(world: World, nodes: readonly NodeId[]): number {
   return Math.max(...nodes.map(termOn));
 }
 
+export interface Leniency {
+  /** Whether there is a reason for another leader, such as a drain. */
+  isExcused?(): boolean;
+  /** Nodes that are shut out: their terms may not cost the leader an election. */
+  removed?: ReadonlySet<NodeId> | undefined;
+}
+
 /**
  * Lets time pass, in which the leader must stay and no term may begin on the disks of these nodes, whatever the other
- * nodes do. `isExcused`: there is a reason for another leader, such as a drain.
+ * nodes do.
  */
 export function expectSteady(
   world: World,
   leaders: Pick<OneLeaderPerTerm, 'leader'>,
   nodes: readonly NodeId[],
   forMs: number,
-  isExcused = (): boolean => false,
+  { isExcused, removed }: Leniency = {},
 ): void {
   // The highest term counts: a node that was unreachable may learn of the current one only now.
   const seen = (): string => {
     const { node, term } = leaders.leader ?? {};
     return `${node} leads term ${term}, and the highest term is ${highestTerm(world, nodes)}`;
   };
-  const known = highestTerm(world, world.nodes);
+  const known = highestTerm(
+    world,
+    world.nodes.filter((node) => !removed?.has(node)),
+  );
   let [term, before, untilMs] = [highestTerm(world, nodes), seen(), world.nowMs + forMs];
   while (world.nowMs < untilMs) {
     world.run(Math.min(untilMs, world.nowMs + lookEveryMs));
     const now = seen();
     if (now === before) continue;
-    if (isExcused()) return;
+    // The reason for a transfer is known only when the next leader has committed an entry.
+    const sinceMs = world.nowMs;
+    world.runFor(electionMs);
+    if (isExcused?.()) return;
     if (known <= term) {
-      const text = `all was well, and then the leader or a term changed. Before: ${before}. Now: ${now}`;
+      const what = `all was well, and then the leader or a term changed, by ${Math.round(sinceMs)} ms`;
+      const text = `${what}. Before: ${before}. Then: ${now}`;
       throw world.failure(text, new Violation('eventually-steady', text));
     }
     // Another node came back with a higher term, which costs the leader one election.
-    world.runFor(electionMs);
     [term, before, untilMs] = [Math.max(known, highestTerm(world, nodes)), seen(), world.nowMs + forMs];
   }
 }

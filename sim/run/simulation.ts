@@ -24,6 +24,7 @@ import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
+import { LeaderChangeReasons } from '../checkers/leader-change-reasons.ts';
 import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
@@ -50,7 +51,7 @@ import { Tallies } from '../clients/tallies/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { WebhookSenders } from '../clients/webhook-senders.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';
-import type { Checker, Observer } from '../engine/checker.ts';
+import { type Checker, type Observer, Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import type { Program } from '../engine/program.ts';
 import { Director } from '../faults/director.ts';
@@ -77,6 +78,10 @@ export const settleWithinMs = 60_000;
 const rolledOutWithinMs = 120_000;
 /** Time for which the leader must then stay, ms. */
 const steadyMs = 4_000;
+/** Time beyond that in which the requests of its second half must be answered, under the same leader, ms. */
+const steadyGraceMs = 10_000;
+const everyAgent = 'that every agent whose state can be recovered acknowledges a task';
+const everyNode = 'a command through every node of the majority';
 const askAgainMs = 3_000;
 const drainChance = 0.3;
 /** Factor by which clients wait longer once the faults are over: then every agent only has to get on. */
@@ -369,23 +374,37 @@ export class Simulation {
       ...[workload, ...this.#invited].flatMap((each) => (each.isDeployed ? [] : each.agents)),
     ];
     this.#settle({ wanted, excused, nodes: majority, onLook: () => this.#healUntilMajority(majority, healed) });
+    // A removed node is no member, so it excuses nothing, however long it knocks.
+    const hasUnheardMembers = partlyReached(world, majority).some((node) => !this.admissions?.removed.has(node));
+    const reasons = new LeaderChangeReasons(ledger, majority, hasUnheardMembers);
+    world.watch(reasons);
     // If no client was told that the agents are deployed, they may not exist.
-    if (workload.isDeployed) this.#expectProgress(() => workload.agents.filter(isReachable));
-    this.#expectCommands(majority);
-    // A node that was asked to stop before leaves only now, and a bare majority cannot do without it.
-    const isLeaving = (): boolean => majority.some((node) => ledger.members.get(node)?.draining === true);
-    // The leader may give its place to a node that reaches more of the others.
-    const mayChange = isLeaving() || partlyReached(world, majority).length > 0;
-    // An operator's request for another leader may have waited since the faults.
-    const isWished = (): boolean =>
-      majority.some((node) =>
-        world.reports
-          .get(node)
-          ?.findLast(({ kind }) => kind === 'leaderElected')
-          ?.text.includes('chosen by an operator'),
-      );
-    if (!mayChange) expectSteady(world, this.leaders, majority, steadyMs, () => isLeaving() || isWished());
+    const agents = (): string[] => (workload.isDeployed ? workload.agents.filter(isReachable) : []);
+    world.runUntil(this.#askAgents(agents), settleWithinMs, everyAgent, 'eventually-progress');
+    world.runUntil(this.#askNodes(majority), settleWithinMs, everyNode, 'eventually-progress');
+    this.#expectSteadyProgress(majority, agents, reasons);
     return majority;
+  }
+
+  /** The leader must stay, and tasks and commands that are sent halfway through that time must get through. */
+  #expectSteadyProgress(majority: readonly NodeId[], agents: () => string[], reasons: LeaderChangeReasons): void {
+    const { world, leaders } = this;
+    const leniency = { isExcused: () => reasons.isGiven, removed: this.admissions?.removed };
+    expectSteady(world, leaders, majority, steadyMs / 2, leniency);
+    if (reasons.isGiven) return;
+    const demands = [
+      { what: everyAgent, isMet: this.#askAgents(agents) },
+      { what: everyNode, isMet: this.#askNodes(majority) },
+    ];
+    expectSteady(world, leaders, majority, steadyMs / 2, leniency);
+    const untilMs = world.nowMs + steadyGraceMs * slownessOf(this.plan);
+    for (const { what, isMet } of demands) {
+      while (!reasons.isGiven && !isMet()) {
+        const text = `the leader stayed, but this did not hold in time: ${what}`;
+        if (world.nowMs >= untilMs) throw world.failure(text, new Violation('eventually-progress', text));
+        expectSteady(world, leaders, majority, steadyMs / 8, leniency);
+      }
+    }
   }
 
   /** Waits until the cluster has settled. Agents may keep failing if clients repeatedly send them poison tasks. */
@@ -448,9 +467,9 @@ export class Simulation {
     }
   }
 
-  /** Waits until every reachable agent acknowledges a new task. */
-  #expectProgress(agents: () => string[]): void {
-    const { world, oracle, workload } = this;
+  /** Sends a task to every reachable agent. Returns a function that says whether each has acknowledged a new one. */
+  #askAgents(agents: () => string[]): () => boolean {
+    const { oracle, workload } = this;
     const before = new Map(workload.agents.map((agent) => [agent, oracle.acknowledgedCount(agent)]));
     const asked = new Set<string>();
     /** A node outside of the majority may give back the state of an agent later: then it is asked, too. */
@@ -460,16 +479,18 @@ export class Simulation {
       if (others.length > 0) workload.poke(others);
     };
     const isGettingOn = (agent: string): boolean => oracle.acknowledgedCount(agent) > (before.get(agent) ?? 0);
-    const haveAnswered = (): boolean => {
+    askOthers();
+    return () => {
       askOthers();
       return agents().every(isGettingOn);
     };
-    const what = 'that every agent whose state can be recovered acknowledges a task';
-    world.runUntil(haveAnswered, settleWithinMs, what, 'eventually-progress');
   }
 
-  /** Waits until a command got through each of these nodes: agents go on even when the leader decides nothing. */
-  #expectCommands(nodes: readonly NodeId[]): void {
+  /**
+   * Sends a command through each of these nodes: agents go on even when the leader decides nothing. Returns a function
+   * that says whether all got through.
+   */
+  #askNodes(nodes: readonly NodeId[]): () => boolean {
     const { world } = this;
     const waiting = new Set(nodes);
     const ask = (node: NodeId): void => {
@@ -480,8 +501,7 @@ export class Simulation {
       });
     };
     for (const node of nodes) ask(node);
-    const what = 'a command through every node of the majority';
-    world.runUntil(() => waiting.size === 0, settleWithinMs, what, 'eventually-progress');
+    return () => waiting.size === 0;
   }
 
   // ---- everything heals ----

@@ -40,7 +40,9 @@ function worldWithTerms(...terms: [node: string, atMs: number, term: number][]):
 test('a change of leader for a known reason is no violation', () => {
   const world = worldWithTermsAt(100, 1_000);
   world.runFor(200);
-  expect(() => expectSteady(world, { leader: { node: 'n1', term: 1 } }, ['n1'], 2_000, () => true)).not.toThrow();
+  expect(() =>
+    expectSteady(world, { leader: { node: 'n1', term: 1 } }, ['n1'], 2_000, { isExcused: () => true }),
+  ).not.toThrow();
 });
 
 test('a node that comes back with a higher term may cause one election, and no second one', () => {
@@ -49,6 +51,13 @@ test('a node that comes back with a higher term may cause one election, and no s
   expect(() => expectSteady(once, leaders, ['n1'], 2_000)).not.toThrow();
   const twice = worldWithTerms(['n1', 100, 1], ['n2', 100, 3], ['n1', 1_000, 3], ['n1', 5_000, 4]);
   expect(() => expectSteady(twice, leaders, ['n1'], 2_000)).toThrow('the leader or a term changed');
+});
+
+test('a removed node with a higher term may cause no election', () => {
+  const world = worldWithTerms(['n1', 100, 1], ['n2', 100, 3], ['n1', 1_000, 3], ['n1', 1_100, 4]);
+  const steady = () =>
+    expectSteady(world, { leader: { node: 'n1', term: 1 } }, ['n1'], 2_000, { removed: new Set(['n2']) });
+  expect(steady).toThrow('the leader or a term changed');
 });
 
 test('a node may learn of the current term during the calm', () => {
