@@ -16,6 +16,16 @@ export function crc32c(...pieces: readonly Uint8Array[]): number {
   return (crc ^ 0xffffffff) >>> 0;
 }
 
+/** Whether the masked checksum of some prefix of the bytes, which is not empty, is this one. */
+export function hasPrefixWith(bytes: Uint8Array, maskedCrc: number): boolean {
+  let crc = 0xffffffff;
+  for (const byte of bytes) {
+    crc = (table[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
+    if (masked((crc ^ 0xffffffff) >>> 0) === maskedCrc) return true;
+  }
+  return false;
+}
+
 /** Masks a checksum as LevelDB stores it, because the CRC of data that contains CRCs is weak. */
 export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;

@@ -1,4 +1,4 @@
-import { crc32c, masked } from './crc32c.ts';
+import { crc32c, hasPrefixWith, masked } from './crc32c.ts';
 
 const blockBytes = 32 * 1024;
 const headerBytes = 7;
@@ -57,8 +57,10 @@ function readFragment(file: Uint8Array, at: number, blockEnd: number): { type: n
   }
   const body = file.subarray(at + 6, end);
   if (masked(crc32c(body)) !== crc) {
-    // The length may be what is damaged, and reach over later records: the search for them cannot begin at `end`.
-    if (isUnwritten(file, end) || (hasHole(file, at, end) && isLastRecord(file, at))) return undefined;
+    // The checksum does not cover the length. If it fits another length, the record is whole, whatever follows it.
+    if (hasPrefixWith(file.subarray(at + 6, blockEnd), crc))
+      throw new LogDamaged(`the length at byte ${at} is not what was written`);
+    if (isUnwritten(file, end) || (hasHole(file, at, end) && isLastRecord(file, end))) return undefined;
     throw new LogDamaged(`the checksum at byte ${at} is wrong`);
   }
   return { type: body[0] as number, data: body.subarray(1) };

@@ -40,3 +40,19 @@ test('a damaged length that reaches over the later batches and a page of zeros i
   log.writeUInt16LE(log.readUInt16LE(4) ^ 0x2000, 4);
   expect(() => readLog(log)).toThrow(LogDamaged);
 });
+
+test('a damaged length that ends in the unwritten zeros of the file is not taken for a torn write', () => {
+  const ledger = new Ledger();
+  const batches = [1, 2, 3].map(() => ledger.add([{ key: 'a', value: new Uint8Array(50).fill(7) }]));
+  const log = Buffer.concat([encodeLog(batches), Buffer.alloc(3_000)]);
+  log.writeUInt16LE(log.readUInt16LE(4) ^ 0x400, 4);
+  expect(() => readLog(log)).toThrow(LogDamaged);
+});
+
+test('a torn write is not taken for damage if its value contains a log', () => {
+  const ledger = new Ledger();
+  const inner = encodeLog([new Ledger().add([{ key: 'k', value: new Uint8Array(1) }])]);
+  const values = [new Uint8Array(1), Buffer.concat([inner, Buffer.alloc(13_000, 7)])];
+  const log = encodeLog(values.map((value) => ledger.add([{ key: 'a', value }])));
+  expect(readLog(log.fill(0, 4_096, 8_192))).toHaveLength(1);
+});
