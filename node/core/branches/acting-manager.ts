@@ -225,12 +225,12 @@ export class ActingManager {
       this.reasons.set(agent.id, 'its host is on this side');
       return present;
     }
-    const all = candidatesFor(this.#state, this.#loads, agent)
-      .filter(({ node }) => reports.has(node) && knows(node))
-      .map((candidate) => room.seenBy(agent, candidate));
-    const others = all.filter(({ node }) => node !== last);
-    const elsewhere = decide(agent, others, this.#turn);
-    const decision = elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;
+    const here = candidatesFor(this.#state, this.#loads, agent).filter(({ node }) => reports.has(node) && knows(node));
+    const decision = room.offer(agent, here, (all) => {
+      const others = all.filter(({ node }) => node !== last);
+      const elsewhere = decide(agent, others, this.#turn);
+      return elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;
+    });
     this.#turn += 1;
     const why =
       decision.node === undefined

@@ -1,5 +1,6 @@
 import type { Candidate } from '../../../strategies/candidate.ts';
 import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
+import type { Need } from '../../../strategies/need.ts';
 import { Usage } from '../../../strategies/usage.ts';
 import { needOf } from '../model/constraints.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -28,43 +29,61 @@ export class BranchRoom {
   add(node: NodeId, agent: string): void {
     this.#branches.set(node, (this.#branches.get(node) ?? new Set<string>()).add(agent));
     const usage = this.#usages.get(node);
-    if (usage !== undefined) this.#addBranch(usage, agent);
+    if (usage !== undefined) this.#count(usage, node, agent);
   }
 
-  /** The node as a strategy sees it for a branch of the agent. Only branches count toward its limit of agents. */
-  seenBy(agent: AgentRecord, candidate: Candidate): Candidate {
-    const all = this.#usageOf(candidate.node);
-    const others = all.agentIds.has(agent.id) ? this.#count(candidate.node, agent.id) : all;
-    const branches = this.#branches.get(candidate.node);
-    return { ...withUsage(candidate, others), agents: (branches?.size ?? 0) - Number(branches?.has(agent.id) ?? 0) };
+  /**
+   * Runs a function with the nodes as a strategy sees them for a branch of the agent: without the agent's own share, and
+   * with only the branches counted toward a node's limit of agents.
+   */
+  offer<T>(agent: AgentRecord, candidates: readonly Candidate[], choose: (candidates: Candidate[]) => T): T {
+    const shares = candidates
+      .map(({ node }) => ({ usage: this.#usageOf(node), need: this.#needAt(agent, node) }))
+      .filter(({ usage }) => usage.agentIds.has(agent.id));
+    const seen = (candidate: Candidate): Candidate => {
+      const branches = this.#branches.get(candidate.node);
+      const agents = (branches?.size ?? 0) - Number(branches?.has(agent.id) ?? 0);
+      return { ...withUsage(candidate, this.#usageOf(candidate.node)), agents };
+    };
+    for (const { usage, need } of shares) usage.remove(agent.id, need);
+    try {
+      return choose(candidates.map(seen));
+    } finally {
+      for (const { usage, need } of shares) usage.add(agent.id, need);
+    }
   }
 
   /** Whether the agent has its room on the node already, or fits beside the agents and branches there. */
   hasRoom(node: NodeId, agent: AgentRecord): boolean {
+    const need = needOf(agent);
+    // These cases need no count of the node's agents, which a host would make for each order.
+    if (this.#isReserved(agent, node) || !competing.some((filter) => filter.concerns(need))) return true;
     const usage = this.#usageOf(node);
     const member = this.#state.members.get(node);
     if (usage.agentIds.has(agent.id)) return true;
-    return member !== undefined && whyInfeasible(candidateOf(member, usage), needOf(agent), competing) === undefined;
+    return member !== undefined && whyInfeasible(candidateOf(member, usage), need, competing) === undefined;
+  }
+
+  #isReserved({ id }: AgentRecord, node: NodeId): boolean {
+    return this.#state.reservations.on(node).agentIds.has(id);
+  }
+
+  #needAt(agent: AgentRecord, node: NodeId): Need {
+    return this.#isReserved(agent, node) ? needAt(agent, node) : needOf(agent);
   }
 
   #usageOf(node: NodeId): Usage {
     let usage = this.#usages.get(node);
-    if (usage === undefined) this.#usages.set(node, (usage = this.#count(node)));
+    if (usage !== undefined) return usage;
+    this.#usages.set(node, (usage = new Usage()));
+    for (const ids of [this.#state.reservations.on(node).agentIds, this.#branches.get(node) ?? []])
+      for (const id of ids) this.#count(usage, node, id);
     return usage;
   }
 
-  #count(node: NodeId, except?: string): Usage {
-    const { agents, reservations } = this.#state;
-    const usage = new Usage();
-    for (const agent of agents.named(reservations.on(node).agentIds))
-      if (agent.id !== except) usage.add(agent.id, needAt(agent, node));
-    for (const id of this.#branches.get(node) ?? []) if (id !== except) this.#addBranch(usage, id);
-    return usage;
-  }
-
-  /** A branch on the agent's own host takes the place of the suspended instance. */
-  #addBranch(usage: Usage, id: string): void {
+  /** An agent counts once: a branch on its own host takes the place of the suspended instance. */
+  #count(usage: Usage, node: NodeId, id: string): void {
     const agent = this.#state.agents.get(id);
-    if (agent !== undefined && !usage.agentIds.has(id)) usage.add(id, needOf(agent));
+    if (agent !== undefined && !usage.agentIds.has(id)) usage.add(id, this.#needAt(agent, node));
   }
 }

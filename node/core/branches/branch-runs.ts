@@ -89,6 +89,10 @@ export class BranchRuns {
     if (!order.keepers.includes(context.self) || order.sources.length === 0) return;
     if (run?.instance?.isActive && isMore(run.order, order)) this.#askMore(run, order);
     else if (this.#hasRoom(agent)) this.#follow(key, order, agent.created);
+    else {
+      const text = `the branch of ${agent.id} cannot run here: the node's agents and branches leave no room for it`;
+      reportLocally(context, 'branchStopped', text, { agent: agent.id, branch: order.branch });
+    }
   }
 
   /** The acting manager may have another log than this node, or not know yet what an earlier one has ordered. */

@@ -2,8 +2,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { BranchRoom } from '../../../../node/core/branches/branch-room.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
-/** Cuts off a node that holds the states of two autonomous agents with one port; returns the branches that run there. */
-function branchesOnLoneNode(): string[] {
+/** Cuts off a node that holds the states of two autonomous agents with one port; returns what it runs and refuses. */
+function branchesOnLoneNode(): { running: string[]; refused: unknown[] } {
   const cluster = new Cluster('one port', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
   const { world } = cluster;
   const spec = { agentType: 'plain-tally', source: 'simulated', count: 2, partition: 'autonomous' } as const;
@@ -14,15 +14,21 @@ function branchesOnLoneNode(): string[] {
   world.partition([lone]);
   world.runFor(6_000);
   const there = world.instances().filter(({ node, agent }) => lone.includes(node) && agent.startsWith('web'));
-  return there.map(({ agent }) => agent.replace(/~.*/, '~'));
+  const refusals = world.reports.get(lone[0] as string)?.filter(({ kind }) => kind === 'branchStopped');
+  return {
+    running: there.map(({ agent }) => agent.replace(/~.*/, '~')),
+    refused: [...new Set(refusals?.map(({ details }) => details.agent))],
+  };
 }
 
 test('a node that is cut off runs only one of two branches that need the same port', () => {
-  expect(branchesOnLoneNode()).toEqual(['web-1~']);
+  expect(branchesOnLoneNode()).toEqual({ running: ['web-1~'], refused: [] });
 });
 
-test('a host refuses a branch without room, though the acting manager orders it', () => {
-  const unaware = vi.spyOn(BranchRoom.prototype, 'seenBy').mockImplementation((_agent, candidate) => candidate);
+test('a host refuses a branch without room and reports that, though the acting manager orders it', () => {
+  const unaware = vi
+    .spyOn(BranchRoom.prototype, 'offer')
+    .mockImplementation((_agent, nodes, choose) => choose([...nodes]));
   onTestFinished(() => unaware.mockRestore());
-  expect(branchesOnLoneNode()).toEqual(['web-1~']);
+  expect(branchesOnLoneNode()).toEqual({ running: ['web-1~'], refused: ['web-2'] });
 });
