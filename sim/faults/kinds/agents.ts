@@ -1,3 +1,4 @@
+import { isInbox } from '../../../node/core/hub/inbox-name.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 
 const crashEveryMs = 10;
@@ -36,7 +37,8 @@ export const agentFaults = {
   }),
   agentHang: fault('agent', 'an agent instance never ends its next task', (scene) => {
     const instance = anyInstance(scene);
-    if (instance === undefined) return;
+    // An inbox is the node's own code. Its tasks have deadlines beyond the end of a run, until which they could hang.
+    if (instance === undefined || isInbox(instance.agent)) return;
     const { node, agent, epoch } = instance;
     scene.world.act('fault', node, `${agent} hangs`);
     scene.world.host(node).runner?.hang(agent, epoch);
