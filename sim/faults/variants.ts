@@ -33,6 +33,8 @@ export function drawOpenings(random: Random, kinds: readonly FaultKind[], areCho
   return [
     // A task takes long to time out, and other faults would hold the rollout up until the version is mended.
     ...(kinds.includes('upgrade') ? draw('hanging upgrade', 0.2, 'upgrade', 'hangingTasks') : []),
+    // The cuts of other faults would keep the old host from acknowledging tasks.
+    ...(areChosen ? [] : draw('stale target', 0.2, 'lateSwitch', 'staleTarget')),
     // Amid many faults few messages are sent, so the run need not have other moves.
     ...(areChosen ? [] : draw('repeated message', 0.3, 'migrate', 'repeatedMessage')),
   ];

@@ -13,6 +13,8 @@ export type Variant =
   | 'hangingTasks'
   /** `lateSwitch`: an operator drains the target just before the switch. */
   | 'drainedTarget'
+  /** `lateSwitch`: the old host acknowledges tasks after the target was prepared, and the target's copy lacks them. */
+  | 'staleTarget'
   /** `migrate`: the agent has just sent a message, and the receiver's step cannot become durable. */
   | 'repeatedMessage'
   /** `missedMoves`: the host misses the deletion of an idle agent. */

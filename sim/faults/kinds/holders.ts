@@ -8,6 +8,7 @@ import { switchLate } from './late-switch.ts';
 import { missMoves } from './missed-moves.ts';
 import { crashFor, hosted, isolate, separate, soon } from './moves.ts';
 import { outrun } from './outrun.ts';
+import { outdateTarget } from './stale-target.ts';
 
 const { hostSilentMs } = defaultSettings;
 /** Interval at which an operator looks at an agent, ms. */
@@ -109,7 +110,7 @@ export const holderFaults = {
   lateSwitch: fault(
     'partition',
     'the old host of an agent goes on, as the leader commits the move late, or an operator cancels it or drains its target',
-    switchLate,
+    (scene) => (scene.variant === 'staleTarget' ? outdateTarget : switchLate)(scene),
     { everyMsMin: 2_000, everyMsMax: 15_000 },
   ),
   acceptLoss: fault(
