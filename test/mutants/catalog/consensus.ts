@@ -16,7 +16,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 43,
+    foundAfter: 13,
   },
   {
     name: 'figure-eight',
@@ -53,7 +53,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 10,
+    foundAfter: 43,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -62,7 +62,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
-    foundAfter: 36,
+    foundAfter: 10,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',
@@ -75,7 +75,7 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 12,
+    foundAfter: 4,
   },
   {
     name: 'late-pre-vote-counts-as-vote',

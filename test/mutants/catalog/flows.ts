@@ -39,7 +39,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 6,
+    foundAfter: 5,
   },
   {
     name: 'late-pieces-are-dropped',
@@ -71,6 +71,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 18,
+    foundAfter: 34,
   },
 ];

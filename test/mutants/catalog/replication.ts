@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 7,
+    foundAfter: 5,
   },
   {
     name: 'sequence-before-epoch',
@@ -23,7 +23,7 @@ export const replication: readonly Mutant[] = [
         to: 'if (step.sequence !== best.sequence) return step.sequence > best.sequence ? step : best;',
       },
     ],
-    foundAfter: 30,
+    foundAfter: 4,
   },
   {
     name: 'sealed-holder-accepts-old-epoch',
@@ -47,19 +47,6 @@ export const replication: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'results-not-recovered',
-    area,
-    what: 'A new host does not recover the results, so a repeated task takes effect twice.',
-    file: 'node/core/hosting/instance.ts',
-    edits: [
-      {
-        from: 'this.#tasks.restore(best.results, isReady);',
-        to: 'this.#tasks.restore([], isReady);',
-      },
-    ],
-    foundAfter: 1,
-  },
-  {
     name: 'dirty-read',
     area,
     what: 'A read returns a state that no majority has, which may be lost later: the dirty reads that Jepsen found in many stores.',
@@ -70,7 +57,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 3,
+    foundAfter: 2,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -84,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 10,
+    foundAfter: 4,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
@@ -105,7 +92,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 5,
+    foundAfter: 4,
   },
   {
     name: 'epoch-active-after-local-copy',
@@ -127,5 +114,21 @@ export const replication: readonly Mutant[] = [
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
     foundAfter: 4,
+  },
+  {
+    name: 'move-trusts-prepared-copy',
+    area,
+    what: 'The target of a move starts from its prepared copy without a seal, so steps that the old host acknowledged since are lost.',
+    file: 'node/core/hosting/instance.ts',
+    edits: [
+      {
+        from: '    if (from !== undefined) this.#startFrom(from);\n',
+        to: `    const prepared = this.assignment.planned && before === undefined ? this.#holder.kept(this.name) : undefined;
+    if (from !== undefined) this.#startFrom(from);
+    else if (prepared !== undefined) this.#startFrom(prepared);
+`,
+      },
+    ],
+    foundAfter: 2,
   },
 ];
