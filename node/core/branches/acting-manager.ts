@@ -225,8 +225,11 @@ export class ActingManager {
       this.reasons.set(agent.id, 'its host is on this side');
       return present;
     }
-    const here = candidatesFor(this.#state, this.#loads, agent).filter(({ node }) => reports.has(node) && knows(node));
-    const decision = room.offer(agent, here, (all) => {
+    // A node that reports is running, also if its death is the last entry that reached this side.
+    const members = [...this.#state.members.values()].filter(
+      ({ node, membership }) => membership !== 'left' && reports.has(node) && knows(node),
+    );
+    const decision = room.offer(agent, candidatesFor(this.#state, this.#loads, agent, members), (all) => {
       const others = all.filter(({ node }) => node !== last);
       const elsewhere = decide(agent, others, this.#turn);
       return elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;

@@ -28,10 +28,15 @@ export function statesOf({ active, migration }: AgentToPlace): NodeId[] {
   return holders;
 }
 
-/** The living nodes as candidates for a strategy, with their reservations in the log and their last reported load. */
-export function candidatesFor(state: ClusterState, loads: LoadBoard, agent: AgentToPlace): Candidate[] {
+/** Members as candidates for a strategy, with their reservations in the log and their last reported load. */
+export function candidatesFor(
+  state: ClusterState,
+  loads: LoadBoard,
+  agent: AgentToPlace,
+  members = state.alive(),
+): Candidate[] {
   const holders = statesOf(agent);
-  return state.alive().map((member) => ({
+  return members.map((member) => ({
     ...candidateOf(member, state.reservations.on(member.node)),
     ...loadOf(loads, member.node),
     holdsState: holders.includes(member.node),

@@ -5,7 +5,7 @@ import type { Context } from '../../../node/core/interface/context.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
-import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { type AgentRecord, ClusterState, type Member } from '../../../node/core/state-machine/cluster-state.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 
@@ -315,6 +315,12 @@ describe('the room for branches', () => {
     expect(ordered(stage, 2 * defaultSettings.branchStartMs)).toEqual([]);
     expect(stage.manager.reasons.get('b')).toMatch(/^no node on this side can take it/);
     expect(ordered(stage.hears('n2', told()))).toEqual(['b@n2']);
+  });
+
+  test('a node that the log has declared dead has room while it reports', () => {
+    const stage = competing(port);
+    stage.state.changeMembership(stage.state.members.get('n1') as Member, 'dead', 30);
+    expect(ordered(stage)).toEqual(['a@n1']);
   });
 
   test('the agent with the higher priority gets the room', () => {
