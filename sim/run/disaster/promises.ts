@@ -76,9 +76,9 @@ export class Promises implements Checker, LoadEvents {
     for (const node of survivors) this.#readReplicas(world, node, counters, (agent) => agents.get(agent)?.created ?? 0);
     for (const { id, active } of agents.values()) {
       const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
-      const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState);
-      this.fates.set(id, fate);
       if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
+      const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState, this.#held.has(id));
+      this.fates.set(id, fate);
       // Tasks of later epochs may be on nodes of which only the lost decisions knew.
       const known = history.tasks.filter(
         ({ agent, epoch }) => agent === id && epoch <= Math.min(applied, active?.epoch ?? 0),
@@ -160,8 +160,9 @@ export class Promises implements Checker, LoadEvents {
   }
 }
 
-function fateOf(left: number, holders: number, acceptsOlderState: boolean): Fate {
+function fateOf(left: number, holders: number, acceptsOlderState: boolean, hasReplica: boolean): Fate {
   if (holders === 0 || left > holders / 2) return 'continues';
   if (left === 0) return 'is lost';
-  return acceptsOlderState ? 'continues from an older state' : 'waits';
+  if (!acceptsOlderState) return 'waits';
+  return hasReplica ? 'continues from an older state' : 'is lost';
 }
