@@ -17,7 +17,7 @@ const folders = [
 ] as const;
 
 /**
- * Runs a swarm's seeds from 1 up, prints a line of JSON for each, and ends with the first failed one. Only the parent
+ * Runs a range of a swarm's seeds, prints a line of JSON for each, and ends with the first failed one. Only the parent
  * decides when it ends, since a Ctrl-C at the terminal reaches both.
  */
 const driver = `
@@ -28,14 +28,14 @@ import { runFlowsPlan, runSeed } from './sim/run/run.ts';
 import { runSitesSeed } from './sim/run/sites/run.ts';
 
 process.on('SIGINT', () => {});
-const [swarm, last] = process.argv.slice(2);
+const [swarm, first, last] = process.argv.slice(2);
 const run = {
   program: (seed) => runSeed(seed, { minutes: 0.3 }),
   consensus: (seed) => runConsensusSeed(seed, { minutes: 0.75 }),
   sites: runSitesSeed,
   flows: (seed) => runFlowsPlan(drawFlowsPlan(seed), FLOWS_CODE),
 }[swarm];
-for (let seed = 1; seed <= Number(last); seed++) {
+for (let seed = Number(first); seed <= Number(last); seed++) {
   let verdict;
   try {
     verdict = run(String(seed));

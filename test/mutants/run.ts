@@ -20,6 +20,21 @@ const seedsShown = 10;
 
 const say = (text: string): void => console.error(text);
 
+/** A seed that the unchanged program fails, too, would seem to find every defect that no earlier seed finds. */
+async function expectCleanWithout(
+  builds: MutantBuilds,
+  mutant: Mutant,
+  seed: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const reference = await builds.compile({ ...mutant, name: `without-${mutant.name}`, edits: [] });
+  const result = await runSwarm(reference, swarmOf(mutant), seed, signal, () => {}, seed);
+  if (result.how === 'nothing') return;
+  throw new Error(
+    `Seed ${seed} does not show ${mutant.name}: the unchanged program fails it, too (${result.what}). Mend that first.`,
+  );
+}
+
 async function runMutant(builds: MutantBuilds, mutant: Mutant, order: Order, signal: AbortSignal): Promise<Result> {
   const { name, harmless, foundAfter = 0 } = mutant;
   const usual = harmless ? seedsOfHarmless : Math.max(seedsOfDefect, timesLonger * foundAfter);
@@ -29,6 +44,7 @@ async function runMutant(builds: MutantBuilds, mutant: Mutant, order: Order, sig
   const caught = await runSwarm(program, swarmOf(mutant), seedsMax, signal, (seeds) => {
     if (seeds % seedsShown === 0) say(`${name}: ${seeds} of ${seedsMax} seeds`);
   });
+  if (caught.how === 'violation' && !harmless) await expectCleanWithout(builds, mutant, caught.seeds, signal);
   const found =
     caught.how === 'violation' ? `found by ${caught.checker}` : caught.how === 'crash' ? 'crashed' : 'clean';
   say(`${name}: ${found} after ${caught.seeds} seeds${isAsItShouldBe({ mutant, caught, seedsMax }) ? '' : ' (!)'}`);

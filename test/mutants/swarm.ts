@@ -28,7 +28,7 @@ const seedMsMax = 300_000;
 const errorLengthMax = 4_000;
 
 /**
- * Runs a swarm of a mutant on the seeds 1 to `seedsMax`, or up to the first failed one. Rejects with the reason of
+ * Runs a swarm of a mutant on the seeds `first` to `seedsMax`, or up to the first failed one. Rejects with the reason of
  * `signal` when it is aborted; the started process is gone then, too.
  */
 export function runSwarm(
@@ -37,12 +37,13 @@ export function runSwarm(
   seedsMax: number,
   signal: AbortSignal,
   onSeed: (seeds: number) => void,
+  first = 1,
 ): Promise<SwarmResult> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [...heapOptions, program, swarm, String(seedsMax)], {
+    const child = spawn(process.execPath, [...heapOptions, program, swarm, String(first), String(seedsMax)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    let seeds = 0;
+    let seeds = first - 1;
     let found: SwarmResult | undefined;
     let hung = false;
     let errors = '';
