@@ -3,6 +3,7 @@ import { keys } from '../../../node/core/log/records.ts';
 import { defaultSettings, timeoutProfiles } from '../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
+import { sourceOf } from '../../agents/counter-code.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { ElectedByMajority } from '../../checkers/anytime/elected-by-majority.ts';
 import { SameState } from '../../checkers/anytime/holders/same-state.ts';
@@ -28,7 +29,7 @@ import type { Losses } from '../../oracle/losses.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { inspect, recover } from './command.ts';
-import { type CountedTask, Load } from './load.ts';
+import { type CountedTask, firstSerial, Load } from './load.ts';
 import { checker, LostHistory, Promises } from './promises.ts';
 
 /** A cluster that has settled, and whose clients are done. */
@@ -97,6 +98,7 @@ export class Disaster {
     this.#startSurvivors(best, survivors, promises);
     if (this.#random.chance(0.4)) this.#returnWithOldDisk();
     this.#replaceLost(best);
+    this.#repeatLostRollouts();
     this.#mendAgents(promises);
     this.#judge(promises, cluster);
   }
@@ -217,6 +219,20 @@ export class Disaster {
       world.act('mend', node, `starts with an empty data directory, as ${heir}`);
     }
     world.runFor(pollMs);
+  }
+
+  /** A state of a version that only the lost decisions knew does not start until that version is rolled out again. */
+  #repeatLostRollouts(): void {
+    let serial = firstSerial;
+    this.#world.watch({
+      reported: (_node, { index, kind, text }) => {
+        if (index > 0 || kind !== 'agentFailed' || !text.includes('is not kept any more')) return;
+        const source = sourceOf({ serial: ++serial, migrates: false, reverses: false, breaks: undefined });
+        this.#world.timeline.after(0, () =>
+          this.#send({ type: 'upgrade', agentType: 'counter', source, settleMs: 20 }),
+        );
+      },
+    });
   }
 
   /** Accepts the best checkpoint of each agent that waits, and deletes those of which nothing is left. */
