@@ -80,7 +80,7 @@ describe('preemption when a command is applied', () => {
     log.create('high', 7, 600, true);
     expect(log.place('high', 'n1')).toMatchObject(refused(/lacks 400 MB/));
     const placed = log.place('high', 'n1', [log.at('low')]);
-    expect(placed).toMatchObject({ ok: true, text: 'high on n1: why; it preempted low', agents: ['high', 'low'] });
+    expect(placed).toMatchObject({ ok: true, text: 'high on n1: why; it preempted low', agents: ['low', 'high'] });
     expect(log.agent('low')).toMatchObject({
       gaveWay: 'high',
       reason: 'was preempted by high',
