@@ -24,6 +24,6 @@ export const autonomy: readonly Mutant[] = [
         to: 'if (entry.number < 0 && !known.every(',
       },
     ],
-    foundAfter: 4,
+    foundAfter: 9,
   },
 ];

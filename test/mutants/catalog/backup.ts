@@ -10,7 +10,7 @@ export const backup: readonly Mutant[] = [
     what: 'The arrival of a checkpoint does not name its holders, so the agent starts as a new one, with an empty state.',
     file: 'node/core/state-machine/backup/restore-apply.ts',
     edits: [{ from: 'state.changeAgent(agent, { active, ...(isHeld', to: 'state.changeAgent(agent, { ...(isHeld' }],
-    foundAfter: 4,
+    foundAfter: 7,
   },
   {
     name: 'restore-continues-from-the-index-of-the-backup',
@@ -18,6 +18,6 @@ export const backup: readonly Mutant[] = [
     what: 'A new cluster goes on from the index of the backup, as etcd without --bump-revision, and repeats epochs of the old one.',
     file: 'node/core/requests/backup/restores.ts',
     edits: [{ from: 'indexAfterBackup(source, this.#context.wallMs)', to: 'source.index' }],
-    foundAfter: 4,
+    foundAfter: 7,
   },
 ];

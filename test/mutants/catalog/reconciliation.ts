@@ -25,7 +25,7 @@ export const reconciliation: readonly Mutant[] = [
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
-    foundAfter: 4,
+    foundAfter: 57,
   },
   {
     name: 'rollback-without-state-conversion',
@@ -33,6 +33,6 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/core/model/version-change.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
-    foundAfter: 4,
+    foundAfter: 69,
   },
 ];
