@@ -28,6 +28,7 @@ export interface Fault {
 
 /** Five nodes tolerate two that are away: a majority of the voters is left. */
 const awayMax = 2;
+const overtimeMsMax = 60_000;
 const handOverWithinMs = 10_000;
 const drainWithinMs = 20_000;
 const movesAtATime = 5;
@@ -77,11 +78,18 @@ export class Storm {
     this.#isOver = true;
   }
 
-  /** Until this time, by the clock of `performance`; resolves when everything is repaired. */
-  async run(untilMs: number): Promise<void> {
+  get kindCount(): number {
+    return new Set(this.faults.map(({ kind }) => kind)).size;
+  }
+
+  /**
+   * Until this time, by the clock of `performance`, and for a while longer until `kindsWanted` kinds have struck: slow
+   * repairs leave room only for moves. Resolves when everything is repaired.
+   */
+  async run(untilMs: number, kindsWanted: number): Promise<void> {
     const { everyMs } = this.#weather;
     let nextMs = performance.now() + everyMs / 2;
-    while (nextMs < untilMs && this.#failed === undefined) {
+    while (nextMs < untilMs + (this.kindCount < kindsWanted ? overtimeMsMax : 0) && this.#failed === undefined) {
       await delay(Math.max(0, nextMs - performance.now()));
       if (this.#isOver) break;
       nextMs = Math.max(nextMs + everyMs, performance.now() + everyMs / 2);

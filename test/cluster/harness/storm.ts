@@ -188,7 +188,8 @@ export async function weather(testbed: Testbed, plan: StormPlan): Promise<void> 
     const load = new Load({ testbed, agents, moreOf, perSecond, ledger, random: random.fork('load') });
     const storm = new Storm({ testbed, random: random.fork('storm'), kinds, everyMs, say, onNewNodes });
     const loaded = load.run().finally(() => storm.end());
-    const raged = storm.run(performance.now() + seconds * 1_000).finally(() => load.end());
+    const kindsWanted = Math.min(kindsMin, kinds.length, Math.floor((seconds * 1_000) / everyMs));
+    const raged = storm.run(performance.now() + seconds * 1_000, kindsWanted).finally(() => load.end());
     const ended = await Promise.allSettled([loaded, raged]);
     report(load, storm, outside, { worker: workers, process: processes, container: containers, all: agents });
     for (const one of ended) if (one.status === 'rejected') throw one.reason;
@@ -206,8 +207,7 @@ export async function weather(testbed: Testbed, plan: StormPlan): Promise<void> 
     );
     expect(problemsOf(outside.effects, acknowledged)).toEqual([]);
     // A storm whose faults left no room for further ones proves nothing.
-    const kindsWanted = Math.min(kindsMin, kinds.length, storm.faults.length);
-    expect(new Set(storm.faults.map(({ kind }) => kind)).size).toBeGreaterThanOrEqual(kindsWanted);
+    expect(storm.kindCount).toBeGreaterThanOrEqual(kindsWanted);
     expect(storm.faults.length).toBeGreaterThanOrEqual(seconds / 20 - 1);
     await plan.atEnd?.(testbed, status);
     ledger.remove();
