@@ -83,12 +83,12 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   if (count === 0) journal.pause(link, pauseMs);
   if (receipt !== 'gone' || run.end !== undefined) return link;
   if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
-  else {
-    const message = `The agent ${peerOf(link)?.agent} no longer has the run that was called.`;
-    closeOperation(journal, run, run.operation(link.name), { error: { name: 'RunLost', message } });
-  }
+  else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);
   return link;
 }
+
+const loseCall = (journal: Journal, run: Run, key: string, message: string): void =>
+  closeOperation(journal, run, run.operation(key), { error: { name: 'RunLost', message } });
 
 /** `sender`: the flow agent that has sent the message. */
 export function receive(journal: Journal, sender: string, envelope: Envelope): Receipt {
@@ -103,8 +103,13 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
   if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
   const { heard } = run.link(name);
-  // Only a restore of one of the two agents leaves a gap.
-  if (first > heard) return 'gone';
+  // A restore of one of the two agents leaves a gap. So does a restart that brings back a run which was forgotten.
+  if (first > heard) {
+    // The called run ends at this answer, and its end would not be heard either.
+    if (name !== toParent && run.end === undefined)
+      loseCall(journal, run, name, 'Messages of the run that was called are missing.');
+    return 'gone';
+  }
   const news = notes.slice(heard - first);
   if (news.length > 0) journal.write(run, { t: 'heard', link: name, count: news.length });
   // An agent that was restored to an earlier state uses its numbers again. An end takes effect once in any case.
