@@ -15,7 +15,7 @@ export interface WorldAct {
  * `Violation` at the very step that breaks an invariant.
  */
 export interface Observer {
-  /** The observer judges nothing, and stays when the world goes on with another cluster. */
+  /** The observer checks no invariant, and is kept when a forced recovery creates a new cluster. */
   readonly outlastsCluster?: true;
   /** A node sent a message to another node or, without `to`, by gossip. */
   sent?(node: NodeId, cluster: string, message: Message, to: NodeId | undefined): void;

@@ -156,7 +156,7 @@ export class PickyOperator implements Participant {
     }
   }
 
-  /** Declares the sets as they are wanted in the end, and waits until the cluster owes them nothing. */
+  /** Declares the sets as they are wanted in the end, and waits until every agent that fits somewhere runs. */
   #awaitPlaced(sets: readonly PickySet[], withinMs: number): void {
     const world = this.#world;
     let wrong: string | undefined;

@@ -4,7 +4,7 @@ import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import { declaredBy, type PickySet } from './picky-sets.ts';
 
-/** Says what a healthy cluster still owes to the agents of a set. Each answer is a sentence, or undefined for nothing. */
+/** Checks the placement of a set in a healthy cluster. Each check describes a violation, or returns undefined. */
 export class Placed {
   readonly #ledger: Ledger;
   readonly #eligibility: Eligibility;
