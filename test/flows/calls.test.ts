@@ -117,6 +117,29 @@ test('what a called run streams after the end of its caller reaches the readers 
   expect([await cluster.end(run), await texts()]).toEqual(['earlylate', ['early', 'late']]);
 });
 
+test('a call fails with RunLost if its caller is restored to a state before notes that it had heard', async () => {
+  const cluster = new SmallCluster();
+  const part = flow('part', (run) =>
+    run.stream('text', async function* () {
+      for (const text of ['heard and lost', 'behind the gap']) yield await cluster.pause(1_000).then(() => text);
+    }),
+  );
+  cluster.deploy('part', [part]);
+  cluster.deploy('team', [flow('team', (run) => run.call('part', null))]);
+  const run = await cluster.start('team');
+  const caller = cluster.agents.get('team-1') as { bytes: Uint8Array };
+  await cluster.pass(500);
+  const backup = caller.bytes;
+  await cluster.pass(1_000);
+  caller.bytes = backup;
+  cluster.crash('team-1');
+  await cluster.pass(5_000);
+  expect(await cluster.detail(run)).toMatchObject({
+    status: 'failed',
+    error: { name: 'RunLost', message: 'Messages of the run that was called are missing.' },
+  });
+});
+
 /** Three runs at a time, each with five steps of 100 tokens. */
 function spenders(budget: FlowOptions['budget'] & object) {
   const cluster = new SmallCluster();
