@@ -55,9 +55,11 @@ export class Journal {
   #dueCount = 0;
   #dueSizeMax = 1_000;
   #serial = 0;
-  /** Cursors that an unwritten one replaces. */
-  #replaced: { serial: number; bytes: number }[] = [];
+  /** Lines that are garbage once all records are written: replaced cursors, and the records that forget runs. */
+  #obsolete: { serial: number; bytes: number }[] = [];
   #restoring: Map<number, Run> | undefined = new Map();
+  /** The runs that the records of a restore have forgotten so far. */
+  readonly #restoredForgotten = new Set<Run>();
 
   constructor({ agent, type, nowMs, newTrace, limits }: JournalInit) {
     this.#newTrace = newTrace;
@@ -82,15 +84,24 @@ export class Journal {
     this.#serial = Math.max(this.#serial, serial);
     if (record.t === 'cursor') return this.#setCursor(serial, record, bytes);
     if (record.t === 'started') this.#restoring?.set(serial, this.#add(serial, record));
+    if (record.t === 'forgot') {
+      const forgotten = this.#restoring?.get(record.serial);
+      if (forgotten !== undefined) this.#restoredForgotten.add(forgotten);
+      return this.log.forget(serial, bytes);
+    }
     const run = this.#restoring?.get(serial);
     // Cleaning has removed the beginning of the run.
-    if (run === undefined) this.log.forget(serial, bytes);
-    else this.#apply(run, record, bytes);
+    if (run === undefined) return this.log.forget(serial, bytes);
+    // A host with an earlier program brings a forgotten run back, and may have acknowledged a retry of it.
+    this.#restoredForgotten.delete(run);
+    this.#apply(run, record, bytes);
   }
 
   endRestore(): void {
     this.log.endRestore();
     this.#restoring = undefined;
+    for (const run of this.#restoredForgotten) this.#forget(run);
+    this.#restoredForgotten.clear();
   }
 
   startRun(start: RunStart): Run {
@@ -113,12 +124,12 @@ export class Journal {
 
   #setCursor(serial: number, record: CursorRecord, bytes: number): void {
     const before = this.cursors.get(record.flow);
-    if (before !== undefined) this.#replaced.push(before);
+    if (before !== undefined) this.#obsolete.push(before);
     this.cursors.set(record.flow, { ...record, serial, bytes });
   }
 
   #add(serial: number, record: Extract<RunRecord, { t: 'started' }>): Run {
-    // A restore also finds forgotten runs that are not cleaned yet.
+    // During a restore, the forgotten run that had this id before is still here.
     const earlier = this.runs.get(record.id);
     if (earlier !== undefined) this.#forget(earlier);
     const run = new Run(serial, this.agent, record);
@@ -248,18 +259,26 @@ export class Journal {
 
   // ---- forgetting ----
 
-  /** Forgets the finished runs that are too old or too many. Call it only when all records are written. */
+  /**
+   * Forgets the finished runs that are too old or too many. Call it only when all records are written. It asks for no
+   * step: every answer that shows a run as missing waits for the next one, which stores the record.
+   */
   forgetOld(): void {
-    for (const { serial, bytes } of this.#replaced.splice(0)) this.log.forget(serial, bytes);
+    for (const { serial, bytes } of this.#obsolete.splice(0)) this.log.forget(serial, bytes);
     const keptFromMs = this.nowMs() - flowLimits.finishedKeptMs;
     for (const run of this.#finished) {
       if (this.#finishedBytes <= this.#finishedBytesMax && (run.end?.atMs ?? 0) > keptFromMs) return;
-      if (run.links.values().every(({ notes }) => notes.length === 0)) this.#forget(run);
+      if (run.links.values().some(({ notes }) => notes.length > 0)) continue;
+      const serial = ++this.#serial;
+      this.#obsolete.push({ serial, bytes: this.log.append(serial, { t: 'forgot', serial: run.serial }) });
+      this.#forget(run);
     }
   }
 
   #forget(run: Run): void {
     this.runs.delete(run.id);
+    this.#restoredForgotten.delete(run);
+    this.changed.delete(run);
     this.#finished.delete(run);
     this.#countBytes(run, -1);
     for (const { approval } of run.operations.values()) if (approval) this.approvals.delete(approval.code);

@@ -103,7 +103,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
   if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
   const { heard } = run.link(name);
-  // A restore of one of the two agents leaves a gap. So does a restart that brings back a run which was forgotten.
+  // A restore of one of the two agents leaves a gap. So does a forgotten run that an earlier program brought back.
   if (first > heard) {
     // The called run ends at this answer, and its end would not be heard either.
     if (name !== toParent && run.end === undefined)

@@ -105,4 +105,13 @@ export interface CursorRecord {
   throughMs: number;
 }
 
-export type JournalRecord = RunRecord | CursorRecord;
+/**
+ * The run with this serial number is forgotten. The line has a number of its own, since earlier programs skip such a line,
+ * and fail at an unknown record of a run.
+ */
+export interface ForgotRecord {
+  t: 'forgot';
+  serial: number;
+}
+
+export type JournalRecord = RunRecord | CursorRecord | ForgotRecord;

@@ -141,7 +141,7 @@ export class Views {
     return counts;
   }
 
-  /** Reads the stored lines, since a restore brings back every run that they still have. */
+  /** Reads the stored lines, since an earlier program restores every run that they still have. */
   #blobs(after: string): Answers['blobs'] {
     const all = new Set<string>();
     for (const line of this.#journal.log.linesWith('"blob":"')) {
