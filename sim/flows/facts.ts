@@ -19,6 +19,8 @@ export type Fact =
   | (Told & { at: Place })
   /** A task has added this text to the state of an agent. */
   | { type: 'stored'; agent: string; task: string; text: string }
+  /** An agent answers that it has no such run. `state`: its state after the steps that the answer waits for. */
+  | { type: 'denied'; agent: string; run: string; to: string; state: Uint8Array }
   | { type: 'tried'; at: Place; step: string; key: string }
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }

@@ -15,6 +15,7 @@ import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
 import { Positions } from './checkers/positions.ts';
 import { RightResult } from './checkers/right-result.ts';
+import { StaysForgotten } from './checkers/stays-forgotten.ts';
 import { StepOnce } from './checkers/step-once.ts';
 import { WithinBudget } from './checkers/within-budget.ts';
 import { ExecutorRealm, type SimExecutor } from './executor.ts';
@@ -88,6 +89,7 @@ export class Flows {
       new BegunOnce(),
       new OneAnswer(),
       new Positions(),
+      new StaysForgotten(),
       new WithinBudget(scripts),
       this.#schedule,
       this.#results,

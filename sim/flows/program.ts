@@ -1,9 +1,11 @@
 import type { Outcome } from '../../node/core/interface/operation.ts';
+import type { StateChange } from '../../node/core/model/state-change.ts';
 import type { Node } from '../../node/core/node.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
+import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
 import { fromBytes, reasonBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { FlowAgent } from '../../node/flows/hosting/flow-agent.ts';
 import type { ExecutorEvents, FlowPorts } from '../../node/flows/hosting/ports.ts';
+import type { Envelope, Receipt } from '../../node/flows/journal/links.ts';
 import { Directory } from '../../node/flows/model/directory.ts';
 import { type Code, type Manifest, manifestIn, sourceOf } from '../../node/flows/model/manifest.ts';
 import type { Answer, Program, ProgramContext, ProgramHost, Running } from '../engine/program.ts';
@@ -52,6 +54,9 @@ class FlowInstance implements Running {
   readonly #host: ProgramHost;
   readonly #code: FlowAgent;
   readonly #underWay: Caller['underWay'] = new Map();
+  /** The state before `#changes`, which are applied only when a checker needs them. */
+  #stored: Uint8Array;
+  readonly #changes: StateChange[] = [];
   #epoch: number;
 
   constructor(
@@ -62,6 +67,7 @@ class FlowInstance implements Running {
     state: Uint8Array,
   ) {
     this.state = state;
+    this.#stored = state;
     this.#parts = parts;
     this.#context = context;
     this.#host = host;
@@ -85,8 +91,14 @@ class FlowInstance implements Running {
     const { state } = this;
     const { result, change, refusal, send = [], timers = [] } = this.#code.run(task, payload);
     if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
-    if (change)
+    if (change) {
+      this.#changes.push(change);
       this.#parts.note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
+    }
+    if ((result as { receipt?: Receipt } | null)?.receipt === 'gone') {
+      const { run, from } = (JSON.parse(fromBytes(payload)) as Envelope)['conclave.notes'];
+      this.#deny(run, `the run ${from}`);
+    }
     const outputs = send.length + timers.length === 0 ? undefined : toBytes(JSON.stringify({ send, timers }));
     return { ok: true, value: toBytes(JSON.stringify(result)), state, change, outputs };
   }
@@ -96,7 +108,10 @@ class FlowInstance implements Running {
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
-    this.#code.query(question, answer);
+    this.#code.query(question, (bytes) => {
+      if (fromBytes(bytes) === 'null') this.#deny((JSON.parse(question) as { run: string }).run, 'a user');
+      answer(bytes);
+    });
   }
 
   stepped(): void {
@@ -105,6 +120,12 @@ class FlowInstance implements Running {
 
   stop(): void {
     this.#code.stop();
+  }
+
+  #deny(run: string, to: string): void {
+    for (const { offset, removed, inserted } of this.#changes.splice(0))
+      this.#stored = joined([this.#stored.subarray(0, offset), inserted, this.#stored.subarray(offset + removed)]);
+    this.#parts.note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#stored });
   }
 
   #ports(): FlowPorts {
