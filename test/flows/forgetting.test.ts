@@ -73,3 +73,17 @@ test('cleaning removes the records of forgetting too, and never before their run
   for (const id of ['a', 'b', 'c'])
     expect(journals.map(({ runs }) => Number(runs.has(id))).join('')).toMatch(/^0*1+0+$/);
 });
+
+test('a called run is not forgotten while its caller may send the start again', async () => {
+  const cluster = new SmallCluster({ limits: { finishedBytesMax: 0 } });
+  let answers = 0;
+  cluster.loses = (what) => what === 'answer' && ++answers === 1;
+  let begun = 0;
+  cluster.deploy('child', [flow('child', (run) => run.step('begin', () => ++begun))]);
+  cluster.deploy('work', [flow('work', async (run) => [await run.call('child'), await run.event('never')])]);
+  const run = await cluster.start('work');
+  await cluster.pass(10_000);
+  expect(begun).toBe(1);
+  const [call] = (await cluster.detail(run)).steps;
+  await expect(cluster.detail(call?.child ?? run)).rejects.toMatchObject(unknown);
+});

@@ -18,7 +18,7 @@ export interface Envelope {
   'conclave.notes': { from: string; run: string; link: string; first: number; notes: Note[] };
 }
 
-/** `gone`: the agent does not have the run. `full`: it has no room for the run now. */
+/** `gone`: the agent does not have the run. `full`: the sender keeps the notes and sends them again. */
 export type Receipt = 'heard' | 'gone' | 'full';
 
 /** The task that brings the answer to a message. `busy`: the number of runs that the receiver has to execute. */
@@ -102,7 +102,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
   // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
   if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
-  const { heard } = run.link(name);
+  const { heard, notes: unanswered } = run.link(name);
   // A restore of one of the two agents leaves a gap. So does a forgotten run that an earlier program brought back.
   if (first > heard) {
     // The called run ends at this answer, and its end would not be heard either.
@@ -116,7 +116,8 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
   for (const note of [...ends, ...news]) hear(journal, run, name, note);
   reviewBudget(journal, run);
-  return 'heard';
+  // A run whose end is acknowledged may be forgotten, and a start that is sent again would then begin it a second time.
+  return unanswered[0]?.kind === 'start' && notes.some(({ kind }) => kind === 'end') ? 'full' : 'heard';
 }
 
 function hear(journal: Journal, run: Run, link: string, note: Note): void {
