@@ -89,7 +89,8 @@ const simpler: readonly Candidate[] = [
   },
   (plan) => {
     const faultsMs = Math.floor(plan.faultsMs / 2);
-    return { ...plan, faultsMs, strikes: plan.strikes.filter(({ atMs }) => atMs < faultsMs) };
+    const strikes = plan.strikes.filter(({ atMs }) => atMs < faultsMs);
+    return faultsMs < plan.faultsMs ? { ...plan, faultsMs, strikes } : undefined;
   },
   ...(['lossChance', 'strayChance', 'reorderChance', 'latencyMsMax'] as const).map(
     (setting): Candidate =>

@@ -25,6 +25,10 @@ describe('shrinking a failed run', () => {
     expect(shrink(plan, () => false, limits).plan).toBe(plan);
   });
 
+  test('shrinking ends by itself when nothing can be smaller', () => {
+    expect(shrink(large(), () => true, limits).runs).toBeLessThan(limits.runsMax);
+  });
+
   test('shrinking ends after its number of runs, and when the time is over', () => {
     expect(shrink(large(), () => true, { ...limits, runsMax: 5 }).runs).toBe(5);
     let runs = 0;
