@@ -1,11 +1,11 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { Plan, PlanAsked } from '../../node/core/model/plan.ts';
 import { rebalanceWishes } from '../../node/core/model/rebalance.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
+import { type AskOnce, askingOnce } from './ask-once.ts';
 import { deploymentOf } from './deployment.ts';
 import type { Participant } from './participant.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
@@ -24,8 +24,6 @@ export const drawInspector = (random: Random): InspectorSettings | undefined =>
 
 const name = 'eventually-as-planned';
 const askAgainMs = 1_000;
-/** Errors that no request of the inspector deserves, whatever fails. */
-const defects: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['internal', 'bodyMalformed']);
 const atLeader = { consistency: 'leader' } as const;
 
 /**
@@ -37,6 +35,7 @@ export class Inspector implements Participant {
   readonly #ledger: Ledger;
   readonly #settings: InspectorSettings;
   readonly #random: Random;
+  readonly #ask: AskOnce;
   #untilMs = 0;
 
   constructor(world: World, ledger: Ledger, settings: InspectorSettings) {
@@ -44,6 +43,7 @@ export class Inspector implements Participant {
     this.#ledger = ledger;
     this.#settings = settings;
     this.#random = world.random.fork('inspector');
+    this.#ask = askingOnce(world, this.#random, name);
   }
 
   /** Sends requests until `untilMs`. */
@@ -102,16 +102,6 @@ export class Inspector implements Participant {
       this.#world.timeline.after(this.#random.between(50, 3_000), () => {
         if (this.#world.nowMs < this.#untilMs) this.#ask({ type: 'undrain', node: asked.node });
       });
-    });
-  }
-
-  #ask(operation: Operation, done?: (outcome: Outcome) => void): void {
-    const { running } = this.#world;
-    if (running.length === 0) return;
-    this.#world.request(this.#random.pick(running), operation, ({ node, outcome }) => {
-      if (outcome?.ok === false && defects.has(outcome.error.code))
-        throw new Violation(name, `${node} answers ${operation.type} with: ${outcome.error.message}`);
-      if (outcome !== undefined) done?.(outcome);
     });
   }
 

@@ -5,6 +5,7 @@ import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
+import { type AskOnce, askingOnce } from './ask-once.ts';
 import type { Participant } from './participant.ts';
 
 const checker = 'anytime-as-administered';
@@ -31,6 +32,7 @@ export class RareOperations implements Participant {
   readonly #world: World;
   readonly #ledger: Pick<Ledger, 'agents'>;
   readonly #random: Random;
+  readonly #askOnce: AskOnce;
   #rounds = 0;
   #untilMs = 0;
 
@@ -38,6 +40,7 @@ export class RareOperations implements Participant {
     this.#world = world;
     this.#ledger = ledger;
     this.#random = world.random.fork('rare operations');
+    this.#askOnce = askingOnce(world, this.#random, checker);
   }
 
   begin(untilMs: number): void {
@@ -131,13 +134,7 @@ export class RareOperations implements Participant {
   }
 
   #ask(operation: Operation, done: (outcome: Outcome) => void): void {
-    const { running, nowMs } = this.#world;
-    if (running.length === 0 || nowMs >= this.#untilMs) return;
-    this.#world.request(this.#random.pick(running), operation, ({ node, outcome }) => {
-      if (outcome?.ok === false && ['internal', 'bodyMalformed'].includes(outcome.error.code))
-        throw new Violation(checker, `${node} answers ${operation.type} with: ${outcome.error.message}`);
-      if (outcome !== undefined) done(outcome);
-    });
+    if (this.#world.nowMs < this.#untilMs) this.#askOnce(operation, done);
   }
 }
 

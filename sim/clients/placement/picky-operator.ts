@@ -1,12 +1,12 @@
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../node/core/interface/operation.ts';
 import type { AgentSpec } from '../../../node/core/model/agent-spec.ts';
-import type { ErrorCode } from '../../../node/core/model/errors.ts';
 import { constraintsOf } from '../../agents/picky.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
+import { type AskOnce, askingOnce } from '../ask-once.ts';
 import type { Participant } from '../participant.ts';
 import { type PickySet, type PickySettings, setOf } from './picky-sets.ts';
 import { Placed } from './placed.ts';
@@ -19,7 +19,6 @@ const askAgainMs = 2_000;
 const firstGapMs = 150;
 /** A size that no group ever has. */
 const staleReplicas = 9;
-const defects: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['internal', 'bodyMalformed']);
 
 /**
  * An operator whose agents have constraints. During the faults it moves them to any node, scales its groups and makes
@@ -31,6 +30,7 @@ export class PickyOperator implements Participant {
   readonly #settings: PickySettings;
   readonly #placed: Placed;
   readonly #random: Random;
+  readonly #ask: AskOnce;
   /** Number of refused deployments of each type: the log repeats a refusal for the same request id. */
   readonly #refusals = new Map<string, number>();
   /** The reports of degraded nodes that were not taken back, by reporter and node. */
@@ -42,6 +42,7 @@ export class PickyOperator implements Participant {
     this.#ledger = ledger;
     this.#settings = settings;
     this.#random = world.random.fork('picky operator');
+    this.#ask = askingOnce(world, this.#random, name);
     this.#placed = new Placed(ledger, eligibility, (agent, node) =>
       (world.host(node).runner?.instances() ?? []).some((instance) => instance.agent === agent),
     );
@@ -109,17 +110,6 @@ export class PickyOperator implements Participant {
       if (outcome.ok || outcome.error.code !== 'groupChanged') return;
       const had = Number(outcome.error.details['replicas']);
       if (had === ifReplicas || had <= replicas) throw new Violation(conditionName, `${what} is refused at ${had}`);
-    });
-  }
-
-  /** Sends an operation once, to any node that runs. */
-  #ask(operation: Operation, done?: (outcome: Outcome) => void): void {
-    const { running } = this.#world;
-    if (running.length === 0) return;
-    this.#world.request(this.#random.pick(running), operation, ({ node, outcome }) => {
-      if (outcome?.ok === false && defects.has(outcome.error.code))
-        throw new Violation(name, `${node} answers ${operation.type} with: ${outcome.error.message}`);
-      if (outcome !== undefined) done?.(outcome);
     });
   }
 
