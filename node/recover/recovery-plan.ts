@@ -4,7 +4,8 @@ import { majorityOf } from '../../consensus/quorum.ts';
 import type { Write } from '../core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../core/log/records.ts';
 import { founderMark } from '../core/membership/founding.ts';
-import { restoreJumpMin } from '../core/model/backup/restore.ts';
+import { indexAfterBackup, restoreJumpMin, skippedIndexMax } from '../core/model/backup/restore.ts';
+import { logVersionFor } from '../core/model/settings.ts';
 import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
@@ -50,8 +51,16 @@ export interface Recovery extends Recovered {
   resumed: boolean;
 }
 
-/** Limit for filler entries, which advance the log's index so that no new epoch equals one that a survivor knows. */
+/** Limit for the filler entries that take a log which cannot skip indexes to the highest epoch of the survivors. */
 const fillersMax = 100_000;
+/** Number of further fillers, for the epochs that only the lost nodes knew. */
+const fillersSpare = 10_000;
+
+interface PassedEpochs {
+  commands: Command[];
+  index: number;
+  epochsRaised: boolean;
+}
 
 /** A recovery that is checked and not written yet. */
 export interface RecoveryPlan {
@@ -150,6 +159,31 @@ function refuseStranger(first: Survivor, other: Survivor, before: Recovered | un
 
 const endOf = ({ lastTerm, lastIndex }: Survivor): string => `term ${lastTerm}, index ${lastIndex}`;
 
+/**
+ * Returns the commands that take the log beyond the epochs of the lost cluster, and the index that it has then. An epoch
+ * is a log index: holders take equal epochs for equal histories, and outside systems use them as fencing tokens.
+ */
+function passEpochs(survivors: readonly [Survivor, ...Survivor[]], atMs: number): PassedEpochs {
+  const [first] = survivors;
+  const end = first.lastIndex + first.skipped;
+  const known = Math.max(...survivors.flatMap(({ epoch, lastIndex, skipped }) => [epoch, lastIndex + skipped]));
+  const version = logVersionFor.restore;
+  const knowsVersion = (node: NodeId): boolean => survivors.some(({ programs }) => (programs[node] ?? 1) >= version);
+  // Only a skip explains so large a gap, so the lost entries had raised the version, which all members knew.
+  const wasRaised = known - end >= restoreJumpMin || survivors.some(({ logVersion }) => logVersion >= version);
+  if (wasRaised || survivors.every(({ node }) => knowsVersion(node))) {
+    const above = Math.min(indexAfterBackup({ index: known, takenMs: atMs }, atMs), skippedIndexMax(atMs));
+    // The state machine would refuse the skip, or the first command would be beyond it already.
+    if (above <= known + 2) throw refused(`epoch ${known} is too far ahead of the clock`, 'Set the clock.');
+    const raise: Command[] = first.logVersion < version ? [{ kind: 'logVersionRaise', version, atMs }] : [];
+    return { commands: [...raise, { kind: 'indexRaise', above, atMs }], index: above, epochsRaised: true };
+  }
+  if (known - end > fillersMax)
+    throw refused(`the log of ${first.name} lacks ${known - end} entries`, 'Recover from a node that knows more.');
+  const index = known + fillersSpare;
+  return { commands: Array<Command>(index - end).fill({ kind: 'skip', atMs }), index, epochsRaised: false };
+}
+
 function begin(
   survivor: Survivor,
   others: readonly StoredSurvivor[],
@@ -159,20 +193,7 @@ function begin(
   const survivors = [node, ...others.map((other) => other.survivor.node)];
   const cluster = nonce + founderMark(node);
   const term = Math.max(survivor.term, lastTerm) + 1;
-  // An epoch is the log index of a placement. No epoch may occur twice, or a holder would take new state for its own.
-  const epoch = [survivor, ...others.map((other) => other.survivor)].reduce(
-    (most, one) => Math.max(most, one.epoch),
-    0,
-  );
-  const lacking = Math.max(0, epoch - survivor.skipped - lastIndex);
-  // The lost entries may have skipped indexes, which no number of fillers reaches. Only then is the log known to be of a
-  // version that has the command for it.
-  const skips = lacking > fillersMax && (survivor.skipped > 0 || lacking >= restoreJumpMin);
-  const fillers = skips ? 1 : lacking;
-  if (fillers > fillersMax) {
-    throw refused(`the log of ${survivor.name} lacks ${fillers} entries`, 'Recover from a node that knows more.');
-  }
-  const index = lastIndex + survivor.skipped + lacking + 1;
+  const { commands, index, epochsRaised } = passEpochs([survivor, ...others.map((other) => other.survivor)], atMs);
   const lost = lostVoters(survivor, survivors);
   const log = { lastTerm, lastIndex };
   const command: Command = {
@@ -195,11 +216,9 @@ function begin(
       data,
       ...(kind !== entryKinds.command && { atMs }),
     });
-  const filler = encodeCommand(skips ? { kind: 'indexRaise', above: epoch, atMs } : { kind: 'skip', atMs });
-  for (let count = 0; count < fillers; count++) add(entryKinds.command, filler);
-  add(entryKinds.command, encodeCommand(command));
+  for (const each of [...commands, command]) add(entryKinds.command, encodeCommand(each));
   add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
-  const recovered: Recovered = { from, cluster, index };
+  const recovered: Recovered = { from, cluster, index: index + 1, epochsRaised };
   const writes = [
     writeJson(keys.cluster, cluster),
     writeJson(keys.recovered, recovered),

@@ -20,6 +20,8 @@ export interface Recovered {
   cluster: string;
   /** Log index of the recovery. Every lower epoch belongs to the lost cluster. */
   index: number;
+  /** Whether the log skipped beyond every epoch of the lost cluster; omitted by older programs, which did not. */
+  epochsRaised?: boolean;
 }
 
 /** Content of a stopped node's data directory, as far as a recovery needs it. */
@@ -35,6 +37,10 @@ export interface Survivor {
   lastIndex: number;
   /** The indexes that entries of this log have skipped: epochs are higher than Raft's indexes by this. */
   skipped: number;
+  /** Version of the rules of this log. */
+  logVersion: number;
+  /** The newest log version that the program of each member knows, according to the log. */
+  programs: Record<NodeId, number>;
   voters: NodeId[];
   learners: NodeId[];
   /** Names of nodes, according to the log. */
@@ -78,6 +84,8 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
     names,
     removed: [...state.admissions.removals.keys()],
     skipped: state.skipped,
+    logVersion: state.logVersion,
+    programs: Object.fromEntries([...state.members].map(([id, { profile }]) => [id, profile.logVersion ?? 1])),
     epoch: highestEpoch(restored.holders),
     recovered: note === undefined ? undefined : (fromJson(fromBytes(note)) as Recovered),
   };

@@ -91,8 +91,8 @@ export const clusterMarks = new MarkTable()
 
   .mark('recovered-from-a-learner', 'A new cluster went on from the log of a node that did not vote.')
   .on('acted', described(/^recovered from the log of the learner/))
-  .mark('recovered-past-unknown-epochs', 'A recovery skipped indexes, as a survivor knew epochs beyond the best log.')
-  .on('acted', described(/^recovered from .* skipping [1-9]/))
+  .mark('recovered-past-unknown-epochs', 'A survivor of a lost majority knew epochs beyond the best log.')
+  .on('acted', described(/^recovered from .*, [1-9]\d* behind/))
   .mark('recovery-interrupted', 'A recovery had written only some of the survivors, and was run again.')
   .on('acted', described(/^the recovery is interrupted/))
   .mark(

@@ -6,6 +6,7 @@ import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
 import { keys, writeEntry } from '../../node/core/log/records.ts';
 import { type AgentLoss, restoredAtIndexOf } from '../../node/core/model/agent-loss.ts';
+import { indexAfterBackup } from '../../node/core/model/backup/restore.ts';
 import { apply } from '../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
@@ -32,6 +33,9 @@ import {
 
 afterEach(removeMachines);
 
+/** The distance from the last known index to the recovery, while the clock is near 1970. */
+const jump = 1_000_000_001;
+
 describe('a recovery of the cluster', () => {
   test('the survivor starts a new cluster from its log, with a record in the audit trail', async () => {
     const { all, best, other } = await remains();
@@ -40,7 +44,7 @@ describe('a recovery of the cluster', () => {
     expect(recovery).toMatchObject({
       from: lost,
       cluster,
-      index: 13,
+      index: 12 + jump,
       lastIndex: 12,
       lastTerm: 3,
       name: 'node-1',
@@ -54,7 +58,7 @@ describe('a recovery of the cluster', () => {
     );
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
     expect(reports.at(-1)).toMatch(
-      /^13 clusterRecovered: cluster aaaa1111\S+ lost its majority \(node-3, node-4, node-5\) .* node-1 up to index 12 of term 3$/,
+      /^1000000013 clusterRecovered: cluster aaaa1111\S+ lost its majority \(node-3, node-4, node-5\) .* node-1 up to index 12 of term 3$/,
     );
     expect(all.map(({ node }) => state.members.get(node)?.membership)).toEqual([
       'alive',
@@ -78,19 +82,36 @@ describe('a recovery of the cluster', () => {
     expect(peerIdFromPrivateKey(await loadIdentity(other.directory)).toString()).toBe(other.node);
   });
 
-  test('no epoch that a survivor knows is used again', async () => {
+  test('epochs continue far above those that a survivor knows, in a log of the version that can skip', async () => {
     const { best, other } = await remains({ epoch: 11 }, { epoch: 40 });
-    expect(await recoverFrom(best, [other])).toMatchObject({ index: 41, lastIndex: 12 });
-    expect((await readBack(best.directory)).raft.lastIndex).toBe(42);
+    expect(await recoverFrom(best, [other])).toMatchObject({ index: 40 + jump, lastIndex: 12, epochsRaised: true });
+    expect((await readBack(best.directory)).state).toMatchObject({ index: 40 + jump, logVersion: 4 });
   });
 
-  test('an epoch from the lost part of a log that skipped indexes is passed by one entry', async () => {
+  test('epochs continue above those of a restore that no survivor knows', async () => {
+    const { best } = await remains();
+    const atMs = 1_800_000_000_000;
+    const { index } = await recoverFrom(best, [], { atMs });
+    expect(index).toBeGreaterThan(indexAfterBackup({ index: 500, takenMs: atMs - 9_000 }, atMs - 1_000));
+    expect((await readBack(best.directory)).state.index).toBe(index);
+  });
+
+  test('only the programs of survivors decide whether the log skips, or is filled and keeps its version', async () => {
+    const { all, best, other } = await remains({}, { epoch: 40 });
+    for (const { directory } of [best, other]) await writeStore(directory, logUpTo(9, all, [other]).map(writeEntry));
+    const alone = { ...best, directory: join(best.directory, '..', 'alone') };
+    await cp(best.directory, alone.directory, { recursive: true });
+    expect(await recoverFrom(alone, [])).toMatchObject({ epochsRaised: true });
+    expect(await recoverFrom(best, [other])).toMatchObject({ index: 10_041, epochsRaised: false });
+    expect((await readBack(best.directory)).state).toMatchObject({ index: 10_041, logVersion: 1, skipped: 0 });
+  });
+
+  test('an epoch from the lost part of a log that skipped indexes is passed, whatever the log says of programs', async () => {
     const epoch = 180_000_000_000_000;
-    const { best, other } = await remains({}, { epoch });
-    expect(await recoverFrom(best, [other])).toMatchObject({ index: epoch + 1, lastIndex: 12 });
-    const { raft, reports } = await readBack(best.directory);
-    expect(raft.lastIndex).toBe(15);
-    expect(reports.at(-1)).toMatch(`${epoch + 1} clusterRecovered`);
+    const { all, best, other } = await remains({}, { epoch });
+    for (const { directory } of [best, other]) await writeStore(directory, logUpTo(9, all, all).map(writeEntry));
+    expect(await recoverFrom(best, [other])).toMatchObject({ index: epoch + jump, lastIndex: 12 });
+    expect((await readBack(best.directory)).reports.at(-1)).toMatch(`${epoch + jump} clusterRecovered`);
   });
 
   test('a removed node is no survivor, and stays removed in the new cluster', async () => {
@@ -127,9 +148,15 @@ describe('a recovery of the cluster', () => {
       ['node-1', 3, 12],
       ['node-2', 3, 9],
     ]);
-    expect(await recoverFrom(best, [other])).toMatchObject({ index: 13, lostVoters: ['node-3', 'node-4', 'node-5'] });
+    expect(await recoverFrom(best, [other])).toMatchObject({
+      index: 12 + jump,
+      lostVoters: ['node-3', 'node-4', 'node-5'],
+    });
     const { restored, raft } = await readBack(best.directory);
-    expect([restored.log.snapshot?.index, restored.log.entries.map(({ index }) => index)]).toEqual([12, [13, 14]]);
+    expect([restored.log.snapshot?.index, restored.log.entries.map(({ index }) => index)]).toEqual([
+      12,
+      [13, 14, 15, 16],
+    ]);
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
     const state = new ClusterState();
     loadState(state, restored.log.snapshot?.data ?? new Uint8Array());
@@ -206,8 +233,10 @@ describe('a recovery of the cluster', () => {
     const { all, best, other } = await remains();
     const { cluster } = await recoverFrom(best, []);
     const late = all[2];
-    await fill(late, all, { index: 10, epoch: 13 });
-    await expect(recoverFrom(best, [late])).rejects.toThrow(/epochs up to 13.*Nothing was changed.*start it as a new/);
+    await fill(late, all, { index: 10, epoch: 12 + jump });
+    await expect(recoverFrom(best, [late])).rejects.toThrow(
+      /epochs up to 1000000013.*Nothing was changed.*start it as a new/,
+    );
     expect(await recoverFrom(best, [other])).toMatchObject({ cluster, resumed: true });
   });
 });
@@ -248,6 +277,14 @@ const refusals: Refusal[] = [
     attempt: async ({ all, best, other }) => {
       await fill(all[2], all, { index: 9, cluster: 'dddd4444.x' });
       return recoverFrom(best, [other, all[2]]);
+    },
+  },
+  {
+    what: 'with a clock by which the log may not skip that far',
+    says: /too far ahead of the clock. Nothing was changed/,
+    attempt: async ({ all, best }) => {
+      await fill(all[2], all, { index: 9, epoch: 5e14 });
+      return recoverFrom(best, [all[2]]);
     },
   },
   {

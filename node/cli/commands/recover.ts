@@ -153,10 +153,14 @@ function inspectionText({ inspected, best, command, advice }: Recoverer.Inspecti
   return [tableOf(head, rows), ...problems, advice, ...next].join('\n');
 }
 
-function recoveryText({ name, from, cluster, followers, lostVoters, resumed }: Recoverer.Recovery): string {
+function recoveryText(recovery: Recoverer.Recovery): string {
+  const { name, from, cluster, followers, lostVoters, resumed, index, epochsRaised } = recovery;
   const others = followers.length === 0 ? '' : ` and ${followers.map(shortId).join(', ')}`;
   return [
     `Cluster ${from} is recovered as ${cluster}${resumed ? '; a recovery that was begun is complete' : ''}.`,
+    epochsRaised
+      ? `Epochs continue above ${index}.`
+      : `A survivor last ran an older program, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
     `Next: start ${name}${others}. "conclave events" has the recovery in the audit trail.`,
     'Agents that lost most of their holders wait: "conclave agents" lists them, and "conclave recover-agent <agent>" shows their remaining checkpoints.',
     `If a lost node${lostVoters.length === 0 ? '' : ` (${lostVoters.join(', ')})`} returns, empty its data directory before it starts: it joins as a new node.`,

@@ -152,17 +152,18 @@ export class Disaster {
   }
 
   /** Returns the id of the new cluster. */
-  #recover({ command = [], best }: Inspection, survivors: readonly NodeId[]): string {
+  #recover({ command = [], best, inspected }: Inspection, survivors: readonly NodeId[]): string {
     const world = this.#world;
     const { acceptsOlderState } = this.#settings;
     if (survivors.length > 1 && this.#random.chance(0.3)) {
       recover(world, command, acceptsOlderState, 1 + this.#random.below(survivors.length - 1));
       world.act('fault', 'world', 'the recovery is interrupted');
     }
-    const { cluster, index, lastIndex } = recover(world, command, acceptsOlderState);
+    const { cluster } = recover(world, command, acceptsOlderState);
     const role = best?.voters.includes(best.node) ? 'voter' : 'learner';
-    const skipped = index - 1 - lastIndex - (best?.skipped ?? 0);
-    world.act('phase', 'world', `recovered from the log of the ${role} ${best?.node}, skipping ${skipped} indexes`);
+    const known = Math.max(...inspected.map(({ survivor }) => survivor?.epoch ?? 0));
+    const lacking = Math.max(0, known - (best?.lastIndex ?? 0) - (best?.skipped ?? 0));
+    world.act('phase', 'world', `recovered from the log of the ${role} ${best?.node}, ${lacking} behind its epochs`);
     return cluster;
   }
 

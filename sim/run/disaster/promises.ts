@@ -65,11 +65,12 @@ export class Promises implements Checker, LoadEvents {
   /** The serials in each survivor's replicas; none if the agent is no counter. */
   readonly #replicas = new Map<NodeId, Map<string, number[]>>();
   readonly #held = new Set<string>();
-  /** The highest epoch on any survivor's disk. */
-  #epoch = 0;
+  /** No epoch of the lost cluster is higher, whether a survivor knows of it or not. */
+  #epoch: number;
   #recoveredAt = Infinity;
 
   constructor(world: World, { history, best, survivors, counters, acceptsOlderState }: Remains) {
+    this.#epoch = Math.max(...history.applied.values());
     const applied = Math.max(...survivors.map((node) => history.applied.get(node) ?? 0));
     this.keys = [...history.keys].flatMap(([key, index]) => (index <= applied ? [key] : []));
     const { agents } = stateAfter(restore(world.host(best).disk.load()).log);
@@ -126,7 +127,7 @@ export class Promises implements Checker, LoadEvents {
       if (index > this.#epoch) return;
       throw new Violation(
         checker,
-        `the new cluster begins at index ${index}, and a survivor knows of epoch ${this.#epoch}`,
+        `the new cluster begins at index ${index}, and the lost one had reached ${this.#epoch}`,
       );
     }
     if (index <= this.#recoveredAt) return;

@@ -4,8 +4,11 @@ import type { Results } from '../../../node/core/interface/operation.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
+import { Ledger } from '../../../sim/oracle/ledger.ts';
 import { Disaster } from '../../../sim/run/disaster/disaster.ts';
+import { LostHistory, Promises } from '../../../sim/run/disaster/promises.ts';
 import { Simulation, settleWithinMs } from '../../../sim/run/simulation.ts';
+import { World } from '../../../sim/world/world.ts';
 
 /** Runs only the disaster. `change` stands between the nodes and their effects. */
 function run(change: (effect: Effect, isRecovered: boolean) => Effect = (effect) => effect): Marks {
@@ -36,4 +39,15 @@ test('an agent that lacks acknowledged tasks after the recovery is a violation',
     return { ...effect, outcome: { ok: true, result } };
   };
   expect(() => run(forgetting)).toThrow(/lacks \d+ acknowledged serials/);
+});
+
+test('a new cluster that begins below an index which only the lost nodes had reached is a violation', () => {
+  const world = new World({ seed: 'lost epochs', nodes: 1, expect: 1 });
+  const history = new LostHistory(new Ledger());
+  history.applied.set('n1', 10).set('n2', 500);
+  const remains = { history, best: 'n1', survivors: ['n1'], counters: [], acceptsOlderState: false };
+  const recoverAt = (index: number) => () =>
+    new Promises(world, remains).reported('n1', { index, atMs: 0, kind: 'clusterRecovered', text: '', details: {} });
+  expect(recoverAt(500)).toThrow('the lost one had reached 500');
+  expect(recoverAt(501)).not.toThrow();
 });
