@@ -1,5 +1,14 @@
 import { majorityOf } from '../../consensus/quorum.ts';
-import { byLog, isRemoved, lostVoters, nameOf, type Survivor } from './survivor.ts';
+import {
+  byLog,
+  isRemoved,
+  lostVoters,
+  nameOf,
+  redeployedOf,
+  redeployedStep,
+  redeployedText,
+  type Survivor,
+} from './survivor.ts';
 
 /** An inspected directory: the survivor in it, or the reason why it cannot be used. */
 export type Inspected = { directory: string } & (
@@ -54,9 +63,11 @@ function advise(usable: readonly Survivor[], all: readonly Survivor[]): Omit<Ins
     return { best, command: undefined, advice };
   }
   const lost = lostVoters(best, present).map((voter) => nameOf(best, voter));
+  const redeployed = redeployedOf(best, all);
   const advice =
     `The best survivor is ${best.name}: its log ends last, at term ${best.lastTerm}, index ${best.lastIndex}. ` +
-    `Go on only if ${lost.join(', ')} will never come back: what only they knew is lost then.`;
+    `Go on only if ${lost.join(', ')} will never come back: what only they knew is lost then.` +
+    (redeployed.length > 0 ? ` ${redeployedText(redeployed)}. ${redeployedStep}` : '');
   return { best, command: commandFor(best, others, best.cluster), advice };
 }
 

@@ -16,6 +16,9 @@ import {
   nameOf,
   type Recovered,
   RecoverRefused,
+  redeployedOf,
+  redeployedStep,
+  redeployedText,
   type StoredSurvivor,
   type Survivor,
 } from './survivor.ts';
@@ -31,6 +34,8 @@ export interface RecoveryChoices {
    * which may lack acknowledged tasks.
    */
   acceptOlderState: boolean;
+  /** Whether agents that lost decisions deleted and deployed again are deleted, with the states of their successors. */
+  deleteRedeployed: boolean;
   /** Wall clock, ms since 1970, for the audit trail. */
   atMs: number;
   /** Eight hexadecimal digits that are unique to this recovery. */
@@ -145,6 +150,10 @@ function refuseUnlessBest(stored: readonly StoredSurvivor[], { confirm, forceThi
 function refuseStranger(first: Survivor, other: Survivor, before: Recovered | undefined): void {
   if (before === undefined ? other.cluster === first.cluster : [before.from, before.cluster].includes(other.cluster)) {
     const isKnown = before === undefined || other.cluster === before.cluster || other.epoch < before.index;
+    const isLate = before !== undefined && other.cluster === before.from;
+    const redeployed = isLate ? redeployedOf(first, [other]) : [];
+    if (redeployed.length > 0)
+      throw refused(redeployedText(redeployed), `Leave ${other.directory} out; "--snapshots" saves its states.`);
     if (isKnown) return;
     throw refused(
       `${other.directory} knows of epochs up to ${other.epoch}, which the recovered cluster gives to others`,
@@ -187,13 +196,18 @@ function passEpochs(survivors: readonly [Survivor, ...Survivor[]], atMs: number)
 function begin(
   survivor: Survivor,
   others: readonly StoredSurvivor[],
-  { atMs, nonce, acceptOlderState: olderState }: RecoveryChoices,
+  { atMs, nonce, acceptOlderState: olderState, deleteRedeployed }: RecoveryChoices,
 ): { recovered: Recovered; writes: Write[] } {
   const { node, lastTerm, lastIndex, cluster: from } = survivor;
   const survivors = [node, ...others.map((other) => other.survivor.node)];
   const cluster = nonce + founderMark(node);
   const term = Math.max(survivor.term, lastTerm) + 1;
-  const { commands, index, epochsRaised } = passEpochs([survivor, ...others.map((other) => other.survivor)], atMs);
+  const all = [survivor, ...others.map((other) => other.survivor)] as const;
+  const { commands, index, epochsRaised } = passEpochs(all, atMs);
+  // The lost deletion is repeated before any placement. The lost deployment cannot be: no survivor knows its code.
+  const deleted = redeployedOf(survivor, all);
+  if (deleted.length > 0 && !deleteRedeployed) throw refused(redeployedText(deleted), redeployedStep);
+  for (const agent of deleted) commands.push({ kind: 'agentDelete', agent, atMs });
   const lost = lostVoters(survivor, survivors);
   const log = { lastTerm, lastIndex };
   const command: Command = {
@@ -218,7 +232,7 @@ function begin(
     });
   for (const each of [...commands, command]) add(entryKinds.command, encodeCommand(each));
   add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
-  const recovered: Recovered = { from, cluster, index: index + 1, epochsRaised };
+  const recovered: Recovered = { from, cluster, index: index + deleted.length + 1, epochsRaised, deleted };
   const writes = [
     writeJson(keys.cluster, cluster),
     writeJson(keys.recovered, recovered),

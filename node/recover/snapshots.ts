@@ -12,7 +12,7 @@ import { encodeState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
 import { publicKeysFile } from '../runtime/network/key-files.ts';
 import { openSurvivor } from './data-directory.ts';
-import { byLog, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
+import { byLog, isOfSuccessor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
 
 /** What the snapshots have of an agent that has run. Everything after `step` is gone. */
 export interface SalvagedAgent {
@@ -28,6 +28,8 @@ export interface SalvagedAgent {
         lastTask: string | undefined;
         /** Whether the log knows a later epoch: then the step is older than the log. */
         isBehindLog: boolean;
+        /** Whether the step is that of a later agent of the same name, which the log does not know. */
+        isRedeployed: boolean;
       }
     | undefined;
 }
@@ -128,7 +130,9 @@ function stepOf(agent: AgentRecord, replica: Replica): SalvagedAgent['step'] {
   // The ids of messages, timers and merges begin with a tilde.
   const ofClients = resultsOf(agent.id, replica).filter(({ task }) => task !== '' && !task.startsWith('~'));
   const lastTask = ofClients.toSorted((a, b) => a.sequence - b.sequence).at(-1)?.task;
-  return { epoch, sequence, node: replica.node, lastTask, isBehindLog: epoch < (agent.active?.epoch ?? 0) };
+  const isBehindLog = epoch < (agent.active?.epoch ?? 0);
+  const isRedeployed = isOfSuccessor(replica.record, agent.created);
+  return { epoch, sequence, node: replica.node, lastTask, isBehindLog, isRedeployed };
 }
 
 function* recordsOf({ id: name, created }: AgentRecord, replica: Replica): Generator<BackupRecord> {

@@ -22,6 +22,8 @@ export interface Recovered {
   index: number;
   /** Whether the log skipped beyond every epoch of the lost cluster; omitted by older programs, which did not. */
   epochsRaised?: boolean;
+  /** The redeployed agents that the recovery deleted. */
+  deleted?: string[];
 }
 
 /** Content of a stopped node's data directory, as far as a recovery needs it. */
@@ -49,7 +51,16 @@ export interface Survivor {
   removed: NodeId[];
   /** Highest epoch that the node has sealed or stored for any agent. */
   epoch: number;
+  /** Log index of the creation of each agent in the log. */
+  agents: ReadonlyMap<string, number>;
+  /** The epoch of each replica on this node, and the creation of its agent. */
+  replicas: ReadonlyMap<string, ReplicaOrigin>;
   recovered: Recovered | undefined;
+}
+
+interface ReplicaOrigin {
+  epoch: number;
+  created?: number | undefined;
 }
 
 /** A survivor with the records of its store. */
@@ -87,6 +98,17 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
     logVersion: state.logVersion,
     programs: Object.fromEntries([...state.members].map(([id, { profile }]) => [id, profile.logVersion ?? 1])),
     epoch: highestEpoch(restored.holders),
+    agents: new Map([...state.agents.values()].map(({ id, created }) => [id, created])),
+    replicas: new Map(
+      [...restored.holders].map(
+        ([
+          id,
+          {
+            record: { epoch, created },
+          },
+        ]) => [id, { epoch, created }],
+      ),
+    ),
     recovered: note === undefined ? undefined : (fromJson(fromBytes(note)) as Recovered),
   };
 }
@@ -115,6 +137,28 @@ export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState
 /** Whether the log of any survivor has removed this one. Its own log ends before that entry. */
 export const isRemoved = ({ node }: Survivor, all: readonly Survivor[]): boolean =>
   all.some(({ removed }) => removed.includes(node));
+
+/**
+ * Whether a replica belongs to a successor of the agent that was created at that log index: an agent of the same name,
+ * deployed after a deletion. By its epoch alone, the replica would pass for the agent's newest state.
+ */
+export const isOfSuccessor = (replica: ReplicaOrigin, created: number): boolean =>
+  replica.epoch >= created && (replica.created ?? created) !== created;
+
+/** Returns the agents in the log of `first` that were deleted and deployed again, as the replicas of `survivors` show. */
+export function redeployedOf(first: Survivor, survivors: readonly Survivor[]): string[] {
+  const hasSuccessor = (agent: string, created: number): boolean =>
+    survivors.some(({ replicas }) => isOfSuccessor(replicas.get(agent) ?? { epoch: 0 }, created));
+  return [...first.agents].flatMap(([agent, created]) => (hasSuccessor(agent, created) ? [agent] : []));
+}
+
+/** Says what became of redeployed agents. */
+export const redeployedText = (agents: readonly string[]): string =>
+  `Lost decisions deleted ${agents.join(', ')} and deployed the same name again, and a survivor has the new agent's state`;
+
+/** The operator's next step when there are redeployed agents. */
+export const redeployedStep =
+  'Save that state with "conclave recover --snapshots <directories> --out <file>", then recover with "--delete-redeployed".';
 
 /**
  * Sorts the survivor first whose log has everything that the other may have committed; 0 when they end alike (Raft,

@@ -98,16 +98,21 @@ interface Held {
   index: number;
   cluster?: string;
   epoch?: number;
+  created?: number;
 }
 
-export async function fill(machine: Machine, all: readonly Machine[], { index, cluster = lost, epoch = 0 }: Held) {
+export async function fill(
+  machine: Machine,
+  all: readonly Machine[],
+  { index, cluster = lost, epoch = 0, created }: Held,
+) {
   const record = { sealedEpoch: epoch, epoch, sequence: 3, state: Buffer.from('kept'), checksum: 0 };
   await writeStore(machine.directory, [
     writeJson(keys.boot, 4),
     writeJson(keys.cluster, cluster),
     writeJson(keys.hardState, { term: 4, vote: machine.node }),
     ...logUpTo(index, all).map(writeEntry),
-    ...(epoch > 0 ? [writeHolder('counter', record)] : []),
+    ...(epoch > 0 ? [writeHolder('counter', { ...record, ...(created && { created }) })] : []),
   ]);
 }
 
@@ -127,6 +132,7 @@ export const recoverFrom = (machine: Machine, others: readonly Machine[], change
     confirm: lost,
     forceThisOne: false,
     acceptOlderState: false,
+    deleteRedeployed: false,
     atMs: 77,
     nonce: 'bbbb2222',
     ...changes,

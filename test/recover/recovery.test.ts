@@ -7,6 +7,7 @@ import { entryKinds } from '../../consensus/entry.ts';
 import { keys, writeEntry } from '../../node/core/log/records.ts';
 import { type AgentLoss, restoredAtIndexOf } from '../../node/core/model/agent-loss.ts';
 import { indexAfterBackup } from '../../node/core/model/backup/restore.ts';
+import { restore } from '../../node/core/replication/restored.ts';
 import { apply } from '../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
@@ -14,6 +15,8 @@ import { encodeState, loadState } from '../../node/core/state-machine/state-snap
 import { senderOf } from '../../node/core/tasks/mail.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { type Recovery } from '../../node/recover/recovery-plan.ts';
+import { salvage } from '../../node/recover/snapshots.ts';
+import { stateAfter } from '../../node/recover/survivor.ts';
 import { loadIdentity } from '../../node/runtime/network/identity.ts';
 import { openStore } from '../../node/runtime/store/store.ts';
 import {
@@ -238,6 +241,41 @@ describe('a recovery of the cluster', () => {
       /epochs up to 1000000013.*Nothing was changed.*start it as a new/,
     );
     expect(await recoverFrom(best, [other])).toMatchObject({ cluster, resumed: true });
+  });
+});
+
+describe('a replica of a later agent of the same name', () => {
+  /** The log has the agent that was created at index 6; the other survivor has a replica of epoch 20. */
+  async function withReplicaOf(created: number | undefined) {
+    const parts = await remains({}, { epoch: 20, ...(created && { created }) });
+    await compact(parts.best.directory, (state) =>
+      state.changeAgent({ ...agent, id: 'counter', placement: undefined, active: undefined }, {}),
+    );
+    return parts;
+  }
+
+  test('is named by the inspection and by --snapshots, and is deleted only with consent', async () => {
+    const { best, other } = await withReplicaOf(18);
+    const directories = [best.directory, other.directory];
+    expect((await inspect(directories)).advice).toMatch(/deleted counter .*--snapshots.*--delete-redeployed/);
+    expect((await salvage(directories)).agents).toMatchObject([{ step: { epoch: 20, isRedeployed: true } }]);
+    await expect(recoverFrom(best, [other], { acceptOlderState: true })).rejects.toThrow(
+      /counter.*Nothing was changed/,
+    );
+    const { index, deleted } = await recoverFrom(best, [other], { deleteRedeployed: true });
+    const state = stateAfter(restore(await recordsOf(other.directory)).log);
+    expect([deleted, state.agents.size, state.index]).toEqual([['counter'], 0, index + 1]);
+  });
+
+  test('keeps a survivor out that is found after the recovery', async () => {
+    const { best, other } = await withReplicaOf(18);
+    await recoverFrom(best, []);
+    await expect(recoverFrom(best, [other], { deleteRedeployed: true })).rejects.toThrow(/Leave .*node-2 out/);
+  });
+
+  test.each([agent.created, undefined])('is not assumed when the record names the creation %s', async (created) => {
+    const { best, other } = await withReplicaOf(created);
+    expect(await recoverFrom(best, [other])).toMatchObject({ deleted: [] });
   });
 });
 

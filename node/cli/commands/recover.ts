@@ -41,6 +41,7 @@ interface Given {
   confirm?: string;
   forceThisOne?: boolean;
   acceptOlderState?: boolean;
+  deleteRedeployed?: boolean;
 }
 
 /**
@@ -56,6 +57,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .option('--and <directory...>', 'other survivors, which join the new cluster and keep their replicas of agents')
     .option('--confirm <cluster-id>', 'id of the lost cluster, as a confirmation')
     .option('--accept-older-state', 'continue agents that lost most of their holders from the replicas that remain')
+    .option('--delete-redeployed', 'delete agents that lost decisions deleted and deployed again, with their states')
     .option('--force-this-one', 'use this directory although another one has a longer log')
     .option('--snapshots', 'show what is left in directories that are snapshots of different times')
     .option('--out <file>', 'with --snapshots: write that as a backup')
@@ -100,10 +102,10 @@ function checkUsage(directories: readonly string[], given: Given): void {
 function recover(
   recoverer: typeof Recoverer,
   directory: string,
-  { and = [], confirm, forceThisOne = false, acceptOlderState = false }: Given,
+  { and = [], confirm, forceThisOne = false, acceptOlderState = false, deleteRedeployed = false }: Given,
 ): Promise<Recoverer.Recovery> {
   const nonce = randomBytes(4).toString('hex');
-  const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState };
+  const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState, deleteRedeployed };
   return recoverer.recover({ ...chosen, atMs: Date.now(), nonce });
 }
 
@@ -154,14 +156,17 @@ function inspectionText({ inspected, best, command, advice }: Recoverer.Inspecti
 }
 
 function recoveryText(recovery: Recoverer.Recovery): string {
-  const { name, from, cluster, followers, lostVoters, resumed, index, epochsRaised } = recovery;
+  const { name, from, cluster, followers, lostVoters, resumed, index, epochsRaised, deleted = [] } = recovery;
   const others = followers.length === 0 ? '' : ` and ${followers.map(shortId).join(', ')}`;
   return [
     `Cluster ${from} is recovered as ${cluster}${resumed ? '; a recovery that was begun is complete' : ''}.`,
     epochsRaised
       ? `Epochs continue above ${index}.`
-      : `A survivor last ran an older program, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
+      : `A survivor may have an older program, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
     `Next: start ${name}${others}. "conclave events" has the recovery in the audit trail.`,
+    ...(deleted.length > 0
+      ? [`Deleted: ${deleted.join(', ')}. "conclave restore <file> --agent <agent>" continues from a saved state.`]
+      : []),
     'Agents that lost most of their holders wait: "conclave agents" lists them, and "conclave recover-agent <agent>" shows their remaining checkpoints.',
     `If a lost node${lostVoters.length === 0 ? '' : ` (${lostVoters.join(', ')})`} returns, empty its data directory before it starts: it joins as a new node.`,
   ].join('\n');

@@ -198,13 +198,14 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     const holder = this.#holder;
     const history = this.#history;
     const agent = this.name;
-    const { epoch, holders } = assignment;
+    const { epoch, holders, created, branch } = assignment;
     const { quorum } = this.#rules;
     const replication = new Replication({
       context,
       holder,
       agent,
       epoch,
+      created: branch === undefined ? created : undefined,
       holders,
       quorum,
       source: history,

@@ -20,6 +20,8 @@ interface StoredReplica {
   sealedEpoch: number;
   epoch: number;
   sequence: number;
+  /** Log index of the creation of the agent whose state this is; undefined when unknown. */
+  created?: number | undefined;
   stored: StoredState;
   results: StoredResults;
 }
@@ -62,10 +64,10 @@ export class Holder {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));
     }
     for (const [agent, found] of restored.holders) {
-      const { sealedEpoch, epoch, sequence } = found.record;
+      const { sealedEpoch, epoch, sequence, created } = found.record;
       const stored = this.#restored(agent, found);
       const results = new StoredResults(agent, context.settings, found.record.table, found.results);
-      this.#replicas.set(agent, { sealedEpoch, epoch, sequence, stored, results });
+      this.#replicas.set(agent, { sealedEpoch, epoch, sequence, created, stored, results });
     }
   }
 
@@ -161,7 +163,7 @@ export class Holder {
       return;
     }
     const writes = message.full ? held.results.replace(message.results) : held.results.extend(message);
-    if (message.full) writes.push(...this.#replace(agent, held, state));
+    if (message.full) writes.push(...this.#replace(agent, held, state, message.created));
     else writes.push(...held.stored.extend(state, sequence, message.changes));
     this.#keep(held, writes, message, () => answer({ ...reply, accepted: true, sealedEpoch: epoch }));
   }
@@ -206,7 +208,7 @@ export class Holder {
         return;
       }
       const writes = ahead === undefined ? held.results.replace(offer.results) : this.#take(agent, held, ahead);
-      writes.push(...this.#replace(agent, held, state));
+      writes.push(...this.#replace(agent, held, state, offer.created));
       const reply = { agent, epoch, sequence, accepted: true, needsFull: false, sealedEpoch: epoch };
       this.#keep(held, writes, offer, () => answer(reply));
     };
@@ -351,8 +353,9 @@ export class Holder {
     return held;
   }
 
-  #replace(agent: string, { stored }: StoredReplica, state: StateBytes): Write[] {
-    const { writes, stale } = stored.replace(state);
+  #replace(agent: string, held: StoredReplica, state: StateBytes, created?: number): Write[] {
+    held.created = created;
+    const { writes, stale } = held.stored.replace(state);
     return [...writes, ...this.#sweep.begin(agent, stale, writes.length)];
   }
 
@@ -360,10 +363,11 @@ export class Holder {
     return this.#sweep.begin(agent, results.take(ahead));
   }
 
-  #write(agent: string, { sealedEpoch, epoch, sequence, stored, results }: StoredReplica): Write {
+  #write(agent: string, { sealedEpoch, epoch, sequence, created, stored, results }: StoredReplica): Write {
     const { checksum } = stored.state;
     const record: HolderRecord = { sealedEpoch, epoch, sequence, state: stored.inline(), checksum };
     if (results.number > 0) record.table = results.number;
+    if (created !== undefined) record.created = created;
     return writeHolder(agent, record);
   }
 }

@@ -85,6 +85,7 @@ export class Replication {
   readonly #holder: Holder;
   readonly #agent: string;
   readonly #epoch: number;
+  readonly #created: number | undefined;
   readonly #progress = new Map<NodeId, Progress>();
   /** Cached result of `durableSequence`, which is read several times in every step; undefined: to be counted again. */
   #durable: number | undefined;
@@ -98,6 +99,8 @@ export class Replication {
     holder: Holder;
     agent: string;
     epoch: number;
+    /** Log index of the agent's creation; none for a branch. */
+    created?: number | undefined;
     holders: readonly NodeId[];
     source: Source;
     /** A majority when omitted. */
@@ -109,6 +112,7 @@ export class Replication {
     this.#holder = init.holder;
     this.#agent = init.agent;
     this.#epoch = init.epoch;
+    this.#created = init.created;
     this.#source = init.source;
     this.#quorum = init.quorum ?? majorityOf;
     this.#onProgress = init.onProgress;
@@ -216,6 +220,7 @@ export class Replication {
       resultsFrom: this.#source.resultsFrom(),
       checksum: state.checksum,
     };
+    if (body.full && this.#created !== undefined) body.created = this.#created;
     const { nowMs } = this.#context;
     progress.inFlight = { sequence, sentMs: nowMs, sinceMs: progress.inFlight?.sinceMs ?? nowMs };
     if (node === this.#context.self) this.#holder.replicate(body, (answer) => this.onReplicated(node, answer));
@@ -249,7 +254,9 @@ export class Replication {
     const { checksum } = state;
     const results = { results: this.#source.all(), resultsFrom: this.#source.resultsFrom() };
     const step = { agent: this.#agent, epoch: this.#epoch, sequence, checksum };
-    return { offer: { ...step, parts: encodeManifest(state), ...results }, state, copied: 0 };
+    const offer: MessageOf<'stateOffer'> = { ...step, parts: encodeManifest(state), ...results };
+    if (this.#created !== undefined) offer.created = this.#created;
+    return { offer, state, copied: 0 };
   }
 
   /** Answers a holder that requests parts of an offered state; undefined when it was not offered that state. */

@@ -47,6 +47,7 @@ export interface Doomed {
 
 const pollMs = 300;
 const strangerMs = 1_500;
+const namesake = 'disaster-namesake';
 
 /**
  * Loses a majority for good under load and faults, and follows the steps of docs/operations.md. The run's checkers assume
@@ -92,6 +93,8 @@ export class Disaster {
     const { acceptsOlderState } = this.#settings;
     const best = inspection.best.node;
     const promises = new Promises(world, { history, best, survivors, counters: this.#counters, acceptsOlderState });
+    // The option is given only when it is needed, so a refusal without a reason fails the run.
+    if (promises.redeployed.length > 0) inspection.command.push('--delete-redeployed');
     const cluster = this.#recover(inspection, survivors);
     for (const fate of new Set(promises.fates.values()))
       world.act('phase', 'world', `an agent ${fate} after the recovery`);
@@ -118,6 +121,7 @@ export class Disaster {
     const survivors = chooseSurvivors(world, ledger, this.#random);
     world.act('phase', 'world', `faults begin again, which only ${survivors.join(', ')} will survive`);
     letLag(world, ledger, survivors, this.#random.fork('lag'), faultsMs);
+    this.#redeployLater(survivors);
     this.#load.run(world.nowMs + faultsMs, history);
     this.#strike('before');
     this.#lost = world.nodes.filter((node) => !survivors.includes(node));
@@ -137,6 +141,26 @@ export class Disaster {
     // Frames that are under way would not outlast the time that an operator needs.
     world.runFor(10_000);
     return survivors;
+  }
+
+  /** In some runs an agent is deleted and deployed again at the end, when the survivors no longer hear the leader. */
+  #redeployLater(survivors: readonly NodeId[]): void {
+    const world = this.#world;
+    const random = this.#random.fork('namesake');
+    if (this.#counters.length === 0 || !random.chance(0.3)) return;
+    const ask = (operation: OperationOf<OperationType>, then?: () => void): void => {
+      const doomed = world.running.filter((node) => !survivors.includes(node));
+      if (this.#lost.length === 0 && doomed.length > 0) world.request(random.pick(doomed), operation, then);
+    };
+    const { source: _, ...deployment } = deploymentOf('counter', 1, 5);
+    const deploy = (request: string): void => ask({ ...deployment, request, name: namesake });
+    this.#agents.add(namesake);
+    deploy('first-namesake');
+    world.timeline.after(this.#settings.faultsMs - random.between(100, 350), () => {
+      const { leader } = this.#cluster.losses.ledger;
+      if (leader !== undefined) for (const node of survivors) if (node !== leader) world.cut(leader, node);
+      ask({ type: 'delete', agent: namesake }, () => deploy('second-namesake'));
+    });
   }
 
   #applied(node: NodeId): number {
@@ -241,7 +265,7 @@ export class Disaster {
     const { fates } = promises;
     const needy = (): string[] =>
       [...fates].flatMap(([agent, fate]) => (fate === 'waits' || fate === 'is lost' ? [agent] : []));
-    const deleted = new Set<string>();
+    const deleted = new Set(promises.redeployed);
     this.#poll(() => {
       for (const { id: node, drain } of this.#ask({ type: 'nodes' })) if (drain) this.#send({ type: 'undrain', node });
       const views = this.#ask({ type: 'agents', consistency: 'leader' });

@@ -17,7 +17,13 @@ export const checker = 'eventually-recovered';
 type Counts = CounterState['counts'];
 
 /** What the docs promise an agent, by the number of its holders that survived; later, what the operator made of it. */
-export type Fate = 'continues' | 'continues from an older state' | 'waits' | 'is lost' | 'is deleted';
+export type Fate =
+  | 'continues'
+  | 'continues from an older state'
+  | 'waits'
+  | 'is lost'
+  | 'was redeployed'
+  | 'is deleted';
 
 /** What clients were told by the lost cluster, and how much of its log the survivors knew to be committed. */
 export class LostHistory implements Observer, LoadEvents {
@@ -26,13 +32,21 @@ export class LostHistory implements Observer, LoadEvents {
   readonly keys = new Map<string, number>();
   /** The highest log index that each node has applied. */
   readonly applied = new Map<NodeId, number>();
+  /** The log indexes at which agents of each name were created. */
+  readonly creations = new Map<string, Set<number>>();
   readonly #ledger: Ledger;
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
+    for (const [agent, { createdAt }] of ledger.agents) this.#created(agent, createdAt);
   }
 
-  reported(node: NodeId, { index }: Report): void {
+  #created(agent: string, index: number): void {
+    this.creations.set(agent, (this.creations.get(agent) ?? new Set<number>()).add(index));
+  }
+
+  reported(node: NodeId, { index, kind, details }: Report): void {
+    if (kind === 'agentsCreated') for (const agent of (details.agents ?? []) as string[]) this.#created(agent, index);
     this.applied.set(node, Math.max(index, this.applied.get(node) ?? 0));
   }
 
@@ -60,11 +74,15 @@ export class Promises implements Checker, LoadEvents {
   readonly name = checker;
   readonly fates = new Map<string, Fate>();
   readonly keys: string[];
+  /** Agents of whose successor, deployed under the same name in lost decisions, a survivor has a replica. */
+  readonly redeployed: string[] = [];
   /** The serials that each counter must have. */
   readonly #owed = new Map<string, Set<number>>();
   /** The serials in each survivor's replicas; none if the agent is no counter. */
   readonly #replicas = new Map<NodeId, Map<string, number[]>>();
   readonly #held = new Set<string>();
+  /** The highest epoch of each agent's replicas on the survivors. */
+  readonly #newest = new Map<string, number>();
   /** No epoch of the lost cluster is higher, whether a survivor knows of it or not. */
   #epoch: number;
   #recoveredAt = Infinity;
@@ -75,7 +93,13 @@ export class Promises implements Checker, LoadEvents {
     this.keys = [...history.keys].flatMap(([key, index]) => (index <= applied ? [key] : []));
     const { agents } = stateAfter(restore(world.host(best).disk.load()).log);
     for (const node of survivors) this.#readReplicas(world, node, counters, (agent) => agents.get(agent)?.created ?? 0);
-    for (const { id, active } of agents.values()) {
+    for (const { id, active, created } of agents.values()) {
+      const newest = this.#newest.get(id) ?? 0;
+      if ([...(history.creations.get(id) ?? [])].some((index) => index > created && index <= newest)) {
+        this.fates.set(id, 'was redeployed');
+        this.redeployed.push(id);
+        continue;
+      }
       const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
       if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
       const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState, this.#held.has(id));
@@ -99,6 +123,7 @@ export class Promises implements Checker, LoadEvents {
       const { epoch, sealedEpoch } = held.record;
       if (!isBranch(agent)) this.#epoch = Math.max(this.#epoch, epoch, sealedEpoch);
       if (epoch === 0 || epoch < createdOf(agent)) continue;
+      this.#newest.set(agent, Math.max(epoch, this.#newest.get(agent) ?? 0));
       replicas.set(agent, []);
       if (!counters.includes(agent)) continue;
       const state = stateOnDisk(agent, defaultSettings, held).state.bytes();
@@ -130,9 +155,12 @@ export class Promises implements Checker, LoadEvents {
         `the new cluster begins at index ${index}, and the lost one had reached ${this.#epoch}`,
       );
     }
-    if (index <= this.#recoveredAt) return;
     const agent = String(details.agent);
     const fate = this.fates.get(agent);
+    // The recovery deletes an agent before it reports itself, and above every index of the lost cluster.
+    if (index <= (fate === 'was redeployed' ? this.#epoch : this.#recoveredAt)) return;
+    if (kind === 'agentPlaced' && fate === 'was redeployed')
+      throw new Violation(checker, `${node} reports ${agent} as placed, though a survivor has its successor's state`);
     if (kind === 'agentActive' && (fate === 'waits' || fate === 'is lost'))
       throw new Violation(checker, `${node} reports ${agent} as active, which ${fate}: most of its holders are gone`);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');

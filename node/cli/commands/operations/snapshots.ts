@@ -38,16 +38,19 @@ export const salvageJson = ({ cluster, log, absent, agents }: Salvage, path: str
     node: step?.node ?? null,
     last_task: step?.lastTask ?? null,
     behind_log: step?.isBehindLog ?? true,
+    redeployed: step?.isRedeployed ?? false,
   })),
 });
 
 function rowOf({ name, step }: SalvagedAgent): string[] {
   if (step === undefined) return [name, '-', '-', '-', 'LOST: no snapshot has its state'];
-  const note = step.isBehindLog ? 'older than the log' : '';
+  const age = step.isBehindLog ? 'older than the log' : '';
+  const note = step.isRedeployed ? 'REDEPLOYED: the state of a later agent, with the code of the earlier one' : age;
   return [name, `${step.epoch}:${step.sequence}`, step.node, step.lastTask ?? '-', note];
 }
 
-const worstFirst = ({ step }: SalvagedAgent): number => (step === undefined ? 0 : step.isBehindLog ? 1 : 2);
+const worstFirst = ({ step }: SalvagedAgent): number =>
+  step === undefined || step.isRedeployed ? 0 : step.isBehindLog ? 1 : 2;
 
 export function salvageText({ cluster, log, absent, agents }: Salvage, path: string | undefined): string {
   const rows = agents.toSorted((a, b) => worstFirst(a) - worstFirst(b)).slice(0, rowsMax);

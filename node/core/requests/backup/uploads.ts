@@ -125,6 +125,7 @@ export class Uploads {
       holder: this.#holder,
       agent: id,
       epoch: created,
+      created,
       holders,
       source,
       onProgress: () => this.#advance(upload),

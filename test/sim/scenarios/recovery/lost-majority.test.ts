@@ -1,9 +1,12 @@
 import { expect, test } from 'vitest';
 import { noBytes } from '../../../../node/core/primitives/bytes.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { interruptCatchUp } from '../../../../sim/faults/disaster.ts';
 import { inspect, recover } from '../../../../sim/run/disaster/command.ts';
+import { LostHistory, Promises } from '../../../../sim/run/disaster/promises.ts';
 import { World } from '../../../../sim/world/world.ts';
+import { Cluster, deployment } from '../../cluster.ts';
 
 const withinMs = 30_000;
 
@@ -41,4 +44,48 @@ test('a survivor that was once the only voter does not lead the recovered cluste
   const read = world.request('n1', { type: 'kvGet', key: 'late', consistency: 'linearizable' });
   world.runUntil(() => read.state !== 'waiting', withinMs);
   expect(read.outcome).toMatchObject({ ok: true });
+});
+
+test.each([
+  ['in one message', {}],
+  ['in parts', { stateChunkBytes: 2 }],
+])('an agent does not continue with the state of its successor, which was copied %s', (_, settings) => {
+  const cluster = new Cluster('redeployed', { nodes: 3, settings }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  const { ledger } = cluster.simulation.losses;
+  cluster.ask(leader, deployment('x'));
+  world.runFor(300);
+  const history = new LostHistory(ledger);
+  world.dismissObservers();
+  world.watch(history);
+  // The survivor gets replicas, but no more of the log.
+  const [survivor = ''] = world.nodes.filter((node) => node !== leader && node !== cluster.hostOf('x'));
+  const send = world.network.send.bind(world.network);
+  world.network.send = (from, to, bytes, type, ...rest) => {
+    if (to !== survivor || type !== 'appendRequest') send(from, to, bytes, type, ...rest);
+  };
+  cluster.ask(leader, { type: 'delete', agent: 'x' });
+  cluster.ask(leader, deployment('x'));
+  const task = { type: 'task', agent: 'x', task: 't', payload: toBytes('{"serial":777}'), ttlMs: 20_000 } as const;
+  expect(cluster.ask(leader, task).ok).toBe(true);
+  world.runFor(100);
+  for (const node of world.nodes) world.crash(node);
+  world.runFor(1_000);
+  world.network.send = send;
+
+  const remains = { history, best: survivor, survivors: [survivor], counters: [], acceptsOlderState: true };
+  const promises = new Promises(world, remains);
+  const { command = [] } = inspect(world, [survivor]);
+  expect(() => recover(world, command, true)).toThrow(/deleted x and deployed the same name again/);
+  const { index } = recover(world, [...command, '--delete-redeployed'], true);
+  // Without the deletion, the checker would not let the agent be placed.
+  const placed = { index, atMs: 0, kind: 'agentPlaced', text: '', details: { agent: 'x' } };
+  expect(() => promises.reported(survivor, placed)).toThrow("its successor's state");
+  world.watch(promises);
+  world.restart(survivor);
+  awaitSettled(world, cluster.agents, withinMs);
+  expect(promises.fates.get('x')).toBe('is deleted');
+  // The deletion waits for the lost holders to count as sealed.
+  world.runFor(9_000);
+  expect(cluster.ask(survivor, deployment('x'))).toMatchObject({ ok: true });
 });
