@@ -34,8 +34,8 @@ export interface RecoveryChoices {
    * which may lack acknowledged tasks.
    */
   acceptOlderState: boolean;
-  /** Whether agents that lost decisions deleted and deployed again are deleted, with the states of their successors. */
-  deleteRedeployed: boolean;
+  /** Whether redeployed agents continue with the states of their successors, or are deleted. None: they are a refusal. */
+  redeployed?: 'keep' | 'delete' | undefined;
   /** Wall clock, ms since 1970, for the audit trail. */
   atMs: number;
   /** Eight hexadecimal digits that are unique to this recovery. */
@@ -84,7 +84,7 @@ export function planRecovery(stored: readonly StoredSurvivor[], choices: Recover
     throw refused(`${survivor.directory} knows of no cluster: its log names no voters`, 'Give another survivor.');
   }
   const before = resumable(survivor, choices.confirm);
-  for (const other of others) refuseStranger(survivor, other.survivor, before);
+  for (const other of others) refuseStranger(survivor, other.survivor, before, choices);
   if (before === undefined) refuseUnlessBest(stored, choices);
   const { recovered, writes } =
     before === undefined ? begin(survivor, others, choices) : { recovered: before, writes: [] };
@@ -147,13 +147,18 @@ function refuseUnlessBest(stored: readonly StoredSurvivor[], { confirm, forceThi
   );
 }
 
-function refuseStranger(first: Survivor, other: Survivor, before: Recovered | undefined): void {
+function refuseStranger(
+  first: Survivor,
+  other: Survivor,
+  before: Recovered | undefined,
+  choices: RecoveryChoices,
+): void {
   if (before === undefined ? other.cluster === first.cluster : [before.from, before.cluster].includes(other.cluster)) {
     const isKnown = before === undefined || other.cluster === before.cluster || other.epoch < before.index;
     const isLate = before !== undefined && other.cluster === before.from;
-    const redeployed = isLate ? redeployedOf(first, [other]) : [];
+    const redeployed = isLate && choices.redeployed !== 'keep' ? redeployedOf(first, [other]) : [];
     if (redeployed.length > 0)
-      throw refused(redeployedText(redeployed), `Leave ${other.directory} out; "--snapshots" saves its states.`);
+      throw refused(redeployedText(redeployed), `Add "--redeployed keep", or leave ${other.directory} out.`);
     if (isKnown) return;
     throw refused(
       `${other.directory} knows of epochs up to ${other.epoch}, which the recovered cluster gives to others`,
@@ -177,7 +182,10 @@ function passEpochs(survivors: readonly [Survivor, ...Survivor[]], atMs: number)
   const end = first.lastIndex + first.skipped;
   const known = Math.max(...survivors.flatMap(({ epoch, lastIndex, skipped }) => [epoch, lastIndex + skipped]));
   const version = logVersionFor.restore;
-  const knowsVersion = (node: NodeId): boolean => survivors.some(({ programs }) => (programs[node] ?? 1) >= version);
+  // A node may have been rolled back to an older program, which only the newest log shows.
+  const newestFirst = survivors.toSorted(byLog);
+  const knowsVersion = (node: NodeId): boolean =>
+    (newestFirst.find(({ programs }) => node in programs)?.programs[node] ?? 1) >= version;
   // Only a skip explains so large a gap, so the lost entries had raised the version, which all members knew.
   const wasRaised = known - end >= restoreJumpMin || survivors.some(({ logVersion }) => logVersion >= version);
   if (wasRaised || survivors.every(({ node }) => knowsVersion(node))) {
@@ -196,7 +204,7 @@ function passEpochs(survivors: readonly [Survivor, ...Survivor[]], atMs: number)
 function begin(
   survivor: Survivor,
   others: readonly StoredSurvivor[],
-  { atMs, nonce, acceptOlderState: olderState, deleteRedeployed }: RecoveryChoices,
+  { atMs, nonce, acceptOlderState: olderState, redeployed }: RecoveryChoices,
 ): { recovered: Recovered; writes: Write[] } {
   const { node, lastTerm, lastIndex, cluster: from } = survivor;
   const survivors = [node, ...others.map((other) => other.survivor.node)];
@@ -205,8 +213,8 @@ function begin(
   const all = [survivor, ...others.map((other) => other.survivor)] as const;
   const { commands, index, epochsRaised } = passEpochs(all, atMs);
   // The lost deletion is repeated before any placement. The lost deployment cannot be: no survivor knows its code.
-  const deleted = redeployedOf(survivor, all);
-  if (deleted.length > 0 && !deleteRedeployed) throw refused(redeployedText(deleted), redeployedStep);
+  const deleted = redeployed === 'keep' ? [] : redeployedOf(survivor, all);
+  if (deleted.length > 0 && redeployed === undefined) throw refused(redeployedText(deleted), redeployedStep);
   for (const agent of deleted) commands.push({ kind: 'agentDelete', agent, atMs });
   const lost = lostVoters(survivor, survivors);
   const log = { lastTerm, lastIndex };

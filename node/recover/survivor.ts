@@ -140,12 +140,12 @@ export const isRemoved = ({ node }: Survivor, all: readonly Survivor[]): boolean
 
 /**
  * Whether a replica belongs to a successor of the agent that was created at that log index: an agent of the same name,
- * deployed after a deletion. By its epoch alone, the replica would pass for the agent's newest state.
+ * deployed after a deletion, restored, or moved home from a site. By its epoch alone, the replica would pass for the agent's newest state.
  */
 export const isOfSuccessor = (replica: ReplicaOrigin, created: number): boolean =>
   replica.epoch >= created && (replica.created ?? created) !== created;
 
-/** Returns the agents in the log of `first` that were deleted and deployed again, as the replicas of `survivors` show. */
+/** Returns the agents in the log of `first` that lost decisions created again, as the replicas of `survivors` show. */
 export function redeployedOf(first: Survivor, survivors: readonly Survivor[]): string[] {
   const hasSuccessor = (agent: string, created: number): boolean =>
     survivors.some(({ replicas }) => isOfSuccessor(replicas.get(agent) ?? { epoch: 0 }, created));
@@ -154,11 +154,11 @@ export function redeployedOf(first: Survivor, survivors: readonly Survivor[]): s
 
 /** Says what became of redeployed agents. */
 export const redeployedText = (agents: readonly string[]): string =>
-  `Lost decisions deleted ${agents.join(', ')} and deployed the same name again, and a survivor has the new agent's state`;
+  `Lost decisions created ${agents.join(', ')} again, by a deployment, a restore or a move from a site, and a survivor has the state from after that`;
 
 /** The operator's next step when there are redeployed agents. */
 export const redeployedStep =
-  'Save that state with "conclave recover --snapshots <directories> --out <file>", then recover with "--delete-redeployed".';
+  'If the earlier code suits that state, add "--redeployed keep". Otherwise save it with "conclave recover --snapshots <directories> --out <file>", and add "--redeployed delete".';
 
 /**
  * Sorts the survivor first whose log has everything that the other may have committed; 0 when they end alike (Raft,

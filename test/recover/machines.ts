@@ -132,7 +132,6 @@ export const recoverFrom = (machine: Machine, others: readonly Machine[], change
     confirm: lost,
     forceThisOne: false,
     acceptOlderState: false,
-    deleteRedeployed: false,
     atMs: 77,
     nonce: 'bbbb2222',
     ...changes,

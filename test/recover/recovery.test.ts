@@ -109,6 +109,12 @@ describe('a recovery of the cluster', () => {
     expect((await readBack(best.directory)).state).toMatchObject({ index: 10_041, logVersion: 1, skipped: 0 });
   });
 
+  test('a shorter log does not hide that a survivor was rolled back to an older program', async () => {
+    const { all, best, other } = await remains();
+    await writeStore(best.directory, logUpTo(9, all, [best]).map(writeEntry));
+    expect(await recoverFrom(best, [other])).toMatchObject({ epochsRaised: false });
+  });
+
   test('an epoch from the lost part of a log that skipped indexes is passed, whatever the log says of programs', async () => {
     const epoch = 180_000_000_000_000;
     const { all, best, other } = await remains({}, { epoch });
@@ -257,12 +263,14 @@ describe('a replica of a later agent of the same name', () => {
   test('is named by the inspection and by --snapshots, and is deleted only with consent', async () => {
     const { best, other } = await withReplicaOf(18);
     const directories = [best.directory, other.directory];
-    expect((await inspect(directories)).advice).toMatch(/deleted counter .*--snapshots.*--delete-redeployed/);
+    expect((await inspect(directories)).advice).toMatch(
+      /created counter again.*--redeployed keep.*--redeployed delete/,
+    );
     expect((await salvage(directories)).agents).toMatchObject([{ step: { epoch: 20, isRedeployed: true } }]);
     await expect(recoverFrom(best, [other], { acceptOlderState: true })).rejects.toThrow(
       /counter.*Nothing was changed/,
     );
-    const { index, deleted } = await recoverFrom(best, [other], { deleteRedeployed: true });
+    const { index, deleted } = await recoverFrom(best, [other], { redeployed: 'delete' });
     const state = stateAfter(restore(await recordsOf(other.directory)).log);
     expect([deleted, state.agents.size, state.index]).toEqual([['counter'], 0, index + 1]);
   });
@@ -270,7 +278,14 @@ describe('a replica of a later agent of the same name', () => {
   test('keeps a survivor out that is found after the recovery', async () => {
     const { best, other } = await withReplicaOf(18);
     await recoverFrom(best, []);
-    await expect(recoverFrom(best, [other], { deleteRedeployed: true })).rejects.toThrow(/Leave .*node-2 out/);
+    await expect(recoverFrom(best, [other], { redeployed: 'delete' })).rejects.toThrow(/leave .*node-2 out/);
+  });
+
+  test('stays the state of the agent with consent, also when its survivor is added later', async () => {
+    const { best, other } = await withReplicaOf(18);
+    await recoverFrom(best, []);
+    expect(await recoverFrom(best, [other], { redeployed: 'keep' })).toMatchObject({ resumed: true, deleted: [] });
+    expect(stateAfter(restore(await recordsOf(other.directory)).log).agents.has('counter')).toBe(true);
   });
 
   test.each([agent.created, undefined])('is not assumed when the record names the creation %s', async (created) => {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type * as Recoverer from '../../recover/main.ts';
 import type { Session } from '../client/session.ts';
 import { shortId } from '../output/cluster-table.ts';
@@ -41,7 +41,7 @@ interface Given {
   confirm?: string;
   forceThisOne?: boolean;
   acceptOlderState?: boolean;
-  deleteRedeployed?: boolean;
+  redeployed?: 'keep' | 'delete';
 }
 
 /**
@@ -57,7 +57,9 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .option('--and <directory...>', 'other survivors, which join the new cluster and keep their replicas of agents')
     .option('--confirm <cluster-id>', 'id of the lost cluster, as a confirmation')
     .option('--accept-older-state', 'continue agents that lost most of their holders from the replicas that remain')
-    .option('--delete-redeployed', 'delete agents that lost decisions deleted and deployed again, with their states')
+    .addOption(
+      new Option('--redeployed <what>', 'for agents that lost decisions created again').choices(['keep', 'delete']),
+    )
     .option('--force-this-one', 'use this directory although another one has a longer log')
     .option('--snapshots', 'show what is left in directories that are snapshots of different times')
     .option('--out <file>', 'with --snapshots: write that as a backup')
@@ -102,10 +104,10 @@ function checkUsage(directories: readonly string[], given: Given): void {
 function recover(
   recoverer: typeof Recoverer,
   directory: string,
-  { and = [], confirm, forceThisOne = false, acceptOlderState = false, deleteRedeployed = false }: Given,
+  { and = [], confirm, forceThisOne = false, acceptOlderState = false, redeployed }: Given,
 ): Promise<Recoverer.Recovery> {
   const nonce = randomBytes(4).toString('hex');
-  const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState, deleteRedeployed };
+  const chosen = { directory, others: and, confirm, forceThisOne, acceptOlderState, redeployed };
   return recoverer.recover({ ...chosen, atMs: Date.now(), nonce });
 }
 
@@ -165,7 +167,7 @@ function recoveryText(recovery: Recoverer.Recovery): string {
       : `A survivor may have an older program, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
     `Next: start ${name}${others}. "conclave events" has the recovery in the audit trail.`,
     ...(deleted.length > 0
-      ? [`Deleted: ${deleted.join(', ')}. "conclave restore <file> --agent <agent>" continues from a saved state.`]
+      ? [`Deleted: ${deleted.join(', ')}. A member of a group and an inbox start again empty.`]
       : []),
     'Agents that lost most of their holders wait: "conclave agents" lists them, and "conclave recover-agent <agent>" shows their remaining checkpoints.',
     `If a lost node${lostVoters.length === 0 ? '' : ` (${lostVoters.join(', ')})`} returns, empty its data directory before it starts: it joins as a new node.`,

@@ -165,6 +165,8 @@ export class Holder {
     const writes = message.full ? held.results.replace(message.results) : held.results.extend(message);
     if (message.full) writes.push(...this.#replace(agent, held, state, message.created));
     else writes.push(...held.stored.extend(state, sequence, message.changes));
+    // After a recovery, an agent may have taken over the state of its successor.
+    if (message.created !== undefined) held.created = message.created;
     this.#keep(held, writes, message, () => answer({ ...reply, accepted: true, sealedEpoch: epoch }));
   }
 

@@ -220,7 +220,8 @@ export class Replication {
       resultsFrom: this.#source.resultsFrom(),
       checksum: state.checksum,
     };
-    if (body.full && this.#created !== undefined) body.created = this.#created;
+    const isFirst = body.full || body.previousEpoch !== this.#epoch;
+    if (isFirst && this.#created !== undefined) body.created = this.#created;
     const { nowMs } = this.#context;
     progress.inFlight = { sequence, sentMs: nowMs, sinceMs: progress.inFlight?.sinceMs ?? nowMs };
     if (node === this.#context.self) this.#holder.replicate(body, (answer) => this.onReplicated(node, answer));

@@ -24,11 +24,11 @@ export function recover(
   const valuesOf = (option: string): string[] => command.filter((_, at) => command[at - 1] === option);
   const nodes = [...valuesOf('--force-new-cluster'), ...valuesOf('--and')];
   const [confirm] = valuesOf('--confirm');
-  const deleteRedeployed = command.includes('--delete-redeployed');
+  const [redeployed] = valuesOf('--redeployed') as ('keep' | 'delete')[];
   const atMs = Math.round(world.host(nodes[0] ?? '').clock.wallMs(world.nowMs));
   const { recovery, batches } = planRecovery(
     nodes.map((node) => open(world, node)),
-    { confirm, forceThisOne: false, acceptOlderState, deleteRedeployed, atMs, nonce: '0123abcd' },
+    { confirm, forceThisOne: false, acceptOlderState, redeployed, atMs, nonce: '0123abcd' },
   );
   for (const [at, node] of nodes.slice(0, storesMax).entries()) {
     const { disk } = world.host(node);

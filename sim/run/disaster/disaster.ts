@@ -94,7 +94,7 @@ export class Disaster {
     const best = inspection.best.node;
     const promises = new Promises(world, { history, best, survivors, counters: this.#counters, acceptsOlderState });
     // The option is given only when it is needed, so a refusal without a reason fails the run.
-    if (promises.redeployed.length > 0) inspection.command.push('--delete-redeployed');
+    if (promises.redeployed.length > 0) inspection.command.push('--redeployed', 'delete');
     const cluster = this.#recover(inspection, survivors);
     for (const fate of new Set(promises.fates.values()))
       world.act('phase', 'world', `an agent ${fate} after the recovery`);

@@ -45,7 +45,7 @@ export const salvageJson = ({ cluster, log, absent, agents }: Salvage, path: str
 function rowOf({ name, step }: SalvagedAgent): string[] {
   if (step === undefined) return [name, '-', '-', '-', 'LOST: no snapshot has its state'];
   const age = step.isBehindLog ? 'older than the log' : '';
-  const note = step.isRedeployed ? 'REDEPLOYED: the state of a later agent, with the code of the earlier one' : age;
+  const note = step.isRedeployed ? 'REDEPLOYED: the state may be of other code than the log has' : age;
   return [name, `${step.epoch}:${step.sequence}`, step.node, step.lastTask ?? '-', note];
 }
 

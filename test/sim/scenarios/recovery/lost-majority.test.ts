@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { noBytes } from '../../../../node/core/primitives/bytes.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { readSurvivor, redeployedOf } from '../../../../node/recover/survivor.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { interruptCatchUp } from '../../../../sim/faults/disaster.ts';
 import { inspect, recover } from '../../../../sim/run/disaster/command.ts';
@@ -46,10 +47,8 @@ test('a survivor that was once the only voter does not lead the recovered cluste
   expect(read.outcome).toMatchObject({ ok: true });
 });
 
-test.each([
-  ['in one message', {}],
-  ['in parts', { stateChunkBytes: 2 }],
-])('an agent does not continue with the state of its successor, which was copied %s', (_, settings) => {
+/** Loses all nodes but one, which has a replica of the second agent `x`, and a log that ends with the first. */
+function loseRedeployment(settings = {}) {
   const cluster = new Cluster('redeployed', { nodes: 3, settings }, { agents: 1, clients: 0 }).begin();
   const { world, leader } = cluster;
   const { ledger } = cluster.simulation.losses;
@@ -72,12 +71,19 @@ test.each([
   for (const node of world.nodes) world.crash(node);
   world.runFor(1_000);
   world.network.send = send;
+  return { cluster, world, history, survivor, task };
+}
 
+test.each([
+  ['in one message', {}],
+  ['in parts', { stateChunkBytes: 2 }],
+])('an agent does not continue with the state of its successor, which was copied %s', (_, settings) => {
+  const { cluster, world, history, survivor } = loseRedeployment(settings);
   const remains = { history, best: survivor, survivors: [survivor], counters: [], acceptsOlderState: true };
   const promises = new Promises(world, remains);
   const { command = [] } = inspect(world, [survivor]);
-  expect(() => recover(world, command, true)).toThrow(/deleted x and deployed the same name again/);
-  const { index } = recover(world, [...command, '--delete-redeployed'], true);
+  expect(() => recover(world, command, true)).toThrow(/created x again/);
+  const { index } = recover(world, [...command, '--redeployed', 'delete'], true);
   // Without the deletion, the checker would not let the agent be placed.
   const placed = { index, atMs: 0, kind: 'agentPlaced', text: '', details: { agent: 'x' } };
   expect(() => promises.reported(survivor, placed)).toThrow("its successor's state");
@@ -88,4 +94,16 @@ test.each([
   // The deletion waits for the lost holders to count as sealed.
   world.runFor(9_000);
   expect(cluster.ask(survivor, deployment('x'))).toMatchObject({ ok: true });
+});
+
+test('a redeployed agent that is kept continues with the newer state, and a second recovery takes that for its own', () => {
+  const { cluster, world, survivor, task } = loseRedeployment();
+  recover(world, [...(inspect(world, [survivor]).command ?? []), '--redeployed', 'keep'], true);
+  world.restart(survivor);
+  awaitSettled(world, [...cluster.agents, 'x'], withinMs);
+  const next = { ...task, task: 'next', payload: toBytes('{"serial":778}') };
+  expect(cluster.ask(survivor, next)).toMatchObject({ result: { value: toBytes('{"total":2}') } });
+  world.crash(survivor);
+  const stored = readSurvivor('', survivor, world.host(survivor).disk.load());
+  expect(redeployedOf(stored, [stored])).toEqual([]);
 });
