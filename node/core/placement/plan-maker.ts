@@ -18,7 +18,7 @@ import { type Placed, placesOf } from '../state-machine/reservations.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import type { NodeId } from '../wire/message.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
-import { statesOf } from './placement.ts';
+import { askOf, statesOf } from './placement.ts';
 import { nameAt, profileSeen } from './planner-input.ts';
 import type { RegistrantPlacer } from './registrant-placer.ts';
 import { planSiteLoss } from './site-loss.ts';
@@ -323,8 +323,7 @@ class PlanMaker {
       return;
     }
     this.#release(agent);
-    const { id, strategy } = agent;
-    const ask = { agent: id, need: needOf(agent), strategy, turn: this.#turn, holders: statesOf(agent) };
+    const ask = askOf(agent, this.#turn);
     const { registrants, planner } = this.#grounds;
     const remote = registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
     if (remote === undefined) this.#place(ask, agent, leaving);
