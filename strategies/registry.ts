@@ -23,5 +23,15 @@ export function addStrategy(strategy: Strategy): boolean {
   return true;
 }
 
+/** Runs a function with further strategies. For the simulator, whose nodes differ in them but share a process. */
+export function withStrategies<T>(more: readonly Strategy[], run: () => T): T {
+  const added = more.filter(addStrategy);
+  try {
+    return run();
+  } finally {
+    for (const { name } of added) known.delete(name);
+  }
+}
+
 /** The strategy that this node uses for an agent: the default when the agent's strategy is unknown here. */
 export const strategyHere = (text: string): string => (mixOf(text, known) === undefined ? leastLoaded.name : text);

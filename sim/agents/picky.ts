@@ -56,10 +56,14 @@ export function constraintsOf(needs: Needs): Constraints {
 
 /**
  * Every other machine has a GPU that is new enough, every fifth one an NPU, and each has memory for one agent that
- * requires memory.
+ * requires memory. `installed`: the capabilities of its interpreters and images.
  */
-export const offersOf = (index: number, traits = plain): Pick<Profile, 'capabilities' | 'offer'> => ({
-  capabilities: [index % 2 === 0 ? 'gpu=2.1' : 'gpu=1.9', ...(index % 5 === 0 ? ['npu'] : [])],
+export const offersOf = (
+  index: number,
+  traits = plain,
+  installed: readonly string[] = [],
+): Pick<Profile, 'capabilities' | 'offer'> => ({
+  capabilities: [index % 2 === 0 ? 'gpu=2.1' : 'gpu=1.9', ...(index % 5 === 0 ? ['npu'] : []), ...installed],
   offer: {
     labels: [...traits.labels],
     taints: [...traits.taints],

@@ -3,6 +3,7 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import { Node } from '../../node/core/node.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { type ExtensionSettings, installedOn, orderOf } from '../clients/extensions/extensions.ts';
 import type { Checker } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
@@ -45,7 +46,9 @@ import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { AllOrNone } from './anytime/placement/all-or-none.ts';
+import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
+import { OrderedCode } from './anytime/placement/ordered-code.ts';
 import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
@@ -123,6 +126,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new Startable(world, (init) => new Node({ ...init, settings })),
     acknowledgements,
     ...placementCheckers(judged),
+    ...(plan.extensions ? extensionCheckers(judged, plan.extensions) : []),
     ...(loses(plan) ? [] : [justlyDead(world, proposals)]),
     new HeardAlive({
       ...times,
@@ -159,6 +163,18 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
   new SoundPlacement(ledger, eligibility),
   new SoundInstances(eligibility, (node) => world.host(node).runner?.instances() ?? []),
   ...(plan.picky ? [new AllOrNone(ledger, eligibility), new JustPreemption(eligibility)] : []),
+];
+
+const extensionCheckers = ({ world, ledger, leaders }: Judged, extensions: ExtensionSettings): Checker[] => [
+  new OrderedCode(extensions),
+  new CustomStrategy(ledger, {
+    strategyOf(agent) {
+      const order = orderOf(extensions, agent);
+      return order?.type === 'scored' ? order.strategy : undefined;
+    },
+    hasStrategies: (node) => installedOn(extensions, world, node).hasStrategies,
+    leader: () => leaders.leader?.node,
+  }),
 ];
 
 const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [

@@ -6,6 +6,7 @@ import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-ch
 import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
 import type { DeskSettings } from '../clients/desks.ts';
+import { drawExtensions, type ExtensionSettings, installedAt } from '../clients/extensions/extensions.ts';
 import { drawGateways, type GatewaySettings, settingsForGateways } from '../clients/gateways.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
@@ -163,6 +164,8 @@ export interface Plan {
   register?: RegisterSettings;
   /** Nodes with labels, taints and counted resources, and agents with constraints; none when omitted. */
   picky?: PickySettings;
+  /** Custom strategies, built-in types, interpreters and container engines, and their agents; none when omitted. */
+  extensions?: ExtensionSettings;
   /** Largest number of bursts of commands at a leader that was just cut off; none when omitted. */
   noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
@@ -283,7 +286,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
-  return withPicky(random.fork('picky'), wishes, {
+  return withPlacement(random, wishes, {
     seed,
     nodes,
     ...drawFounding(random.fork('expect'), nodes),
@@ -321,6 +324,16 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     }),
     ...(wishes.faults === undefined && faultsMs > 0 && isOn('loss') && drawLateFaults(random)),
   });
+}
+
+const withPlacement = (random: Random, wishes: Wishes, plan: Plan): Plan =>
+  withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
+
+/** Adds extensions to some of the ordinary runs whose nodes have room for their agents. */
+function withExtensions(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
+  if (!isOrdinary || plan.agentsMax < 100 || !random.chance(0.35)) return plan;
+  return { ...plan, extensions: drawExtensions(random, plan.nodes) };
 }
 
 /**
@@ -575,7 +588,7 @@ export function kindsOf(plan: Plan): (FaultKind | AmbientKind)[] {
 /** Converts a plan to the options of the world. */
 export function worldOf(plan: Plan) {
   const { seed, nodes, startSpreadMs, gatherMsMax, clockOffsetMsMax, clockDriftMax, network, disk, settings } = plan;
-  const { taskTimeoutMs, processor, joins, rejoins } = plan;
+  const { taskTimeoutMs, processor, joins, rejoins, extensions } = plan;
   const chunkBytes = settings?.stateChunkBytes;
   return {
     seed,
@@ -596,7 +609,7 @@ export function worldOf(plan: Plan) {
     // Nodes stand on the same site in pairs.
     profile: (index: number) => ({
       agentsMax: plan.agentsMax,
-      ...offersOf(index, plan.picky?.nodes[index]),
+      ...offersOf(index, plan.picky?.nodes[index], extensions && installedAt(extensions, index).capabilities),
       site: `site-${1 + (Math.floor(index / 2) % (plan.sites ?? 1))}`,
       ...((plan.perMachine ?? 1) > 1 && { machine: `machine-${1 + Math.floor(index / (plan.perMachine ?? 1))}` }),
     }),

@@ -6,7 +6,7 @@ import { drawPlan, type FlowSettings, type Plan, type Wishes } from '../faults/p
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
   // Older programs cannot run flows. The other workloads would only take time.
-  const { picky: _p, disaster: _e, ...ordinary } = drawPlan(seed, wishes);
+  const { picky: _p, extensions: _x, disaster: _e, ...ordinary } = drawPlan(seed, wishes);
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   return {
     ...plan,

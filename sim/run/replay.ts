@@ -1,3 +1,4 @@
+import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { faultKinds } from '../faults/catalog.ts';
@@ -87,6 +88,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
+  if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   for (const part of [
     'network',
     'disk',

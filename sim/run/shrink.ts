@@ -1,3 +1,4 @@
+import { extensionTypes } from '../clients/extensions/extensions.ts';
 import type { Plan } from '../faults/plan.ts';
 
 export interface ShrinkLimits {
@@ -120,6 +121,14 @@ const simpler: readonly Candidate[] = [
       ({ picky, ...plan }) =>
         picky && picky.sets.length > Math.max(1, at)
           ? { ...plan, picky: { ...picky, sets: picky.sets.toSpliced(at, 1) } }
+          : undefined,
+  ),
+  ({ extensions, ...plan }) => extensions && plan,
+  ...Object.keys(extensionTypes).map(
+    (dropped): Candidate =>
+      ({ extensions, ...plan }) =>
+        extensions?.orders.some(({ type }) => type === dropped)
+          ? { ...plan, extensions: { ...extensions, orders: extensions.orders.filter(({ type }) => type !== dropped) } }
           : undefined,
   ),
   ({ namesakes, ...plan }) => namesakes && plan,

@@ -31,6 +31,9 @@ import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import { Desks } from '../clients/desks.ts';
+import { withCustomStrategies } from '../clients/extensions/custom-strategies.ts';
+import { ExtensionOperator } from '../clients/extensions/extension-operator.ts';
+import { extensionTypes, installedOn } from '../clients/extensions/extensions.ts';
 import { Gateways } from '../clients/gateways.ts';
 import { Guests } from '../clients/guests.ts';
 import { Inspector } from '../clients/inspector.ts';
@@ -163,7 +166,7 @@ export class Simulation {
         desk,
         booth: desk,
         [spreadType]: plainTally,
-        ...Object.fromEntries(pickyTypes.map((type) => [type, tally])),
+        ...Object.fromEntries([...pickyTypes, ...Object.keys(extensionTypes)].map((type) => [type, tally])),
         [namesake]: tally,
         [partner]: tally,
         [inboxType]: inbox,
@@ -189,7 +192,7 @@ export class Simulation {
     this.linearizable.losses = this.acceptedLosses;
     this.workload = new Workload(world, this.oracle, plan.workload, this.linearizable.clients, limits);
     this.operators = new Operators(world, this.linearizable.commands, plan.isTight);
-    this.eligibility = eligibilityOf(this, plan.picky);
+    this.eligibility = eligibilityOf(this, plan);
     this.director = new Director(world, this.losses, this.operators, (agent, entryNode) => {
       this.workload.poke([agent], entryNode);
       this.tallies?.poke(agent, entryNode);
@@ -228,6 +231,7 @@ export class Simulation {
       plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub),
       plan.keyChanges && new KeyChanges(world, plan.keyChanges),
       plan.picky && new PickyOperator(world, ledger, this.eligibility, plan.picky),
+      plan.extensions && new ExtensionOperator(world, ledger, this.eligibility, plan.extensions),
     ].filter((participant) => participant !== undefined);
   }
 
@@ -246,7 +250,10 @@ export class Simulation {
     const init = { ...given, settings: logVersionMax === undefined ? settings : { ...settings, logVersionMax } };
     const { workload, ledger, plan } = this;
     const agentOn = (node: NodeId) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node);
-    return this.aroundNode(init, (own) => (plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own)));
+    const create = (own: NodeInit): Node => (plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own));
+    const node = this.aroundNode(init, create);
+    const hasStrategies = plan.extensions && installedOn(plan.extensions, this.world, given.id).hasStrategies;
+    return hasStrategies ? withCustomStrategies(node) : node;
   }
 
   /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */

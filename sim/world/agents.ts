@@ -52,6 +52,7 @@ interface Instance {
   session?: RemoteSession;
   agent: string;
   epoch: number;
+  isInContainer: boolean;
   /** The agent type whose instances share a thread with this one; undefined when it has its own. */
   thread: string | undefined;
   /** Undefined until the instance has started. */
@@ -81,6 +82,8 @@ export interface Process extends ProgramHost {
   began(agent: string, task: string): void;
   /** Starts a thread, which occupies a core of the machine. Returns how long that takes, ms. */
   threadMs(): number;
+  /** Whether the container engine of the machine is stopped; it runs when omitted. */
+  isEngineStopped?(): boolean;
   /** Opens the session of a remote agent in its registrant, or says why that is not possible. */
   openSession?(order: EffectOf<'startAgent'>): RemoteSession | string | undefined;
 }
@@ -92,6 +95,7 @@ const preparedStartMs = 1;
 const failedPreparations = 0.05;
 const slowPreparations = 0.1;
 const slowTimes = 100;
+const enginePingMs = 250;
 const keyOf = (agent: string, epoch: number): string => `${agent}#${epoch}`;
 
 /**
@@ -159,6 +163,7 @@ export class SimRunner {
     const instance: Instance = {
       agent,
       epoch,
+      isInContainer: order.container !== undefined,
       thread: isolation === 'type' && !this.#apart.has(agent) ? agentType : undefined,
       running: undefined,
       knownState: new Uint8Array(0),
@@ -180,7 +185,7 @@ export class SimRunner {
     const startMs = wasReady
       ? preparedStartMs
       : this.#random.between(startMsMin, startMsMax) + this.#process.threadMs();
-    this.#process.later(startMs, () => {
+    this.#whenStartable(instance, startMs, () => {
       if (this.#instances.get(key) !== instance || program.stalls === true) return;
       if (order.remote) {
         const session = this.#process.openSession?.(order) ?? 'this node may call no containers';
@@ -207,6 +212,14 @@ export class SimRunner {
       const rest = this.#sendInChunks(agent, epoch, isLarge ? noBytes : started.value.state);
       this.#process.feed({ type: 'agentStarted', agent, epoch, state: rest });
       this.#runNext(instance);
+    });
+  }
+
+  /** As in production, the start of a container waits for its engine. */
+  #whenStartable(instance: Instance, afterMs: number, start: () => void): void {
+    this.#process.later(afterMs, () => {
+      if (!instance.isInContainer || this.#process.isEngineStopped?.() !== true) start();
+      else if (this.#isAt(instance, 0)) this.#whenStartable(instance, enginePingMs, start);
     });
   }
 
@@ -311,6 +324,15 @@ export class SimRunner {
       if (other.thread !== instance.thread) continue;
       this.stop(other.agent, other.epoch);
       this.#failLater(other.agent, other.epoch, `${agent} ended their thread: ${reason}`, true);
+    }
+  }
+
+  /** Ends the running containers, as an engine does when it stops. Their agents are not to blame. */
+  endContainers(): void {
+    for (const { agent, epoch, isInContainer, running } of this.#instances.values()) {
+      if (!isInContainer || running === undefined) continue;
+      this.stop(agent, epoch);
+      this.#failLater(agent, epoch, 'the container engine has stopped', true);
     }
   }
 

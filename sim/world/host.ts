@@ -112,8 +112,8 @@ export class Host {
   readonly #execute: Execute;
   #node: SimNode | undefined;
   #runner: SimRunner | undefined;
-  /** Whether the container engine beside the node does not answer. */
-  engineDown = false;
+  /** While the container engine beside the node is stopped: the time from which the node reports that, ms. */
+  #engineReportMs: number | undefined;
   #registrantAccess: RegistrantAccess | undefined;
   /** Number of starts: callbacks that an earlier process scheduled do not run in a later one. */
   #life = 0;
@@ -181,6 +181,16 @@ export class Host {
     this.#runner?.fail(agent, epoch, reason);
   }
 
+  /** Stops the container engine with its containers. The node reports that when it has lasted for `reportAfterMs`. */
+  stopEngine(reportAfterMs = 0): void {
+    this.#engineReportMs ??= this.#parts.timeline.nowMs + reportAfterMs;
+    this.#runner?.endContainers();
+  }
+
+  startEngine(): void {
+    this.#engineReportMs = undefined;
+  }
+
   /** Starts a process: reads the disk, listens, and wakes the node for the first time. */
   start(): void {
     if (this.#runner !== undefined) throw new Error(`${this.id} runs already`);
@@ -194,6 +204,7 @@ export class Host {
       instant: () => this.#instant(),
       began: (agent: string, task: string) => events.began(id, agent, task),
       threadMs: () => processor?.work(workMs.thread) ?? 0,
+      isEngineStopped: () => this.#engineReportMs !== undefined,
       openSession: (order: EffectOf<'startAgent'>) => this.#registrantAccess?.openSession?.(order),
     };
     this.#runner = new SimRunner(process, lifeRandom.fork('runner'), programs, runner);
@@ -507,7 +518,7 @@ export class Host {
       memoryBytes: 100e6 + random.below(50e6),
       // An overloaded process has a long event-loop delay.
       loopDelayMs: random.between(0, 3) + this.serviceMs * eventsBehind,
-      engineDown: this.engineDown,
+      engineDown: this.#parts.timeline.nowMs >= (this.#engineReportMs ?? Number.POSITIVE_INFINITY),
     };
     this.feed({ type: 'load', sample });
     this.#later(loadIntervalMs, () => this.#sampleLoad(random));

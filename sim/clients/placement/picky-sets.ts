@@ -4,6 +4,7 @@ import type { Random } from '../../engine/random.ts';
 import { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
+import { type ExtensionSettings, extensionTypes, orderOf } from '../extensions/extensions.ts';
 import { deployStrategies, type Operators } from '../operators.ts';
 
 /** Agents with one declaration. They are named after their type: `picky-a-1`, `picky-a-2`, … */
@@ -157,14 +158,16 @@ export const declaredBy = ({ needs, priority, preempts, together, isGroup, count
   later,
 });
 
-/** The oracle for the agents of a run: only those of the operators and of the sets have requirements. */
+/** The oracle for the agents of a run: only those of the operators, the sets and the extensions have requirements. */
 export function eligibilityOf(
   { world, ledger, operators }: { world: World; ledger: Ledger; operators: Operators },
-  picky: PickySettings | undefined,
+  { picky, extensions }: { picky?: PickySettings; extensions?: ExtensionSettings },
 ): Eligibility {
   return new Eligibility(ledger, {
     offered: (node) => offeredBy(node, world.host(node).profile),
     declared(agent) {
+      const order = extensions && orderOf(extensions, agent);
+      if (order !== undefined) return { capabilities: extensionTypes[order.type].needs };
       const set = picky && setOf(picky, agent);
       return set ? declaredBy(set) : operators.needs(agent);
     },

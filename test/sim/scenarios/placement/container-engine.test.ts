@@ -34,7 +34,7 @@ test('agents in containers leave a node whose container engine is down, and do n
   const { world } = cluster;
   const hosts = () => new Set(views(cluster).map(({ host }) => host));
   expect(hosts()).toEqual(new Set(['n1', 'n2']));
-  world.host('n1').engineDown = true;
+  world.host('n1').stopEngine();
   world.runUntil(() => !hosts().has('n1'), 10_000, 'that the agents move');
   expect(views(cluster).map(({ reason }) => reason)).toContain('the container engine of n1 does not answer');
   // Long enough for a rebalance.
@@ -42,7 +42,7 @@ test('agents in containers leave a node whose container engine is down, and do n
     world.runFor(1_000);
     expect(hosts()).toEqual(new Set(['n2']));
   }
-  world.host('n1').engineDown = false;
+  world.host('n1').startEngine();
   world.runUntil(() => hosts().has('n1'), 60_000, 'that the nodes are evenly full again');
   cluster.finish();
 });
@@ -52,14 +52,14 @@ test('an agent in a container waits on its node when no other container engine a
   const { world } = cluster;
   const { host = '', epoch } = viewOf(cluster);
   for (const node of [host === 'n1' ? 'n2' : 'n1', host]) {
-    world.host(node).engineDown = true;
+    world.host(node).stopEngine();
     world.runFor(5_000);
   }
   const reason = `the container engine of ${host} does not answer`;
   expect(viewOf(cluster)).toMatchObject({ host, epoch, status: 'recovering', reason });
   const explained = cluster.ask('n3', { type: 'explain', agent: viewOf(cluster).id, consistency: 'leader' });
   expect(explained).toMatchObject({ ok: true, result: { text: `it waits on ${host}: ${reason}` } });
-  world.host(host).engineDown = false;
+  world.host(host).startEngine();
   world.runUntil(() => viewOf(cluster).status === 'active', 10_000, 'that the agent is active again');
   expect(viewOf(cluster)).toMatchObject({ host, epoch });
   cluster.finish();
@@ -69,7 +69,7 @@ test('an agent in a container does not move to another node of the same machine'
   const cluster = clusterWithContainers(1, 2);
   const { world } = cluster;
   const { host = '', epoch } = viewOf(cluster);
-  world.host(host).engineDown = true;
+  world.host(host).stopEngine();
   world.runFor(10_000);
   expect(viewOf(cluster)).toMatchObject({ host, epoch });
   cluster.finish();

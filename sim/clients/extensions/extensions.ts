@@ -1,0 +1,122 @@
+import type { CodeSpec } from '../../../node/core/model/agent-spec.ts';
+import { addressIndexOf } from '../../engine/addresses.ts';
+import type { Random } from '../../engine/random.ts';
+import type { World } from '../../world/world.ts';
+
+/** What the operator of a node has installed. */
+export interface Installed {
+  /** Whether `CONCLAVE_STRATEGIES` has the strategies of `custom-strategies.ts`. */
+  hasStrategies: boolean;
+  /** The code of the type `stock` in `CONCLAVE_TYPES`; none when omitted. */
+  builtin?: string;
+  /** The capabilities of its interpreters and images. */
+  capabilities: string[];
+}
+
+/** The code that an operator sends for each type, and the capabilities that it needs. `stock` is built in. */
+export const extensionTypes = {
+  scored: { code: { source: 'scored' }, needs: [] },
+  stock: { code: { source: 'uploaded' }, needs: [] },
+  scripted: { code: { source: 'scripted', interpreter: 'python3' }, needs: ['interpreter:python3'] },
+  boxed: { code: { container: { image: 'box:1', memoryMb: 64, cpus: 1, pids: 16 } }, needs: ['container:box:1'] },
+} satisfies Record<string, { code: CodeSpec; needs: string[] }>;
+
+export interface Order {
+  /** Name of the agent or the group. No name is the beginning of another one. */
+  name: string;
+  type: keyof typeof extensionTypes;
+  strategy: string;
+  holders: number;
+  /** Size of the group; a single agent when omitted. */
+  replicas?: number;
+  /** The request has no code, and the entry node adds its built-in one. */
+  isBuiltin?: boolean;
+  isAutonomous?: boolean;
+}
+
+export interface ExtensionSettings {
+  /** By the index of a node's address; further nodes begin the list again. */
+  nodes: Installed[];
+  orders: Order[];
+  /** Mean time between two actions of the operator, ms. */
+  everyMs: number;
+  /** Time after which a node reports that its container engine is down, ms. */
+  engineDownAfterMs: number;
+}
+
+/** Draws the extensions of a run: one kind, and each other one in a quarter of the runs. */
+export function drawExtensions(random: Random, nodes: number): ExtensionSettings {
+  const kinds = [drawScored, drawStock, drawRuntimes];
+  const sure = random.pick(kinds);
+  const orders = kinds.flatMap((kind) => (kind === sure || random.chance(0.25) ? kind(random) : []));
+  const [strategiesChance, builtins] = [random.pick([1, 0.6, 0.6]), random.pick([['a'], ['a', 'b'], ['a', 'b', '']])];
+  const installed = Array.from({ length: nodes }, (_, index): Installed => {
+    // The first node has every runtime and the built-in type, so that an order can be carried out.
+    const builtin = index === 0 ? 'a' : random.pick(builtins);
+    const runtimes = [...extensionTypes.scripted.needs, ...extensionTypes.boxed.needs];
+    return {
+      hasStrategies: random.chance(strategiesChance),
+      ...(builtin !== '' && { builtin: `built-in ${builtin}` }),
+      capabilities: runtimes.filter(() => index === 0 || random.chance(0.6)),
+    };
+  });
+  // Production waits for 10 s, which few outages of a short run would outlast.
+  return {
+    nodes: installed,
+    orders,
+    everyMs: random.pick([400, 1_500]),
+    engineDownAfterMs: random.pick([500, 10_000]),
+  };
+}
+
+const drawOrder = (random: Random, type: Order['type'], letter: string, more: Partial<Order> = {}): Order => ({
+  name: `${type}-${letter}`,
+  type,
+  strategy: 'least_loaded',
+  holders: random.pick([1, 3, 3]),
+  ...(random.chance(0.3) && { isAutonomous: true }),
+  ...more,
+});
+
+const drawGroup = (random: Random): Partial<Order> => (random.chance(0.5) ? { replicas: random.pick([1, 2]) } : {});
+
+function drawScored(random: Random): Order[] {
+  const strategy = (): string => random.pick(['newest', 'faulty', 'faulty', 'faulty=1,least_loaded=2']);
+  return [
+    drawOrder(random, 'scored', 'a', { strategy: strategy() }),
+    drawOrder(random, 'scored', 'b', { strategy: strategy(), ...drawGroup(random) }),
+  ];
+}
+
+/** Only the last order may be a group, whose agents get the code that the type has when they are created. */
+const drawStock = (random: Random): Order[] => [
+  drawOrder(random, 'stock', 'a', { isBuiltin: true }),
+  drawOrder(random, 'stock', 'b', { isBuiltin: random.chance(0.5) }),
+  drawOrder(random, 'stock', 'c', { isBuiltin: true, ...drawGroup(random) }),
+];
+
+const drawRuntimes = (random: Random): Order[] => [
+  drawOrder(random, 'scripted', 'a', drawGroup(random)),
+  drawOrder(random, 'boxed', 'a', drawGroup(random)),
+];
+
+/** What is installed at an address. */
+export const installedAt = ({ nodes }: ExtensionSettings, index: number): Installed =>
+  nodes[index % nodes.length] as Installed;
+
+export const installedOn = (settings: ExtensionSettings, world: World, node: string): Installed =>
+  installedAt(settings, addressIndexOf(world.host(node).profile));
+
+/** The order of an agent, or of its branch; undefined for the agents of other clients. */
+export const orderOf = ({ orders }: ExtensionSettings, agent: string): Order | undefined =>
+  orders.find(({ name }) => agent.startsWith(name));
+
+/** Checks the extensions in a replay file. */
+export function areExtensions(settings: ExtensionSettings | null): boolean {
+  if (!Array.isArray(settings?.nodes) || !Array.isArray(settings.orders)) return false;
+  const { nodes, orders, everyMs, engineDownAfterMs } = settings;
+  const areNodes = nodes.length > 0 && nodes.every((node) => Array.isArray(node?.capabilities));
+  const isOrder = (order: Order): boolean =>
+    typeof order?.name === 'string' && Object.hasOwn(extensionTypes, order.type);
+  return areNodes && orders.every(isOrder) && everyMs > 0 && engineDownAfterMs >= 0;
+}

@@ -1,0 +1,43 @@
+import { expect, test } from 'vitest';
+import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import { OrderedCode } from '../../../../../sim/checkers/anytime/placement/ordered-code.ts';
+import type { Order } from '../../../../../sim/clients/extensions/extensions.ts';
+
+const order = (name: string, type: Order['type'], isBuiltin = false): Order => ({
+  name,
+  type,
+  isBuiltin,
+  strategy: '',
+  holders: 1,
+});
+
+function starter() {
+  const checker = new OrderedCode({
+    nodes: ['one', 'two'].map((builtin) => ({ builtin, hasStrategies: false, capabilities: [] })),
+    orders: [
+      order('a', 'stock', true),
+      order('b', 'stock', true),
+      order('c', 'stock'),
+      order('d', 'stock', true),
+      order('e', 'scripted'),
+    ],
+    everyMs: 1,
+    engineDownAfterMs: 0,
+  });
+  return (agent: string, source: string, interpreter?: string) =>
+    checker.did('n1', { type: 'startAgent', agent, source, interpreter } as Effect);
+}
+
+test('built-in code that replaces the code of a type is a violation', () => {
+  const start = starter();
+  start('a', 'two');
+  start('b', 'two');
+  start('d', 'uploaded');
+  expect(() => start('b', 'one')).toThrow('starts b with {"source":"one"}, not {"source":"two"}');
+  expect(() => start('d', 'two')).toThrow('not {"source":"uploaded"}');
+});
+
+test('an instance without its runtime is a violation', () => {
+  starter()('e', 'scripted', 'python3');
+  expect(() => starter()('e', 'scripted')).toThrow('"interpreter":"python3"');
+});
