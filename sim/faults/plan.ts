@@ -129,6 +129,10 @@ export interface Plan {
   rejoins?: boolean;
   /** Machines on which work takes time; when omitted, it takes none. */
   processor?: ProcessorSettings;
+  /** Whether a node has the name of its machine, which a successor keeps; otherwise its name is its id. */
+  hasNames?: true;
+  /** Whether every request has a trace context, as with the `OTEL_` variables. */
+  isTraced?: true;
   /** Number of nodes whose addresses every node is given to join; 3 when omitted. */
   joins?: number;
   workload: Partial<WorkloadSettings>;
@@ -314,6 +318,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...operators,
+    ...(wishes.faults === undefined && drawNamesAndTraces(random, operators)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
@@ -352,6 +357,12 @@ function withPicky(random: Random, { faults: chosen, guests }: Wishes, plan: Pla
 const drawNodeSettings = (random: Random, wishes: Wishes, clockDriftMax: number, fixed: Partial<Settings>) => ({
   settings: { ...drawSettings(random.fork('settings'), clockDriftMax), ...fixed },
   ...drawMixedSettings(random.fork('mixed'), clockDriftMax, wishes.faults !== undefined),
+});
+
+/** An invitation refuses a node with the name of a living member, which its operator does not expect. */
+const drawNamesAndTraces = (random: Random, { admissions }: Partial<Plan>): Partial<Plan> => ({
+  ...(admissions === undefined && random.fork('names').chance(0.15) && { hasNames: true }),
+  ...(random.fork('traces').chance(0.1) && { isTraced: true }),
 });
 
 /** Draws the number of nodes, their machine, and the duration of the faults. */
@@ -585,6 +596,8 @@ export function kindsOf(plan: Plan): (FaultKind | AmbientKind)[] {
   return [...new Set(plan.strikes.map(({ kind }) => kind)), ...ambient];
 }
 
+const traceContext = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, tracestate: 'sim=1' };
+
 /** Converts a plan to the options of the world. */
 export function worldOf(plan: Plan) {
   const { seed, nodes, startSpreadMs, gatherMsMax, clockOffsetMsMax, clockDriftMax, network, disk, settings } = plan;
@@ -604,10 +617,12 @@ export function worldOf(plan: Plan) {
     ...(joins !== undefined && { joins }),
     ...(plan.expect !== undefined && { expect: plan.expect }),
     ...(plan.growsTo !== undefined && { growsTo: plan.growsTo }),
+    ...(plan.isTraced && { traceContext }),
     clocksAlwaysRun: valuesOf(plan, 'leaseReads').includes(true),
     runner: { ...(chunkBytes !== undefined && { chunkBytes }), ...(taskTimeoutMs !== undefined && { taskTimeoutMs }) },
     // Nodes stand on the same site in pairs.
     profile: (index: number) => ({
+      ...(plan.hasNames && { name: `node-${index + 1}` }),
       agentsMax: plan.agentsMax,
       ...offersOf(index, plan.picky?.nodes[index], extensions && installedAt(extensions, index).capabilities),
       site: `site-${1 + (Math.floor(index / 2) % (plan.sites ?? 1))}`,

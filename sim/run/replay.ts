@@ -84,7 +84,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
-  if ((plan.rareOperations ?? true) !== true) return 'plan.rareOperations';
+  for (const flag of ['rareOperations', 'hasNames', 'isTraced'] as const)
+    if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';

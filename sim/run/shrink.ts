@@ -106,6 +106,8 @@ const simpler: readonly Candidate[] = [
   ({ lastStrike, ...plan }) => lastStrike && plan,
   ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
   ({ mixedSettings, ...plan }) => mixedSettings && plan,
+  ({ hasNames, ...plan }) => hasNames && plan,
+  ({ isTraced, ...plan }) => isTraced && plan,
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   (plan) => {

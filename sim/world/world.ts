@@ -67,6 +67,8 @@ export interface WorldOptions {
   gatherMsMax?: number;
   /** Suspended machines keep their clocks running: leases rely on that. */
   clocksAlwaysRun?: boolean;
+  /** The trace context of the requests that have none of their own; none when omitted. */
+  traceContext?: TraceContext;
   /** Creates another state machine instead of the production node: a scripted one in tests, or consensus alone. */
   createNode?: NodeFactory;
   /** The world has its time to itself when omitted. */
@@ -442,7 +444,7 @@ export class World {
     node: NodeId,
     operation: Operation,
     done?: (asked: Asked) => void,
-    trace?: TraceContext,
+    trace = this.#options.traceContext,
     requester?: string,
   ): Asked {
     const id = `q${++this.#requestCount}`;

@@ -169,7 +169,8 @@ export class ExtensionOperator implements Participant {
     if (!outcome?.ok) return `there is no plan for the drain of ${node}: ${outcome?.error.message}`;
     const { reason } = (outcome.result as Results['plan']).unplaced.find((each) => each.agent === agent) ?? {};
     const others = this.#nodesFor(agent).filter((other) => other !== node);
-    if (reason === undefined || others.length === 0 || others.some((other) => reason.includes(other))) return undefined;
+    const isNamed = (other: NodeId): boolean => reason?.includes(this.#world.host(other).profile.name) === true;
+    if (reason === undefined || others.length === 0 || others.some(isNamed)) return undefined;
     return `a plan leaves ${agent} on ${node}, though it fits on ${others.join(', ')}: ${reason}`;
   }
 
