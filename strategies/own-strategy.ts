@@ -32,21 +32,23 @@ export function whatIsWrongWithStrategy(exported: unknown): string | undefined {
  * Adapts an operator's strategy to the interface of the built-in ones. A score that throws or is not a number counts as
  * 0: such an error must neither crash the leader nor prevent placements.
  */
-export function strategyOf({ name, score, why }: OwnStrategy): Strategy {
+export function strategyOf(own: OwnStrategy): Strategy {
   const shareOf = (node: Candidate, need: Need): number => {
     try {
-      const share = Number(score(node, need));
+      const share = Number(own.score(node, need));
       return Number.isNaN(share) ? 0 : share;
     } catch {
       return 0;
     }
   };
   return {
-    name,
+    name: own.name,
     score: (node, need) => scoreOf(shareOf(node, need), 0),
     why(node, need) {
       try {
-        return String(why?.(node, need) ?? shareOf(node, need).toFixed(3)).slice(0, whyLengthMax) || 'no reason given';
+        return (
+          String(own.why?.(node, need) ?? shareOf(node, need).toFixed(3)).slice(0, whyLengthMax) || 'no reason given'
+        );
       } catch (error) {
         return `its reason is not to be had: ${String(error).slice(0, whyLengthMax)}`;
       }

@@ -14,6 +14,21 @@ describe('a custom strategy', () => {
     expect([node, ranked.map(({ why }) => why)]).toEqual(['ccc', ['it is ccc', 'it is bb', 'it is a']]);
   });
 
+  test('the functions of a custom strategy may use `this`', () => {
+    const weighted = {
+      name: 'weighted',
+      weight: 0.1,
+      score(node: { name: string }) {
+        return node.name.length * this.weight;
+      },
+      why() {
+        return this.name;
+      },
+    };
+    const { node, ranked } = choose(alone(strategyOf(weighted)), request(), nodes);
+    expect([node, ranked[0]?.why]).toEqual(['ccc', 'weighted']);
+  });
+
   test.each([
     () => Number.NaN,
     () => undefined as never,
