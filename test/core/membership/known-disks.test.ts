@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { entryKinds } from '../../../consensus/entry.ts';
 import { Raft } from '../../../consensus/raft.ts';
 import type { Effect, Write } from '../../../node/core/interface/effect.ts';
@@ -238,6 +238,9 @@ test('in a large cluster a node that paused asks only the voters about its disk'
 });
 
 test('records of nodes that are gone for good are replaced by newer ones', () => {
+  const { contactsMax } = limits;
+  onTestFinished(() => void Object.assign(limits, { contactsMax }));
+  Object.assign(limits, { contactsMax: 200 });
   const handle = meeting();
   for (let n = 1; n <= limits.contactsMax + 10; n++) {
     const [from, atMs] = [`gone-${n}`, n * 6_000];

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ambientKinds, type FaultKind, faultKinds, faultNames, faults } from '../../../sim/faults/catalog.ts';
-import { calmPlan, drawPlan } from '../../../sim/faults/plan.ts';
+import { calmPlan, drawPlan, type Plan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 import { Stage } from './stage.ts';
@@ -100,7 +100,20 @@ describe('every kind of fault', () => {
 
 describe('a run with faults of every kind', () => {
   test('all faults strike, and afterwards every machine runs and reaches every other one', () => {
-    const { lastStrike: _none, ...plan } = drawPlan('everything', { everything: true, minutes: 1.5, nodes: 5 });
+    const { lastStrike: _none, ...drawn } = drawPlan('everything', { everything: true, minutes: 1.5, nodes: 5 });
+    // The test is about the faults. A flood, and copies in parts of a few bytes, would take most of its time.
+    const plan: Plan = {
+      ...drawn,
+      settings: {
+        ...drawn.settings,
+        statePartBytes: 1_024,
+        stateChunkBytes: 1_024,
+        stateFetchBytesMax: 4_096,
+        resultsChunk: 256,
+      },
+      workload: { ...drawn.workload, clients: 3 },
+      ...(drawn.tallies && { tallies: { ...drawn.tallies, flood: undefined } }),
+    };
     const simulation = new Simulation(plan);
     const { world, director } = simulation;
     simulation.begin();

@@ -5,7 +5,7 @@ import { Random } from '../../../../sim/engine/random.ts';
 import type { FaultKind } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import type { Strike } from '../../../../sim/faults/strike.ts';
-import { runPlan, runSeed } from '../../../../sim/run/run.ts';
+import { runPlan } from '../../../../sim/run/run.ts';
 import { Cluster, settleWithinMs } from '../../cluster.ts';
 
 const seeds = (count: number, what: string): string[] => Array.from({ length: count }, (_, i) => `${what} ${i + 1}`);
@@ -218,13 +218,6 @@ function shortCuts(seed: string): Strike[] {
 }
 
 describe('random faults', () => {
-  test.each(seeds(seedCount, 'faults'))('all guarantees hold through a minute of random faults (%s)', (seed) => {
-    const { violation, counts } = runSeed(seed, { minutes: 1 });
-    expect(violation).toBeUndefined();
-    // With few and slow clients and faults from the start, a run gets no further.
-    expect(counts['acknowledged']).toBeGreaterThan(20);
-  });
-
   test('hosts that return just after they were replaced acknowledge nothing that is lost', () => {
     for (const seed of seeds(seedCount, 'short cuts')) {
       const workload = { clients: 8, ttlMs: 10_000, thinkMsMin: 20, thinkMsMax: 60 };

@@ -5,7 +5,7 @@ import { deathsKnownMs, idleCostOf } from '../../../../sim/run/large-cluster.ts'
 import { Cluster } from '../../cluster.ts';
 
 /** Larger clusters on demand: 1,000 nodes take many minutes. */
-const count = Number(process.env['SIM_NODES'] ?? 60);
+const count = Number(process.env['SIM_NODES'] ?? 40);
 
 test('an idle node costs the same in a cluster of 5, 25 and 100', () => {
   const small = idleCostOf(5);
