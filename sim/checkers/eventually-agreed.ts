@@ -13,6 +13,8 @@ export interface Picture {
   clusters: { name: string; logged: readonly string[]; running: readonly string[] }[];
   /** Agents that must exist, wherever they are. */
   wanted: readonly string[];
+  /** Agents that need not run, since their replicas are on nodes that stay broken. */
+  excused?: readonly string[];
   /** Descriptions of intents, moves and events that are still under way. */
   underWay: readonly string[];
   /** The sites that have parted from home, and how. */
@@ -22,10 +24,11 @@ export interface Picture {
 }
 
 /** Why home and its sites are not at rest and in agreement; undefined when they are. */
-export function whatIsOpen({ clusters, wanted, underWay, parted, views }: Picture): string | undefined {
+export function whatIsOpen({ clusters, wanted, excused = [], underWay, parted, views }: Picture): string | undefined {
   if (underWay[0] !== undefined) return underWay[0];
   const agents = new Set([...wanted, ...clusters.flatMap(({ logged, running }) => [...logged, ...running])]);
-  agents.delete(ownAgent);
+  const ignored = [ownAgent, ...excused];
+  for (const agent of ignored) agents.delete(agent);
   for (const agent of agents) {
     const logs = clusters.filter(({ logged }) => logged.includes(agent)).map((cluster) => cluster.name);
     const runs = clusters.filter(({ running }) => running.includes(agent)).map((cluster) => cluster.name);
@@ -40,8 +43,10 @@ export function whatIsOpen({ clusters, wanted, underWay, parted, views }: Pictur
     if (view === undefined) continue;
     if (view.pending > 0) return `home has ${view.pending} intents for ${site}`;
     if (view.state === 'left') continue;
-    const seen = (view.status?.agents ?? []).map(({ id, status }) => `${id} ${status}`).sort();
-    const real = logged.flatMap((agent) => (agent === ownAgent ? [] : `${agent} active`)).sort();
+    const seen = (view.status?.agents ?? [])
+      .flatMap(({ id, status }) => (excused.includes(id) ? [] : `${id} ${status}`))
+      .sort();
+    const real = logged.flatMap((agent) => (ignored.includes(agent) ? [] : `${agent} active`)).sort();
     if (seen.join() !== real.join()) return `home sees [${seen.join(', ')}] at ${site}, which has [${real.join(', ')}]`;
   }
   return undefined;
@@ -49,13 +54,19 @@ export function whatIsOpen({ clusters, wanted, underWay, parted, views }: Pictur
 
 /**
  * Waits after the faults until every intent and every move has ended, every agent runs at exactly one cluster, and home
- * shows each site as it is. Throws with the last reason if that takes longer than `withinMs`.
+ * shows each site as it is. Throws with the last reason if that takes longer than `withinMs`. `entryNode` is the node
+ * that is asked; any that runs when omitted.
  */
-export function awaitAgreed(home: World, look: () => Omit<Picture, 'views'>, withinMs: number): void {
+export function awaitAgreed(
+  home: World,
+  look: () => Omit<Picture, 'views'>,
+  withinMs: number,
+  entryNode?: string,
+): void {
   guarded(() => {
     let open: string | undefined;
     for (const endMs = home.nowMs + withinMs; home.nowMs < endMs; ) {
-      const asked = home.request(home.running[0] ?? (home.nodes[0] as string), { type: 'sites' });
+      const asked = home.request(entryNode ?? home.running[0] ?? (home.nodes[0] as string), { type: 'sites' });
       home.runFor(pollMs);
       open = whatIsOpen({ ...look(), views: asked.outcome?.ok ? (asked.outcome.result as SiteView[]) : undefined });
       if (open === undefined) return;

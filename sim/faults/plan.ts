@@ -50,6 +50,8 @@ export interface RemoteSites {
   moveEveryMs: number;
   taskEveryMs: number;
   strikes: SitesStrike[];
+  /** Whether at first only a bare majority of each cluster heals; everything heals at once when omitted. */
+  leavesMinority?: true;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

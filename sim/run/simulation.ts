@@ -359,21 +359,39 @@ export class Simulation {
 
   /** Heals a majority and waits until it makes progress. Returns the nodes that were healed. */
   healMajority(): readonly NodeId[] {
-    const { world, workload, operators, losses, ledger } = this;
+    const majority = this.leaveMinority();
+    this.awaitMajority(majority);
+    this.expectProgress(majority);
+    return majority;
+  }
+
+  /** Heals a majority, if possible without `shunned`, and returns it. The other nodes fail permanently. */
+  leaveMinority(shunned?: NodeId): NodeId[] {
+    const { world, workload } = this;
     this.director.end();
     this.#isMended = true;
     for (const each of [workload, ...this.#invited]) each.thinkFactor = thinkFactorAfterFaults;
-    const majority = chooseMajority(this);
+    const majority = chooseMajority(this, shunned);
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
     this.#healing.heal(majority);
     // Removed nodes go on and reach the majority, which must not be held up by them.
     this.#healing.leave(world.nodes.filter((node) => !healed.has(node) && !this.admissions?.removed.has(node)));
     this.#speakTo(majority);
-    const isReachable = (agent: string): boolean => {
-      const record = ledger.agents.get(agent);
-      return (record === undefined || losses.isReachable(record, healed)) && this.#isEligible(agent, healed);
-    };
+    return majority;
+  }
+
+  /** Whether these nodes alone can recover an agent's state and run the agent. */
+  canRun(agent: string, nodes: ReadonlySet<NodeId>): boolean {
+    const record = this.ledger.agents.get(agent);
+    return (record === undefined || this.losses.isReachable(record, nodes)) && this.#isEligible(agent, nodes);
+  }
+
+  /** Waits until the majority has settled. Adds the nodes to it that have to be healed, too. */
+  awaitMajority(majority: NodeId[]): void {
+    const { workload, operators } = this;
+    const healed = new Set(majority);
+    const isReachable = (agent: string): boolean => this.canRun(agent, healed);
     const wanted = (): string[] => this.wanted().filter(isReachable);
     const excused = (): string[] => [
       ...this.wanted().filter((agent) => !isReachable(agent)),
@@ -381,6 +399,13 @@ export class Simulation {
       ...[workload, ...this.#invited].flatMap((each) => (each.isDeployed ? [] : each.agents)),
     ];
     this.#settle({ wanted, excused, nodes: majority, onLook: () => this.#healUntilMajority(majority, healed) });
+  }
+
+  /** Agents and commands must get on in a majority that has settled, and its leader must stay. */
+  expectProgress(majority: readonly NodeId[]): void {
+    const { world, workload, ledger } = this;
+    const healed = new Set(majority);
+    const isReachable = (agent: string): boolean => this.canRun(agent, healed);
     // A removed node is no member, so it excuses nothing, however long it knocks.
     const hasUnheardMembers = partlyReached(world, majority).some((node) => !this.admissions?.removed.has(node));
     const reasons = new LeaderChangeReasons(ledger, majority, hasUnheardMembers);
@@ -390,7 +415,6 @@ export class Simulation {
     world.runUntil(this.#askAgents(agents), settleWithinMs, everyAgent, 'eventually-progress');
     world.runUntil(this.#askNodes(majority), settleWithinMs, everyNode, 'eventually-progress');
     this.#expectSteadyProgress(majority, agents, reasons);
-    return majority;
   }
 
   /** The leader must stay, and tasks and commands that are sent halfway through that time must get through. */
@@ -428,9 +452,14 @@ export class Simulation {
       ...this.#participants.flatMap(({ agents = [] }) => agents),
       ...this.foreignAgents(),
     ];
-    // Under a slower profile the cluster waits that much longer before it gives up a host or a holder.
-    const patience = Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name].host));
-    awaitSettled(this.world, { ...settled, excused, mayFail }, patience * settleWithinMs);
+    awaitSettled(this.world, { ...settled, excused, mayFail }, this.patienceMs);
+  }
+
+  /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a holder. */
+  get patienceMs(): number {
+    return (
+      settleWithinMs * Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name].host))
+    );
   }
 
   /** Limits the entry nodes of clients, operators and registrants to these nodes; undefined allows all nodes. */

@@ -38,6 +38,8 @@ export class Callers {
   readonly #parting: Parting;
   readonly #log: ClientLog;
   readonly #random: Random;
+  /** The agent of each task that has no answer yet, by its serial number. */
+  readonly #unanswered = new Map<number, string>();
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
@@ -55,7 +57,12 @@ export class Callers {
   }
 
   get isIdle(): boolean {
-    return this.#openCount === 0;
+    return this.#openCount === 0 && this.#unanswered.size === 0;
+  }
+
+  /** The agents that owe an answer to a task. */
+  get awaited(): string[] {
+    return [...this.#unanswered.values()];
   }
 
   get #nowMs(): number {
@@ -81,6 +88,17 @@ export class Callers {
 
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /** Sends a task to every agent through its owner alone, so that those at sites get it over the line. */
+  poke(): void {
+    for (const agent of this.agents)
+      this.#send(
+        'poker',
+        agent,
+        () => {},
+        () => ({ cluster: this.#ownerOf(agent), name: agent }),
+      );
   }
 
   /** Sends one more task to every agent, reads its state at its present owner, and compares that with all answers. */
@@ -116,25 +134,26 @@ export class Callers {
   }
 
   /** Asks once. `done` gets no outcome if the node died or stayed silent. */
-  #ask({ world }: Cluster, operation: Operation, done: (outcome: Outcome | undefined) => void): void {
+  #ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome | undefined) => void): void {
+    const { world } = cluster;
     let isOver = false;
     const end = (outcome?: Outcome): void => {
       if (isOver) return;
       isOver = true;
       done(outcome);
     };
-    world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => end(outcome));
+    world.request(this.#random.pick(this.#all.nodesOf(cluster)), operation, ({ outcome }) => end(outcome));
     world.timeline.after(ttlMs + silenceMs, end);
   }
 
-  #send(client: string, agent: string, done: () => void): void {
+  #send(client: string, agent: string, done: () => void, way = (): Way => this.#anyWay(agent)): void {
     const serial = ++this.#serial;
     const task = { type: 'task', task: `task-${serial}`, payload: toBytes(`{"serial":${serial}}`), ttlMs } as const;
-    this.#openCount += 1;
+    this.#unanswered.set(serial, agent);
     this.oracle.asked(agent, serial);
     const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
     const attempt = (tries: number, isAside: boolean): void => {
-      const { cluster, name } = this.#anyWay(agent);
+      const { cluster, name } = way();
       this.#ask(cluster, { ...task, agent: name, ...(isAside && { retry: `wish-${tries}` }) }, (outcome) => {
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
@@ -145,7 +164,7 @@ export class Callers {
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
         this.#log.returned(id, { type: 'task', total }, this.#nowMs);
-        this.#openCount -= 1;
+        this.#unanswered.delete(serial);
         done();
       });
     };

@@ -134,6 +134,11 @@ export class Line implements LinkTransport {
     return this.#links.findLast(({ home }) => home.isOpen)?.home.node;
   }
 
+  /** Number of links that home has accepted so far. */
+  get acceptedCount(): number {
+    return this.#acceptedCount;
+  }
+
   dial(node: NodeId, { link, attempt, siteId, addresses }: EffectOf<'dialHome'>): void {
     const end: End = { world: this.#site, node, link, isOpen: true };
     this.#dials.add(end);

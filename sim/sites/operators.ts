@@ -81,6 +81,32 @@ export class SitesOperators {
     for (const { cluster } of this.#all.sites) this.#ask(cluster, { type: 'homeAllow', allow: generous });
   }
 
+  /** The sites that have not parted. */
+  get sites(): Cluster[] {
+    return this.#all.sites.flatMap(({ cluster }) => (cluster === this.parting.site ? [] : cluster));
+  }
+
+  /** Orders a new agent at every site, and room for it and the roamers. Returns the names of the new agents. */
+  deployLate(): string[] {
+    return this.sites.map(({ name }) => {
+      const group = `${name}-late`;
+      const deploy: Order = { kind: 'deploy', ...spec, group, agentType: 'envoy', source: 'simulated', replicas: 1 };
+      const remove = (crew: string, then: () => void): void =>
+        this.#order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
+      remove('red', () => remove('blue', () => this.#order(name, deploy)));
+      return `${group}-1`;
+    });
+  }
+
+  /** Moves a roamer from home to a site, or from a site to home. Returns its target; undefined if it is no longer home's. */
+  moveOver(agent: string): Cluster | undefined {
+    const { home } = this.#all;
+    if (this.parting.site?.ledger.agents.has(agent)) return undefined;
+    const target = home.ledger.agents.has(agent) ? this.#random.pick(this.sites) : home;
+    this.#ask(home, { type: 'siteMove', agent, ...(target !== home && { site: target.name }) });
+    return target;
+  }
+
   /** Does what `conclave site address` does. The site finds home again only if its log keeps the addresses. */
   setAddresses(site: Cluster, addresses: string[]): void {
     this.#ask(site, { type: 'homeAddresses', addresses });
@@ -130,9 +156,10 @@ export class SitesOperators {
     });
   }
 
-  #ask({ world }: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
+  #ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
     this.#openCount += 1;
-    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const entryNodes = () => this.#all.nodesOf(cluster);
+    const client = new PatientClient({ world: cluster.world, random: this.#random, askedAgain: retried, entryNodes });
     client.ask(operation, (outcome) => {
       this.#openCount -= 1;
       done(outcome);

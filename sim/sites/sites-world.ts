@@ -31,6 +31,8 @@ export interface RemoteSite<C extends Cluster = Cluster> {
 export class SitesWorld<C extends Cluster = Cluster> {
   readonly home: C;
   readonly sites: readonly RemoteSite<C>[];
+  /** The healed nodes of each cluster, while the others stay broken. */
+  readonly majorities = new Map<Cluster, readonly NodeId[]>();
 
   constructor(home: C, sites: readonly C[]) {
     this.home = home;
@@ -46,6 +48,11 @@ export class SitesWorld<C extends Cluster = Cluster> {
 
   get nodes(): NodeId[] {
     return this.clusters.flatMap(({ world }) => world.nodes);
+  }
+
+  /** The nodes of a cluster that users ask, and whose agents count. */
+  nodesOf(cluster: Cluster): readonly NodeId[] {
+    return this.majorities.get(cluster) ?? cluster.world.nodes;
   }
 
   site(name: string): RemoteSite<C> {
@@ -75,12 +82,16 @@ export class SitesWorld<C extends Cluster = Cluster> {
   }
 
   /** Repeats an operation until its outcome is known, and advances the world meanwhile. */
-  outcomeOf({ world }: Cluster, operation: Operation): Outcome {
+  outcomeOf(cluster: Cluster, operation: Operation): Outcome {
+    const { world } = cluster;
     const random = world.random.fork(`${operation.type} ${world.nowMs}`);
     let outcome: Outcome | undefined;
-    new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined }).ask(operation, (known) => {
-      outcome = known;
-    });
+    new PatientClient({ world, random, askedAgain: retried, entryNodes: () => this.nodesOf(cluster) }).ask(
+      operation,
+      (known) => {
+        outcome = known;
+      },
+    );
     world.runUntil(() => outcome !== undefined, joinWithinMs, `an answer to ${operation.type}`, 'eventually-progress');
     return outcome as Outcome;
   }

@@ -8,6 +8,7 @@ import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
 import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
+import { Violation } from '../../engine/checker.ts';
 import { guarded } from '../../engine/guard.ts';
 import { faults } from '../../faults/catalog.ts';
 import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
@@ -16,13 +17,15 @@ import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { SitesMoments } from '../../sites/moments.ts';
 import { generous, roamers, SitesOperators } from '../../sites/operators.ts';
 import type { SitesWorld } from '../../sites/sites-world.ts';
+import { watchLinks } from '../../sites/steady-links.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
 
 /**
  * One run of home and its sites. First the sites join. Then faults strike the lines and all clusters while intents,
- * tasks and moves go on. Finally everything heals, and the clusters have to come to an agreement.
+ * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone. Finally everything
+ * heals, and the clusters have to come to an agreement.
  */
 export class SitesSimulation {
   readonly plan: Plan;
@@ -44,7 +47,7 @@ export class SitesSimulation {
   readonly #checkers: readonly SitesChecker[];
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
   /** The last event of each move, by its id. */
-  readonly #moves = new Map<unknown, { index: number; phase: unknown; site: unknown; text: string }>();
+  readonly #moves = new Map<unknown, { index: number; phase: unknown; site: unknown; agent: unknown; text: string }>();
   #areFaultsOver = false;
 
   constructor(plan: Plan) {
@@ -73,10 +76,10 @@ export class SitesSimulation {
     ];
     for (const { name, world } of all.clusters) for (const checker of this.#checkers) world.watch(checker.at(name));
     this.world.watch(
-      onEntry(({ index, kind, text, details: { move, phase, site } }) => {
+      onEntry(({ index, kind, text, details: { move, phase, site, agent } }) => {
         this.events.set(kind, (this.events.get(kind) ?? 0) + 1);
         if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0))
-          this.#moves.set(move, { index, phase, site, text });
+          this.#moves.set(move, { index, phase, site, agent, text });
       }),
     );
   }
@@ -86,7 +89,9 @@ export class SitesSimulation {
     guarded(() => {
       this.#begin();
       this.world.runFor(this.plan.faultsMs, this.onProgress);
-      this.#heal();
+      this.#endFaults();
+      if (this.#settings.leavesMinority) this.#healMajorities();
+      for (const cluster of this.all.clusters) cluster.healAll();
       this.#judge();
     });
   }
@@ -127,25 +132,91 @@ export class SitesSimulation {
     });
   }
 
-  #heal(): void {
+  #endFaults(): void {
     const { all } = this;
     this.#areFaultsOver = true;
     this.#operators.stop();
     this.callers.stop();
     for (const { director } of all.clusters) director.end();
     for (const { line } of all.sites) line.heal();
-    for (const cluster of all.clusters) cluster.healAll();
+  }
+
+  /** The lines are healed, and still lead to the broken nodes: a site has to find a node of home's majority. */
+  #healMajorities(): void {
+    const { all, world, callers } = this;
+    const random = world.random.fork('minorities');
+    const majorities = all.clusters.map((cluster) => {
+      const carriers = cluster === all.home ? all.sites.map(({ line }) => line.homeNode) : [];
+      const majority = cluster.leaveMinority(
+        random.pick([undefined, cluster.ledger.leader, cluster.ledger.leader, ...carriers]),
+      );
+      all.majorities.set(cluster, majority);
+      return { cluster, majority };
+    });
+    for (const { cluster, majority } of majorities) cluster.awaitMajority(majority);
+    this.#completeRequests(all.home.patienceMs);
+    this.#awaitOperators(all.home.patienceMs);
+    this.#reconcile(all.home.patienceMs, this.#operators.deployLate());
+    const checkLinks = watchLinks(all, this.#operators.sites);
+    // Each roamer goes both ways.
+    this.#moveRoamers();
+    this.#moveRoamers();
+    for (const { cluster, majority } of majorities) cluster.expectProgress(majority);
+    callers.poke();
+    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#isStranded(agent));
+    world.runUntil(
+      areAnswered,
+      all.home.patienceMs,
+      'an answer to every task, from the majorities',
+      'eventually-progress',
+    );
+    checkLinks();
+    all.majorities.clear();
+  }
+
+  /** Moves the roamers over the lines, with a task under way. Nothing may abort these moves. */
+  #moveRoamers(): void {
+    const { world, all } = this;
+    this.callers.poke();
+    const moves = roamers
+      .filter((agent) => !this.#isStranded(agent))
+      .map((agent) => ({ agent, target: this.#operators.moveOver(agent) }));
+    this.#awaitOperators(all.home.patienceMs);
+    this.#reconcile(all.home.patienceMs);
+    for (const { agent, target } of moves) {
+      if (target === undefined || target.ledger.agents.has(agent)) continue;
+      const last = [...this.#moves.values()].findLast((move) => move.agent === agent);
+      const text = `the majorities did not move ${agent} to ${target.name}; its last move: ${last?.text}`;
+      throw world.failure(text, new Violation('eventually-progress', text));
+    }
+  }
+
+  /** Whether an agent cannot run by design, since most of its holders stay broken. */
+  #isStranded(agent: string): boolean {
+    const { all } = this;
+    const lacks = (cluster: NamedSimulation): boolean =>
+      cluster.ledger.agents.has(agent) && !cluster.canRun(agent, new Set(all.nodesOf(cluster)));
+    return all.majorities.size > 0 && all.clusters.some(lacks);
+  }
+
+  #awaitOperators(withinMs: number): void {
+    this.world.runUntil(() => this.#operators.isIdle, withinMs, 'an answer to every operator', 'eventually-progress');
+  }
+
+  /** Waits for the end of all that operators have begun. Then the owners allow everything again. */
+  #completeRequests(withinMs: number): void {
+    this.#awaitOperators(withinMs);
+    this.#operators.parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, withinMs);
+    // Intents and moves have to end under the allowance that the faults have left, too.
+    this.#reconcile(withinMs);
+    this.#operators.relent();
   }
 
   #judge(): void {
     const { world, callers, all } = this;
     const awaitIdle = (clients: { isIdle: boolean }, what: string): number =>
       world.runUntil(() => clients.isIdle, settleWithinMs, what, 'eventually-progress');
-    awaitIdle(this.#operators, 'an answer to every operator');
-    this.#operators.parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, settleWithinMs);
-    // Intents and moves have to end under the allowance that the faults have left, too.
-    this.#reconcile();
-    this.#operators.relent();
+    this.#completeRequests(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
@@ -155,22 +226,32 @@ export class SitesSimulation {
     for (const cluster of all.clusters.reverse()) cluster.judge();
   }
 
-  /** The last events of the moves that have not ended. Only a parting may leave the end of a move unknown. */
+  /**
+   * The last events of the moves that have not ended. Only a parting may leave the end of a move unknown,
+   * and only the move of a stranded agent may wait.
+   */
   #openMoves(): string[] {
-    return [...this.#moves.values()].flatMap(({ phase, site, text }) => {
+    return [...this.#moves.values()].flatMap(({ phase, site, agent, text }) => {
       const isGivenUp = phase === 'unknown' && this.#parted.atHome.has(String(site));
-      return phase === 'done' || phase === 'failed' || isGivenUp ? [] : text;
+      return phase === 'done' || phase === 'failed' || isGivenUp || this.#isStranded(String(agent)) ? [] : text;
     });
   }
 
-  #reconcile(): void {
+  /** `ordered`: agents that must run beside those of the callers. */
+  #reconcile(withinMs = settleWithinMs, ordered: readonly string[] = []): void {
+    const { all } = this;
     const look = () => ({
-      clusters: this.all.clusters.map(({ name, ledger, world }) => ({
-        name,
-        logged: [...ledger.agents.keys()],
-        running: world.instances().map(({ agent }) => agent),
+      clusters: all.clusters.map((cluster) => ({
+        name: cluster.name,
+        logged: [...cluster.ledger.agents.keys()],
+        running: cluster.world
+          .instances()
+          .flatMap(({ node, agent }) => (all.nodesOf(cluster).includes(node) ? agent : [])),
       })),
-      wanted: this.callers.agents,
+      wanted: [...this.callers.agents, ...ordered],
+      excused: all.clusters
+        .flatMap(({ ledger }) => [...ledger.agents.keys()])
+        .filter((agent) => this.#isStranded(agent)),
       parted: this.#parted.atHome,
       underWay: [
         ...this.#intents.pending.map((id) => `intent ${id} has no outcome`),
@@ -178,6 +259,6 @@ export class SitesSimulation {
         ...[this.#accounts.difference ?? []].flat(),
       ],
     });
-    awaitAgreed(this.world, look, settleWithinMs);
+    awaitAgreed(this.world, look, withinMs, all.majorities.get(all.home)?.[0]);
   }
 }

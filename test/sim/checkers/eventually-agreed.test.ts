@@ -12,6 +12,12 @@ describe('eventually-agreed', () => {
     expect(whatIsOpen(agreed)).toBeUndefined();
   });
 
+  test('an excused agent need not run', () => {
+    const clusters = [home, { ...site, running: ['counter'] }];
+    expect(whatIsOpen({ ...agreed, clusters })).toContain('runs at []');
+    expect(whatIsOpen({ ...agreed, clusters, excused: [agent] })).toBeUndefined();
+  });
+
   test.each<[Partial<Picture>, string]>([
     [{ underWay: ['intent x has no outcome'] }, 'intent x has no outcome'],
     [{ wanted: ['lost'] }, 'lost is in the log of []'],

@@ -44,3 +44,12 @@ test('a run keeps all guarantees when home removes a site in a move, and then ha
   expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
   expect(simulation.events.get('siteRemoved')).toBe(1);
 });
+
+test('agents move both ways while a node of home stays broken', () => {
+  const drawn = drawSitesPlan('minority', { minutes: 0, faults: [] });
+  const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes: [], leavesMinority: true as const } };
+  const simulation = new SitesSimulation(plan);
+  expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
+  expect(simulation.events.get('siteMoveCommitted')).toBe(4);
+});
