@@ -52,6 +52,8 @@ export interface RemoteSites {
   strikes: SitesStrike[];
   /** Whether at first only a bare majority of each cluster heals; everything heals at once when omitted. */
   leavesMinority?: true;
+  /** Whether the nodes have a built-in type, which home orders without code. */
+  hasBuiltinType?: true;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

@@ -123,7 +123,7 @@ function isPicky(picky: PickySettings | null): boolean {
 
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
-  if ((sites.leavesMinority ?? true) !== true) return false;
+  if ([sites.leavesMinority, sites.hasBuiltinType].some((flag) => (flag ?? true) !== true)) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,

@@ -103,11 +103,14 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
-  (plan) => {
-    if (plan.remoteSites?.leavesMinority === undefined) return undefined;
-    const { leavesMinority: _, ...remoteSites } = plan.remoteSites;
-    return { ...plan, remoteSites };
-  },
+  ...(['leavesMinority', 'hasBuiltinType'] as const).map(
+    (flag): Candidate =>
+      (plan) => {
+        if (plan.remoteSites?.[flag] === undefined) return undefined;
+        const { [flag]: _, ...remoteSites } = plan.remoteSites;
+        return { ...plan, remoteSites };
+      },
+  ),
   ({ lastStrike, ...plan }) => lastStrike && plan,
   ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
   ({ mixedSettings, ...plan }) => mixedSettings && plan,

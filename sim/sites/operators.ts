@@ -3,7 +3,7 @@ import type { Allowance } from '../../node/core/model/sites/allowance.ts';
 import { allowanceDefault } from '../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../node/core/model/sites/intent.ts';
 import { sourceOf } from '../agents/counter-code.ts';
-import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
+import { builtinType, ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
@@ -70,6 +70,18 @@ export class SitesOperators {
       this.#ask(random.pick(this.#all.sites).cluster, { type: 'homeAllow', allow: drawAllowance(random) }, done);
     });
     this.#repeat('moves', moveEveryMs, (random, done) => this.#ask(this.#all.home, this.#drawMove(random), done));
+    if (this.#settings.hasBuiltinType)
+      this.#repeat('built-in type', intentEveryMs, (random, done) => this.#tryBuiltin(random, done));
+  }
+
+  /** An owner offers the built-in type or ends that, or home orders it, at times with its own code to fall back on. */
+  #tryBuiltin(random: Random, done: () => void): void {
+    const { cluster } = random.pick(this.#all.sites);
+    if (random.chance(0.4))
+      return this.#ask(cluster, { type: 'homeAllow', allow: { types: random.pick([[], [], [builtinType]]) } }, done);
+    const group = { group: `${cluster.name}-stock`, agentType: builtinType, replicas: random.below(2) };
+    const fallback = random.chance(0.4) && { source: 'simulated', isFallback: true as const };
+    this.#order(cluster.name, { kind: 'deploy', ...spec, ...group, ...fallback }, done);
   }
 
   stop(): void {
@@ -86,11 +98,17 @@ export class SitesOperators {
     return this.#all.sites.flatMap(({ cluster }) => (cluster === this.parting.site ? [] : cluster));
   }
 
-  /** Orders a new agent at every site, and room for it and the roamers. Returns the names of the new agents. */
+  /**
+   * Orders an agent at every site, and room for it and the roamers. Returns the names of these agents. They are of the
+   * built-in type, if the nodes have one.
+   */
   deployLate(): string[] {
     return this.sites.map(({ name }) => {
       const group = `${name}-late`;
-      const deploy: Order = { kind: 'deploy', ...spec, group, agentType: 'envoy', source: 'simulated', replicas: 1 };
+      const type = this.#settings.hasBuiltinType
+        ? { agentType: builtinType }
+        : { agentType: 'envoy', source: 'simulated' };
+      const deploy: Order = { kind: 'deploy', ...spec, ...type, group, replicas: 1 };
       const remove = (crew: string, then: () => void): void =>
         this.#order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
       remove('red', () => remove('blue', () => this.#order(name, deploy)));

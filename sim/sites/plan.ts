@@ -35,6 +35,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     taskEveryMs: random.pick([200, 600]),
     strikes: drawStrikes(random, faultsMs, wanted),
     ...(random.fork('minority').chance(0.5) && { leavesMinority: true as const }),
+    ...(random.fork('built-in type').chance(0.4) && { hasBuiltinType: true as const }),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.3) ? shortWindow : {};

@@ -1,4 +1,5 @@
 import { counter } from '../../agents/counter.ts';
+import { builtinCodeOf, builtinType } from '../../checkers/anytime/sites/sites-checker.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
 import { Trace } from '../../engine/trace.ts';
@@ -17,12 +18,16 @@ export class NamedSimulation extends Simulation {
   constructor(name: string, plan: Plan, programs: Readonly<Record<string, Program>>, shared: SharedTime) {
     super({ ...plan, seed: `${plan.seed}/${name}` }, [], programs, shared);
     this.name = name;
+    if (plan.remoteSites?.hasBuiltinType)
+      this.aroundNode = (init, create) =>
+        create({ ...init, builtinTypes: new Map([[builtinType, builtinCodeOf(init.id)]]) });
   }
 }
 
 /**
  * Creates home and one or two sites from one plan. `sizes`: the number of nodes of each, home first. Beside `counter`,
- * which every cluster deploys for itself, they know the same program as the types `envoy`, `roamer` and `crew`.
+ * which every cluster deploys for itself, they know the same program as the types `envoy`, `roamer`, `crew`
+ * and the built-in one.
  */
 export function createClusters(
   plan: Plan,
@@ -31,7 +36,7 @@ export function createClusters(
 ): SitesWorld<NamedSimulation> {
   const timeline = new Timeline();
   const trace = new Trace();
-  const known = { envoy: counter, roamer: counter, crew: counter, ...programs };
+  const known = { envoy: counter, roamer: counter, crew: counter, [builtinType]: counter, ...programs };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {

@@ -155,8 +155,7 @@ export class SitesSimulation {
     });
     for (const { cluster, majority } of majorities) cluster.awaitMajority(majority);
     this.#completeRequests(all.home.patienceMs);
-    this.#awaitOperators(all.home.patienceMs);
-    this.#reconcile(all.home.patienceMs, this.#operators.deployLate());
+    this.#deployLate(all.home.patienceMs);
     const checkLinks = watchLinks(all, this.#operators.sites);
     // Each roamer goes both ways.
     this.#moveRoamers();
@@ -172,6 +171,12 @@ export class SitesSimulation {
     );
     checkLinks();
     all.majorities.clear();
+  }
+
+  /** An order must succeed once the owners have relented. */
+  #deployLate(withinMs: number): void {
+    this.#awaitOperators(withinMs);
+    this.#reconcile(withinMs, this.#operators.deployLate());
   }
 
   /** Moves the roamers over the lines, with a task under way. Nothing may abort these moves. */
@@ -217,6 +222,7 @@ export class SitesSimulation {
     const awaitIdle = (clients: { isIdle: boolean }, what: string): number =>
       world.runUntil(() => clients.isIdle, settleWithinMs, what, 'eventually-progress');
     this.#completeRequests(settleWithinMs);
+    if (this.#settings.hasBuiltinType && !this.#settings.leavesMinority) this.#deployLate(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');

@@ -45,11 +45,13 @@ test('a run keeps all guarantees when home removes a site in a move, and then ha
   expect(simulation.events.get('siteRemoved')).toBe(1);
 });
 
-test('agents move both ways while a node of home stays broken', () => {
+test('a built-in type is deployed and agents move both ways while a node of home stays broken', () => {
   const drawn = drawSitesPlan('minority', { minutes: 0, faults: [] });
   const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
-  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes: [], leavesMinority: true as const } };
+  const flags = { leavesMinority: true, hasBuiltinType: true } as const;
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, ...flags, strikes: [] } };
   const simulation = new SitesSimulation(plan);
   expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
   expect(simulation.events.get('siteMoveCommitted')).toBe(4);
+  expect(simulation.all.site('eu-1').cluster.ledger.agents.has('eu-1-late-1')).toBe(true);
 });

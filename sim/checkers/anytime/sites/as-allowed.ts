@@ -4,7 +4,7 @@ import type { Allowance } from '../../../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../../../node/core/model/sites/intent.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
-import { home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
+import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
 
 type Switch = 'tasks' | 'stateReads';
 
@@ -20,12 +20,15 @@ interface Premises {
   /** Tasks that the site's own users have sent. */
   ownTasks: Set<string>;
   hasParted?: true;
+  /** Whose code the built-in type has. The first order of that type decides it. */
+  builtinFrom?: 'site' | 'home';
 }
 
 /**
  * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
  * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
- * never reaches the owner's agent, and no agent at all once the site has parted.
+ * never reaches the owner's agent, and no agent at all once the site has parted. A built-in type that the owner offers
+ * runs with the site's code.
  */
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';
@@ -57,6 +60,15 @@ export class AsAllowed implements SitesChecker {
       // An allowance holds once its entry is applied, while its report may still wait for the node's disk.
       queued: (node, effect) => {
         if (effect.type === 'report') reported(node, effect.report);
+      },
+      did: (node, effect) => {
+        if (effect.type !== 'startAgent' || effect.agentType !== builtinType || site.builtinFrom !== 'site') return;
+        // The ids of a cluster's nodes begin with the same letter.
+        if (!effect.source.startsWith(builtinCodeOf(node.charAt(0))))
+          throw new Violation(
+            this.name,
+            `${node} starts ${effect.agent} with "${effect.source}", not with the site's code`,
+          );
       },
       happened: (_node, event) => {
         const frame = event.type === 'linkFrame' && decodeFrame<HomeFrame>(event.bytes, homeFrames);
@@ -112,6 +124,8 @@ export class AsAllowed implements SitesChecker {
       for (const each of ['tasks', 'stateReads'] as const) site.refusedSince[each] ??= ++this.#moment;
     }
     const order = kind === 'intentRefused' ? undefined : site.orders.get(String(details['intentId']));
+    if (order?.kind === 'deploy' && order.agentType === builtinType)
+      site.builtinFrom ??= order.source !== undefined && !site.allow.types.includes(builtinType) ? 'home' : 'site';
     const wrong = order && whyNot(site, order);
     if (wrong !== undefined)
       throw new Violation(this.name, `entry ${index} of ${name} applies an order to ${order?.kind}, though ${wrong}`);
@@ -121,14 +135,16 @@ export class AsAllowed implements SitesChecker {
   }
 }
 
-/** The clients of a run have only types with code from home. */
-function whyNot({ allow, groups }: Premises, order: Order): string | undefined {
+/** All types but the built-in one have code from home. */
+function whyNot({ allow, groups, builtinFrom }: Premises, order: Order): string | undefined {
   if (order.kind === 'delete') return order.name === ownAgent ? `${ownAgent} is the owner's` : undefined;
   if (order.kind === 'moveEnd') return undefined;
   if (order.kind === 'moveSeal') return allow.movesOut ? undefined : 'the owner lets no agent move out';
   if (order.kind === 'moveArrive' && !allow.movesIn) return 'the owner lets no agent move in';
   if (order.kind === 'scale' && order.replicas <= (groups.get(order.group) ?? 0)) return undefined;
-  if (!allow.code) return 'the owner allows no code from home';
+  const isOfSite = order.kind === 'deploy' && order.agentType === builtinType && builtinFrom === 'site';
+  if (isOfSite && !allow.types.includes(builtinType)) return `the owner does not offer the type ${builtinType}`;
+  if (!isOfSite && !allow.code) return 'the owner allows no code from home';
   if (order.kind === 'upgrade') return undefined;
   const [name, count] = order.kind === 'moveArrive' ? [order.agent.name, 1] : [order.group, order.replicas];
   const agents = [...groups].reduce((sum, [group, replicas]) => sum + (group === name ? 0 : replicas), count);

@@ -31,3 +31,8 @@ export function onEntry(onReport: (report: Report) => void): Required<Pick<Obser
     },
   };
 }
+
+/** The built-in type that owners allow by default. */
+export const builtinType = 'trading';
+/** The code of that type in a node's program. Nodes differ in it, as during an upgrade. */
+export const builtinCodeOf = (node: string): string => `built into ${node}`;

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import type { Operation } from '../../../../../node/core/interface/operation.ts';
 import { type Allowance, allowanceDefault } from '../../../../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../../../../node/core/model/sites/intent.ts';
@@ -27,6 +28,7 @@ describe('anytime-as-allowed', () => {
   test.each([
     [{ code: false }, { kind: 'upgrade' }, 'allows no code'],
     [{}, { kind: 'deploy', group: 'blue', replicas: 2 }, 'that makes 4 agents, and the owner allows 3'],
+    [{ types: [] }, { kind: 'deploy', agentType: 'trading' }, 'does not offer the type trading'],
     [{ movesIn: false }, { kind: 'moveArrive', agent: { name: 'r' } }, 'lets no agent move in'],
     [{ movesOut: false }, { kind: 'moveSeal' }, 'lets no agent move out'],
     [{}, { kind: 'delete', name: 'counter' }, "counter is the owner's"],
@@ -35,6 +37,16 @@ describe('anytime-as-allowed', () => {
     apply({ kind: 'deploy', group: 'red', replicas: 2 });
     allow(changes);
     expect(() => apply(order)).toThrow(what);
+  });
+
+  test("an offered built-in type needs no leave for code, and must not run home's code", () => {
+    const { site, allow, apply } = watched();
+    allow({ code: false });
+    apply({ kind: 'deploy', group: 'stock', replicas: 1, agentType: 'trading', source: 'of home', isFallback: true });
+    const start = (source: string) => () =>
+      site.did?.('a1', { type: 'startAgent', agent: 'stock-1', agentType: 'trading', source } as Effect);
+    expect(start('built into a2')).not.toThrow();
+    expect(start('of home')).toThrow("not with the site's code");
   });
 
   test('a task of home may run if it was sent before the refusal, and not if it was sent after it', () => {
