@@ -107,7 +107,7 @@ export function checkersOf(judged: Judged): Checker[] {
         return found && joinsIn([entryOf(found)]).find(({ node }) => node === joiner)?.start;
       },
     }),
-    new SoundKeys(world.keys),
+    ...(plan.isKeyless ? [] : [new SoundKeys(world.keys)]),
     new SameLog(),
     new CommittedByMajority(),
     new SoundRelay(),

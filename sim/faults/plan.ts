@@ -137,6 +137,8 @@ export interface Plan {
   hasNames?: true;
   /** Whether every request has a trace context, as with the `OTEL_` variables. */
   isTraced?: true;
+  /** Whether the nodes run without `CONCLAVE_NETWORK_KEY_FILE`. */
+  isKeyless?: true;
   /** Number of nodes whose addresses every node is given to join; 3 when omitted. */
   joins?: number;
   workload: Partial<WorkloadSettings>;
@@ -322,7 +324,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...operators,
-    ...(wishes.faults === undefined && drawNamesAndTraces(random, operators)),
+    ...(wishes.faults === undefined && drawEnvironment(random, operators)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
@@ -364,9 +366,10 @@ const drawNodeSettings = (random: Random, wishes: Wishes, clockDriftMax: number,
 });
 
 /** An invitation refuses a node with the name of a living member, which its operator does not expect. */
-const drawNamesAndTraces = (random: Random, { admissions }: Partial<Plan>): Partial<Plan> => ({
+const drawEnvironment = (random: Random, { admissions }: Partial<Plan>): Partial<Plan> => ({
   ...(admissions === undefined && random.fork('names').chance(0.15) && { hasNames: true }),
   ...(random.fork('traces').chance(0.1) && { isTraced: true }),
+  ...(random.fork('keyless').chance(0.1) && { isKeyless: true }),
 });
 
 /** Draws the number of nodes, their machine, and the duration of the faults. */
@@ -622,6 +625,7 @@ export function worldOf(plan: Plan) {
     ...(plan.expect !== undefined && { expect: plan.expect }),
     ...(plan.growsTo !== undefined && { growsTo: plan.growsTo }),
     ...(plan.isTraced && { traceContext }),
+    ...(plan.isKeyless && { isKeyless: true }),
     clocksAlwaysRun: valuesOf(plan, 'leaseReads').includes(true),
     runner: { ...(chunkBytes !== undefined && { chunkBytes }), ...(taskTimeoutMs !== undefined && { taskTimeoutMs }) },
     // Nodes stand on the same site in pairs.

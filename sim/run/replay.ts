@@ -84,7 +84,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
-  for (const flag of ['rareOperations', 'hasNames', 'isTraced'] as const)
+  for (const flag of ['rareOperations', 'hasNames', 'isTraced', 'isKeyless'] as const)
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';

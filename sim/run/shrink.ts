@@ -116,6 +116,7 @@ const simpler: readonly Candidate[] = [
   ({ mixedSettings, ...plan }) => mixedSettings && plan,
   ({ hasNames, ...plan }) => hasNames && plan,
   ({ isTraced, ...plan }) => isTraced && plan,
+  ({ isKeyless, ...plan }) => isKeyless && plan,
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
   (plan) => {

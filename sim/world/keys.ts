@@ -37,11 +37,13 @@ export class WorldKeys implements Observer {
   readonly #connections = new Map<string, string>();
   /** Machines that get no key files: members, removed nodes and thieves. */
   readonly #unaided = new Set<NodeId>();
-  #newest = ringOfFile({ origin: 'origin', generation: 1, key: networkKey(0) });
+  #newest: KeyRing;
   #made = 0;
   #reportedIndex = 0;
 
-  constructor(network: Network, timeline: Timeline) {
+  /** `isKeyless`: the machines have no file with a network key. */
+  constructor(network: Network, timeline: Timeline, isKeyless = false) {
+    this.#newest = ringOfFile(isKeyless ? undefined : { origin: 'origin', generation: 1, key: networkKey(0) });
     this.#network = network;
     this.#timeline = timeline;
     network.mayConnect = (from, to) => this.#mayConnect(from, to);
@@ -101,6 +103,7 @@ export class WorldKeys implements Observer {
 
   #mayConnect(from: NodeId, to: NodeId): boolean {
     const [dialler, listener] = [this.#machine(from).inUse, this.#machine(to).inUse];
+    if (dialler.network.length === 0 && listener.network.length === 0) return true;
     const known = [...listener.network.map(({ key }) => key), ...listener.former];
     const { key = '' } = dialler.network.findLast((own) => known.includes(own.key)) ?? {};
     if (mayConnect(dialler, key, to) && mayConnect(listener, key, from)) {

@@ -67,6 +67,8 @@ export interface WorldOptions {
   gatherMsMax?: number;
   /** Suspended machines keep their clocks running: leases rely on that. */
   clocksAlwaysRun?: boolean;
+  /** Whether the nodes run without a network key. */
+  isKeyless?: boolean;
   /** The trace context of the requests that have none of their own; none when omitted. */
   traceContext?: TraceContext;
   /** Creates another state machine instead of the production node: a scripted one in tests, or consensus alone. */
@@ -141,7 +143,7 @@ export class World {
     this.trace = options.shared?.trace ?? new Trace();
     this.network = new Network(this.timeline, this.random.fork('network'), { ...defaultNetwork, ...options.network });
     this.#programs = new Map(Object.entries(options.programs ?? {}));
-    this.keys = new WorldKeys(this.network, this.timeline);
+    this.keys = new WorldKeys(this.network, this.timeline, options.isKeyless);
     this.#observers = new Observers([this.keys, ...(options.checkers ?? [])]);
     this.#hostEvents = this.#listen();
     const starts = this.random.fork('starts');

@@ -66,7 +66,8 @@ describe('the plan of a run', () => {
     expect(values('timeoutProfile')).toEqual(new Set(timeoutProfileNames));
     expect(values('webhookLevel')).toEqual(new Set([undefined, ...eventLevels]));
     for (const name of ['leaseReads', 'leaveTimeoutMs', 'machineCores'] as const) expect(values(name).size).toBe(2);
-    for (const flag of ['hasNames', 'isTraced'] as const) expect(plans(50).some((plan) => plan[flag])).toBe(true);
+    for (const flag of ['hasNames', 'isTraced', 'isKeyless'] as const)
+      expect(plans(50).some((plan) => plan[flag])).toBe(true);
   });
 
   test("plans lower each limit on tasks, but not for a user's own agents", () => {
