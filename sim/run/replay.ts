@@ -88,6 +88,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
+  if (![undefined, 'discovered', 'scanned'].includes(plan.registrants?.foundBy)) return 'plan.registrants';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   for (const part of [

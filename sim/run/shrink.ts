@@ -119,11 +119,14 @@ const simpler: readonly Candidate[] = [
   ({ isKeyless, ...plan }) => isKeyless && plan,
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
-  (plan) => {
-    if (plan.registrants?.hub === undefined) return undefined;
-    const { hub: _, ...registrants } = plan.registrants;
-    return { ...plan, registrants };
-  },
+  ...(['hub', 'foundBy'] as const).map(
+    (part): Candidate =>
+      (plan) => {
+        if (plan.registrants?.[part] === undefined) return undefined;
+        const { [part]: _, ...registrants } = plan.registrants;
+        return { ...plan, registrants };
+      },
+  ),
   ({ admissions, ...plan }) => admissions && plan,
   ({ picky, ...plan }) => picky && plan,
   (plan) => (plan.picky?.probes.length ? { ...plan, picky: { ...plan.picky, probes: [] } } : undefined),

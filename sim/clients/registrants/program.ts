@@ -1,5 +1,5 @@
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import type { RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
+import type { Ownership, RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RemoteSession } from '../../world/agents.ts';
@@ -30,14 +30,19 @@ export class RegistrantProgram {
     this.registration = registration;
   }
 
+  /** The lease of a program that was found is kept by the nodes' discovery, which acts as an administrator. */
+  get #ownership(): Ownership {
+    const { source, name } = this.registration;
+    return source === 'registered' ? { owner: name } : { owner: 'discovery', asAdmin: true };
+  }
+
   begin(): void {
     if (this.#isEnded) return;
     const { id: registrant, registration } = this;
-    const owner = registration.name;
-    if (this.isUp && registrant === undefined) this.#ask({ type: 'register', registration, owner });
+    if (this.isUp && registrant === undefined) this.#ask({ type: 'register', registration, ...this.#ownership });
     else if (this.isUp && registrant !== undefined) {
       const load = { cpu_usage_percent: this.#random.below(100) };
-      this.#ask({ type: 'heartbeat', registrant, score: 100, load, owner });
+      this.#ask({ type: 'heartbeat', registrant, score: 100, load, ...this.#ownership });
     }
     const pauseMs = (registration.leaseMs / beatsPerLease) * this.#random.between(0.8, 1.2);
     this.#world.timeline.after(pauseMs, () => this.begin());
@@ -63,8 +68,8 @@ export class RegistrantProgram {
 
   /** Deregisters and goes down; the program registers anew when it is up again. */
   leave(): void {
-    const { id: registrant, registration } = this;
-    if (registrant !== undefined) this.#ask({ type: 'deregister', registrant, owner: registration.name });
+    const { id: registrant } = this;
+    if (registrant !== undefined) this.#ask({ type: 'deregister', registrant, ...this.#ownership });
     this.crash();
     this.id = undefined;
   }

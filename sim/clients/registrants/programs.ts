@@ -16,6 +16,8 @@ export interface RegistrantSettings {
   areFickle: boolean;
   /** Whether the other programs deregister right behind one that does, as when their machine shuts down. */
   leaveTogether?: boolean;
+  /** How the nodes have found the first program; it registers by itself when omitted. */
+  foundBy?: 'discovered' | 'scanned';
   /** Number of counters that run in the programs; none when omitted. */
   remoteAgents?: number;
   /** Messages for the programs' inboxes; none when omitted. */
@@ -34,6 +36,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
   const remoteAgents = random.fork('remote agents').pick([0, 1, 2, 4]);
   // Runs with remote agents have room to spare on their nodes, which inboxes need as well.
   const hub = remoteAgents > 0 ? drawHub(random.fork('hub')) : undefined;
+  const foundBy = random.fork('found by').pick([undefined, undefined, 'discovered', 'scanned'] as const);
   return {
     programs: random.pick([1, 2, 3]),
     leaseMs: random.pick([1_000, 2_000, 4_000]),
@@ -42,6 +45,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     leaveTogether: random.fork('together').chance(0.5),
     remoteAgents,
     ...(hub && { hub }),
+    ...(foundBy && { foundBy }),
   };
 }
 
@@ -57,10 +61,11 @@ export class RegistrantPrograms {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('registrants');
-    const said = { protocol: 'conclave', source: 'registered', capabilities: [], resources: {}, metadata: {} } as const;
+    const said = { protocol: 'conclave', capabilities: [], resources: {}, metadata: {} } as const;
     this.programs = Array.from({ length: settings.programs }, (_, i) => {
       const own = { name: `program-${i + 1}`, url: `http://10.99.0.${i + 1}:8001`, leaseMs: settings.leaseMs };
-      return new RegistrantProgram(world, { ...said, ...own });
+      const source = (i === 0 && settings.foundBy) || 'registered';
+      return new RegistrantProgram(world, { ...said, ...own, source });
     });
   }
 
