@@ -1,4 +1,5 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
@@ -23,6 +24,15 @@ export function slownessOf({ settings, processor }: Plan): number {
 }
 
 /**
+ * Whether the log commits only a few entries a second: one in each message, among nodes that wait for a slow processor. The
+ * moves of a drain then fill its backlog, and requests wait behind them beyond their deadlines.
+ */
+export const isLogSlow = ({ settings, processor }: Plan): boolean =>
+  settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
+
+const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
+
+/**
  * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try
  * again. Clients that try again would hide what is still broken.
  */
@@ -31,15 +41,17 @@ export class Prompt implements Checker {
   readonly #nowMs: () => number;
   readonly #slowness: number;
   readonly #judgesTasks: boolean;
+  readonly #mayBeOverloaded: boolean;
   /** By request, when it was sent, ms. */
   readonly #askedMs = new Map<string, number>();
   #isHealthy = false;
 
   /**
    * `slowness`: factor by which all work takes longer. `judgesTasks`: false if queues are so short that a healthy
-   * cluster turns tasks away, or lets them wait for their next try.
+   * cluster turns tasks away, or lets them wait for their next try. `mayBeOverloaded`: see `isLogSlow`.
    */
-  constructor(nowMs: () => number, slowness = 1, judgesTasks = true) {
+  constructor(nowMs: () => number, slowness = 1, judgesTasks = true, mayBeOverloaded = false) {
+    this.#mayBeOverloaded = mayBeOverloaded;
     this.#nowMs = nowMs;
     this.#slowness = slowness;
     this.#judgesTasks = judgesTasks;
@@ -64,6 +76,7 @@ export class Prompt implements Checker {
     this.#askedMs.delete(request);
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
+    if (!outcome.ok && this.#mayBeOverloaded && overload.has(outcome.error.code)) return;
     if (!outcome.ok && retried.has(outcome.error.code))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > promptMs * this.#slowness) throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);

@@ -20,7 +20,7 @@ import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
-import { Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
+import { isLogSlow, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { expectSteady } from '../checkers/eventually-steady.ts';
@@ -209,7 +209,7 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.isLowered('agentQueueMax'));
+    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.isLowered('agentQueueMax'), isLogSlow(plan));
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing, this.#connected];

@@ -7,9 +7,13 @@ const status: Operation = { type: 'status' };
 const done: Outcome = { ok: true, result: [] };
 
 /** A request to n1 that is answered after `tookMs`. */
-function ask(tookMs: number, outcome = done, { isHealthy = true, operation = status, slowness = 1 } = {}): void {
+function ask(
+  tookMs: number,
+  outcome = done,
+  { isHealthy = true, operation = status, slowness = 1, isLogSlow = false } = {},
+): void {
   let nowMs = 0;
-  const checker = new Prompt(() => nowMs, slowness);
+  const checker = new Prompt(() => nowMs, slowness, true, isLogSlow);
   if (isHealthy) checker.begin();
   checker.asked('n1', 'q1', operation);
   nowMs = tookMs;
@@ -22,6 +26,13 @@ test('a healthy cluster may refuse a request, but not ask the client to try agai
   expect(() => ask(10, refusal(errors.leaderUnknown({})))).toThrow(
     'n1 answers the request q1 (status) with leaderUnknown',
   );
+});
+
+test('a slow log excuses a full backlog, and no unknown leader', () => {
+  const full = refusal(errors.backlogFull({ what: 'decisions', max: 16 }));
+  expect(() => ask(10, full)).toThrow('with backlogFull');
+  ask(10, full, { isLogSlow: true });
+  expect(() => ask(10, refusal(errors.leaderUnknown({})), { isLogSlow: true })).toThrow('with leaderUnknown');
 });
 
 test('a healthy cluster answers soon', () => {
