@@ -72,6 +72,8 @@ export interface FlowSettings {
   busyChance: number;
   /** Probability that a user cancels a run, and then retries it. */
   cancelChance: number;
+  /** Probability that a step fails beside branches with many short steps, in place of an ordinary `all`. */
+  raceChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;

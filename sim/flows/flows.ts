@@ -55,10 +55,10 @@ export class Flows {
   readonly #world: World;
   readonly #random: Random;
   readonly #parts: UserParts;
-  readonly #scripts = new Scripts();
+  readonly #scripts: Scripts;
   readonly #checkers: readonly FlowChecker[];
   readonly #schedule = new FiredOnce();
-  readonly #results = new RightResult(this.#scripts);
+  readonly #results: RightResult;
   readonly #approvers: Approvers[];
   readonly #users = new Set<RunUser>();
   readonly #executors = new Map<SimExecutor, Place>();
@@ -70,7 +70,9 @@ export class Flows {
   /** `code`: the bundle of `code.ts`. */
   constructor(world: World, settings: FlowSettings, code: string, disks: Pick<AcknowledgedByMajority, 'isDurable'>) {
     const random = world.random.fork('flows');
-    const scripts = this.#scripts;
+    const scripts = new Scripts(settings.raceChance);
+    this.#scripts = scripts;
+    this.#results = new RightResult(scripts);
     let count = 0;
     const unique = (): string => `u${++count}`;
     const note = (fact: Fact): void => this.#note(fact);

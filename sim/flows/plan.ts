@@ -43,6 +43,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     lingerMs: random.pick([5, 100, 1_000]),
     busyChance: random.pick([0, 0.1, 0.4]),
     cancelChance: random.pick([0, 0.2, 0.5]),
+    raceChance: random.fork('races').pick([0, 0.5]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
   };

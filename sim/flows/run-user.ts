@@ -21,6 +21,8 @@ export interface UserParts {
 const waitMs = 2_000;
 const rereadChance = 0.15;
 const aimedCancelsMax = 2;
+/** A try that began before its cause was mended may end the run once more. */
+const sameFailuresMax = 3;
 
 /** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded. */
 export class RunUser {
@@ -30,6 +32,8 @@ export class RunUser {
   readonly #parts: UserParts;
   readonly #agent: string;
   readonly #done: () => void;
+  /** By broken step, the positions at which it has ended the run. */
+  readonly #failures = new Map<string, Set<number>>();
   #position = 0;
   #aimedCancels = 0;
   #isRetried = false;
@@ -122,10 +126,19 @@ export class RunUser {
     throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);
   }
 
+  /** A run that no retry mends would otherwise pass as soon as its agent forgets it. */
+  #mend(step: string, position: number): void {
+    const positions = (this.#failures.get(step) ?? new Set<number>()).add(position);
+    this.#failures.set(step, positions);
+    if (positions.size > sameFailuresMax)
+      throw new Violation('eventually-right-result', `no retry of ${this.script.id} repeats ${step}, which is mended`);
+    this.#parts.services.mended.add(step);
+  }
+
   #retry({ id: run, error, endedMs = 0, position }: RunDetail): void {
-    const { world, random, requests, services, note } = this.#parts;
+    const { world, random, requests, note } = this.#parts;
     this.#isRetried = true;
-    if (error?.name === brokenName) services.mended.add(error.message);
+    if (error?.name === brokenName) this.#mend(error.message, position);
     note(
       error?.name === 'BudgetExceeded' ? { type: 'raised', run, occasion: `${position}` } : { type: 'resumed', run },
     );

@@ -32,7 +32,12 @@ export const actionsIn = (actions: readonly Action[]): Action[] =>
 export class Scripts {
   readonly scripts = new Map<string, Script>();
   readonly #actions = new Map<string, Listed>();
+  readonly #raceChance: number;
   #count = 0;
+
+  constructor(raceChance = 0) {
+    this.#raceChance = raceChance;
+  }
 
   /** Throws for an id that no script has. */
   of(id: string): Listed {
@@ -71,6 +76,8 @@ export class Scripts {
     if (kind === 'approval') return { kind, id, ...(random.chance(0.4) && { timeoutMs: random.pick([100, 600]) }) };
     // A user knows the address of a root run only.
     if (kind === 'event' && isRoot) return { kind, id };
+    if (kind === 'all' && style === 'free' && this.#raceChance > 0 && random.chance(this.#raceChance))
+      return this.#race(id);
     if (kind === 'all' && depth < depthMax && style !== 'serial') {
       const branch = (): Action[] => this.#drawActions(random, 1 + random.below(2), { ...frame, depth: depth + 1 });
       return { kind, id, branches: Array.from({ length: 2 + random.below(2) }, branch) };
@@ -80,6 +87,13 @@ export class Scripts {
     const inner = { depth: depth + 1, isRoot: false, style: flow === 'asking' && style === 'free' ? 'even' : style };
     const actions = this.#drawActions(random, 1 + random.below(3), inner as Frame);
     return { kind, id, script: { id: `run-of-${id}`, flow, actions } };
+  }
+
+  /** A step fails while other branches open one operation after the other, so some open while the failure is on its way. */
+  #race(id: string): Action {
+    const step = (): StepAction => ({ kind: 'step', id: `step-${++this.#count}`, requests: [], tokens: 0 });
+    const steps = (length: number): Action[] => Array.from({ length }, step);
+    return { kind: 'all', id, branches: [[step(), { ...step(), fails: 'untilRetry' }], steps(3), steps(3), steps(3)] };
   }
 
   #drawStep(random: Random, style: Frame['style']): Action {
