@@ -43,7 +43,7 @@ function copyOf(bytes: Uint8Array): Uint8Array {
 
 /** Number of bytes of a mark that reach the disk if a crash interrupts the write. */
 const markTornBytes = 20;
-/** Probability that the start of an intact store is also tried with flipped bits that cost the node nothing. */
+/** Probability that the start of an intact store is also tried with damage that costs the node nothing. */
 const trialChance = 0.25;
 /** Number of batches in the database's log; older ones count as moved into its tables. */
 const loggedBatchesMax = 8;
@@ -95,7 +95,7 @@ export class Disk {
     // The last process may have ended before, during or after the write of a mark.
     store.writeMark(this.#tears.pick([0, markTornBytes, markBytes]));
     // Only the mark shows some kinds of damage, so nothing is guaranteed if it fails as well.
-    if (!this.isDamaged && this.#trials.chance(trialChance)) this.#tryFlippedBits(store);
+    if (!this.isDamaged && this.#trials.chance(trialChance)) this.#tryDamage(store);
     const records = store.open();
     if (typeof records === 'string') {
       if (this.isDamaged) throw new DiskDamaged(records);
@@ -108,9 +108,10 @@ export class Disk {
     return new Map(this.#written.entries().map(([key, value]) => [key, value.slice()]));
   }
 
-  /** Flips a bit of the mark, which must do no harm, and one in a copy of the log, since few runs may lose a disk. */
-  #tryFlippedBits(store: StoreFiles): void {
+  /** Flips a bit of the mark, which must do no harm, and damages copies of the store, since few runs may lose a disk. */
+  #tryDamage(store: StoreFiles): void {
     store.flipBitOfMark(this.#trials);
+    store.tryOlderRecord();
     const copy = new StoreFiles();
     if (copy.flipBitOfLog(this.#loggedBatches, this.#trials) !== undefined) copy.open();
   }

@@ -28,6 +28,8 @@ export class StoreFiles {
   #rottenLog: { log: Buffer; at: number } | undefined;
   /** The values that were written last, whatever faults did to the database since. */
   values: ReadonlyMap<string, Uint8Array> = new Map();
+  /** The earlier version of the record that was overwritten last. */
+  #overwritten: { key: string; record: Buffer } | undefined;
   /** What the running process knows of its store. */
   #ledger = new Ledger();
   #marks = new MarkSlots();
@@ -59,11 +61,23 @@ export class StoreFiles {
     const batch: Write[] = [];
     for (const key of this.values.keys()) if (!values.has(key)) batch.push({ key, value: undefined });
     for (const [key, value] of values) if (this.values.get(key) !== value) batch.push({ key, value });
+    for (const { key } of batch) {
+      const record = this.#database.get(key);
+      if (record !== undefined && values.has(key)) this.#overwritten = { key, record };
+    }
     for (const operation of this.#ledger.add(batch)) {
       if (operation.type === 'put') this.#database.set(operation.key, operation.value);
       else this.#database.delete(operation.key);
     }
     this.values = new Map(values);
+  }
+
+  /** Checks a copy in which one record has its earlier version. Only the sum over all records can show that. */
+  tryOlderRecord(): void {
+    if (this.#overwritten === undefined) return;
+    const { key, record } = this.#overwritten;
+    const read = new Ledger().restore(new Map(this.#database).set(key, record), undefined);
+    if (typeof read !== 'string') throw new Violation(damageFound, `a start accepted an earlier version of "${key}"`);
   }
 
   /** Writes the mark of the last batch, of which only `length` bytes reach the disk. */

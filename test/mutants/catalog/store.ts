@@ -15,6 +15,6 @@ export const store: readonly Mutant[] = [
         to: 'if (this.#sum !== head.sum && count === 0) return',
       },
     ],
-    foundAfter: 81,
+    foundAfter: 3,
   },
 ];
