@@ -570,7 +570,8 @@ export class Simulation {
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
-    for (const participant of this.#participants) participant.finish?.(settleWithinMs, (agent) => this.#isLost(agent));
+    const withinMs = slownessOf(this.plan) * settleWithinMs;
+    for (const participant of this.#participants) participant.finish?.(withinMs, (agent) => this.#isLost(agent));
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
