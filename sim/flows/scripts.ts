@@ -1,5 +1,5 @@
 import type { Random } from '../engine/random.ts';
-import { type Action, type Script, scriptedFlows } from './script.ts';
+import { type Action, type Script, type StepAction, scriptedFlows } from './script.ts';
 
 /** Where an action stands. */
 export interface Listed {

@@ -63,7 +63,13 @@ test('cleaning removes the records of forgetting too, and never before their run
   const agent = agentOf(cluster);
   let { bytes } = agent;
   const states: string[] = [];
-  Object.defineProperty(agent, 'bytes', { get: () => bytes, set: (next) => states.push(fromBytes((bytes = next))) });
+  Object.defineProperty(agent, 'bytes', {
+    get: () => bytes,
+    set(next) {
+      bytes = next;
+      states.push(fromBytes(next));
+    },
+  });
   for (const id of ['a', 'b', 'c']) await cluster.start('work', null, id);
   await cluster.pass(1_000);
   await expect(cluster.detail({ agent: 'work-1', run: 'a' })).rejects.toMatchObject(unknown);

@@ -112,8 +112,8 @@ describe('a run with faults of every kind', () => {
         resultsChunk: 256,
       },
       workload: { ...drawn.workload, clients: 3 },
-      ...(drawn.tallies && { tallies: { ...drawn.tallies, flood: undefined } }),
     };
+    delete plan.tallies?.flood;
     const simulation = new Simulation(plan);
     const { world, director } = simulation;
     simulation.begin();
