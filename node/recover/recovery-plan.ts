@@ -158,7 +158,10 @@ function refuseStranger(
     const isLate = before !== undefined && other.cluster === before.from;
     const redeployed = isLate && choices.redeployed !== 'keep' ? redeployedOf(first, [other]) : [];
     if (redeployed.length > 0)
-      throw refused(redeployedText(redeployed), `Add "--redeployed keep", or leave ${other.directory} out.`);
+      throw refused(
+        redeployedText(redeployed),
+        `Save its states with "--snapshots". Then leave ${other.directory} out, or add "--redeployed keep", which uses them only for agents that have not run since the recovery.`,
+      );
     if (isKnown) return;
     throw refused(
       `${other.directory} knows of epochs up to ${other.epoch}, which the recovered cluster gives to others`,
