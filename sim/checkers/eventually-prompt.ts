@@ -76,8 +76,7 @@ export class Prompt implements Checker {
     this.#askedMs.delete(request);
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
-    if (!outcome.ok && this.#mayBeOverloaded && overload.has(outcome.error.code)) return;
-    if (!outcome.ok && retried.has(outcome.error.code))
+    if (!outcome.ok && retried.has(outcome.error.code) && !(this.#mayBeOverloaded && overload.has(outcome.error.code)))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > promptMs * this.#slowness) throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }

@@ -228,7 +228,8 @@ export class Simulation {
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       plan.register && new Register(world, plan.register),
-      plan.registrants?.hub && new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub),
+      plan.registrants?.hub &&
+        new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub, slownessOf(plan) > 1),
       plan.keyChanges && new KeyChanges(world, plan.keyChanges),
       plan.picky && new PickyOperator(world, ledger, this.eligibility, plan.picky),
       plan.extensions && new ExtensionOperator(world, ledger, this.eligibility, plan.extensions),
@@ -570,8 +571,7 @@ export class Simulation {
     // Drains that were requested from a node without a leader may be decided only now.
     this.#undoDrains();
     if (this.remoteCounters !== undefined) this.registrants?.awaitActive(settleWithinMs);
-    const withinMs = slownessOf(this.plan) * settleWithinMs;
-    for (const participant of this.#participants) participant.finish?.(withinMs, (agent) => this.#isLost(agent));
+    for (const participant of this.#participants) participant.finish?.(settleWithinMs, (agent) => this.#isLost(agent));
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.

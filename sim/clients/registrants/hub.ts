@@ -52,6 +52,7 @@ export class Hub implements Participant {
   readonly #limits: LoweredLimits;
   readonly #programs: readonly RegistrantProgram[];
   readonly #settings: HubSettings;
+  readonly #isSlow: boolean;
   readonly #random: Random;
   readonly #broadcastRandom: Random;
   readonly #client: PatientClient;
@@ -64,7 +65,14 @@ export class Hub implements Participant {
   #phase: 'posting' | 'emptying' | 'over' = 'posting';
   entryNodes: readonly NodeId[] | undefined;
 
-  constructor({ world, ledger, limits }: Surroundings, programs: readonly RegistrantProgram[], settings: HubSettings) {
+  /** `isSlow`: whether a step of an inbox may take seconds, so that its queue needs twice the time to empty. */
+  constructor(
+    { world, ledger, limits }: Surroundings,
+    programs: readonly RegistrantProgram[],
+    settings: HubSettings,
+    isSlow = false,
+  ) {
+    this.#isSlow = isSlow;
     this.#world = world;
     this.#ledger = ledger;
     this.#limits = limits;
@@ -100,7 +108,11 @@ export class Hub implements Participant {
     const world = this.#world;
     this.#phase = 'emptying';
     this.#ignored.clear();
-    for (const endMs = world.nowMs + withinMs; this.#phase === 'emptying'; world.runFor(lookMs)) {
+    for (
+      const endMs = world.nowMs + (this.#isSlow ? 2 : 1) * withinMs;
+      this.#phase === 'emptying';
+      world.runFor(lookMs)
+    ) {
       const unread = new Set(this.agents);
       let left: string | undefined;
       for (const agent of unread)
