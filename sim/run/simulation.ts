@@ -422,13 +422,15 @@ export class Simulation {
   #expectSteadyProgress(majority: readonly NodeId[], agents: () => string[], reasons: LeaderChangeReasons): void {
     const { world, leaders } = this;
     const leniency = { isExcused: () => reasons.isGiven, removed: this.admissions?.removed };
-    expectSteady(world, leaders, majority, steadyMs / 2, leniency);
+    // The time has to span several election timeouts under every profile.
+    const halfMs = (steadyMs / 2) * this.#slowestFactor('election');
+    expectSteady(world, leaders, majority, halfMs, leniency);
     if (reasons.isGiven) return;
     const demands = [
       { what: everyAgent, isMet: this.#askAgents(agents) },
       { what: everyNode, isMet: this.#askNodes(majority) },
     ];
-    expectSteady(world, leaders, majority, steadyMs / 2, leniency);
+    expectSteady(world, leaders, majority, halfMs, leniency);
     const untilMs = world.nowMs + steadyGraceMs * slownessOf(this.plan);
     for (const { what, isMet } of demands) {
       while (!reasons.isGiven && !isMet()) {
@@ -458,9 +460,11 @@ export class Simulation {
 
   /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a holder. */
   get patienceMs(): number {
-    return (
-      settleWithinMs * Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name].host))
-    );
+    return settleWithinMs * this.#slowestFactor('host');
+  }
+
+  #slowestFactor(timeouts: 'election' | 'host'): number {
+    return Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name][timeouts]));
   }
 
   /** Limits the entry nodes of clients, operators and registrants to these nodes; undefined allows all nodes. */
