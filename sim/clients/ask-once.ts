@@ -1,11 +1,18 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
 
 /** Errors that no well-formed request deserves, whatever fails. */
 const defects: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['internal', 'bodyMalformed']);
+
+/** Throws a violation of `checker` if a node answers with an error that is a defect. */
+export function expectNoDefect(checker: string, node: NodeId, { type }: Operation, outcome: Outcome | undefined): void {
+  if (outcome?.ok === false && defects.has(outcome.error.code))
+    throw new Violation(checker, `${node} answers ${type} with: ${outcome.error.message}`);
+}
 
 /** `done` is not called if no node runs, or if the node does not answer. */
 export type AskOnce = (operation: Operation, done?: (outcome: Outcome) => void) => void;
@@ -16,8 +23,7 @@ export function askingOnce(world: World, random: Random, checker: string): AskOn
     const { running } = world;
     if (running.length === 0) return;
     world.request(random.pick(running), operation, ({ node, outcome }) => {
-      if (outcome?.ok === false && defects.has(outcome.error.code))
-        throw new Violation(checker, `${node} answers ${operation.type} with: ${outcome.error.message}`);
+      expectNoDefect(checker, node, operation, outcome);
       if (outcome !== undefined) done?.(outcome);
     });
   };

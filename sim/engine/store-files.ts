@@ -72,7 +72,7 @@ export class StoreFiles {
     this.values = new Map(values);
   }
 
-  /** Checks a copy in which one record has its earlier version. Only the sum over all records can show that. */
+  /** Checks a copy in which one record has its earlier version. While the record exists, only the sum over all shows that. */
   tryOlderRecord(): void {
     if (this.#overwritten === undefined) return;
     const { key, record } = this.#overwritten;

@@ -326,7 +326,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(desks && { desks }),
     ...(registrants && { registrants }),
     ...operators,
-    ...(wishes.faults === undefined && drawEnvironment(random, operators)),
+    ...(wishes.faults === undefined && drawNodeOptions(random, operators)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
@@ -367,8 +367,8 @@ const drawNodeSettings = (random: Random, wishes: Wishes, clockDriftMax: number,
   ...drawMixedSettings(random.fork('mixed'), clockDriftMax, wishes.faults !== undefined),
 });
 
-/** An invitation refuses a node with the name of a living member, which its operator does not expect. */
-const drawEnvironment = (random: Random, { admissions }: Partial<Plan>): Partial<Plan> => ({
+/** Draws names, traces and the lack of a key. Runs with invitations have no names: a living member's name is refused. */
+const drawNodeOptions = (random: Random, { admissions }: Partial<Plan>): Partial<Plan> => ({
   ...(admissions === undefined && random.fork('names').chance(0.15) && { hasNames: true }),
   ...(random.fork('traces').chance(0.1) && { isTraced: true }),
   ...(random.fork('keyless').chance(0.1) && { isKeyless: true }),

@@ -1,5 +1,4 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../../node/core/model/errors.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -7,6 +6,7 @@ import type { Random } from '../../engine/random.ts';
 import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
+import { expectNoDefect } from '../ask-once.ts';
 import type { Participant } from '../participant.ts';
 import { ttlMs } from '../patient-client.ts';
 import { type ExtensionSettings, extensionTypes, installedOn, type Order, orderOf } from './extensions.ts';
@@ -14,7 +14,6 @@ import { type ExtensionSettings, extensionTypes, installedOn, type Order, orderO
 const name = 'eventually-extended';
 const lookMs = 200;
 const outageMsMax = 12_000;
-const defects: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['internal', 'bodyMalformed']);
 
 /**
  * An operator whose agents need extensions. During the faults it deploys and moves them, sends them tasks, and stops
@@ -88,8 +87,7 @@ export class ExtensionOperator implements Participant {
     const { running } = this.#world;
     if (running.length === 0) return done?.(undefined);
     this.#world.request(entryNode ?? this.#random.pick(running), operation, ({ node, outcome }) => {
-      if (outcome?.ok === false && defects.has(outcome.error.code))
-        throw new Violation(name, `${node} answers ${operation.type} with: ${outcome.error.message}`);
+      expectNoDefect(name, node, operation, outcome);
       done?.(outcome);
     });
   }
