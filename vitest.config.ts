@@ -65,8 +65,9 @@ class LongestFirst extends BaseSequencer {
       const { moduleId } = file;
       (longest.test(moduleId) ? first : simulated.test(moduleId) ? middle : others).push(file);
     }
-    const half = Math.floor(others.length / 2);
-    return [...first, ...others.slice(0, half), ...middle, ...others.slice(half)];
+    // The largest twentieth of the files takes a third of the time. After half of them, a core would soon be idle.
+    const warm = Math.floor(others.length / 20);
+    return [...first, ...others.slice(0, warm), ...middle, ...others.slice(warm)];
   }
 }
 
