@@ -50,7 +50,7 @@ export function strategyOf(own: OwnStrategy): Strategy {
           String(own.why?.(node, need) ?? shareOf(node, need).toFixed(3)).slice(0, whyLengthMax) || 'no reason given'
         );
       } catch (error) {
-        return `its reason is not to be had: ${String(error).slice(0, whyLengthMax)}`;
+        return `its function "why" failed: ${String(error).slice(0, whyLengthMax)}`;
       }
     },
   };

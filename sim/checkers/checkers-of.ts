@@ -3,7 +3,7 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import { Node } from '../../node/core/node.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { type ExtensionSettings, installedOn, orderOf } from '../clients/extensions/extensions.ts';
+import { deploymentFor, type ExtensionSettings, installedOn } from '../clients/extensions/extensions.ts';
 import type { Checker } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
@@ -47,8 +47,8 @@ import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { AllOrNone } from './anytime/placement/all-or-none.ts';
 import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
+import { DeployedCode } from './anytime/placement/deployed-code.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
-import { OrderedCode } from './anytime/placement/ordered-code.ts';
 import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
@@ -166,11 +166,11 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
 ];
 
 const extensionCheckers = ({ world, ledger, leaders }: Judged, extensions: ExtensionSettings): Checker[] => [
-  new OrderedCode(extensions),
+  new DeployedCode(extensions),
   new CustomStrategy(ledger, {
     strategyOf(agent) {
-      const order = orderOf(extensions, agent);
-      return order?.type === 'scored' ? order.strategy : undefined;
+      const deployment = deploymentFor(extensions, agent);
+      return deployment?.type === 'scored' ? deployment.strategy : undefined;
     },
     hasStrategies: (node) => installedOn(extensions, world, node).hasStrategies,
     leader: () => leaders.leader?.node,

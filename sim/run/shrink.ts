@@ -141,8 +141,11 @@ const simpler: readonly Candidate[] = [
   ...Object.keys(extensionTypes).map(
     (dropped): Candidate =>
       ({ extensions, ...plan }) =>
-        extensions?.orders.some(({ type }) => type === dropped)
-          ? { ...plan, extensions: { ...extensions, orders: extensions.orders.filter(({ type }) => type !== dropped) } }
+        extensions?.deployments.some(({ type }) => type === dropped)
+          ? {
+              ...plan,
+              extensions: { ...extensions, deployments: extensions.deployments.filter(({ type }) => type !== dropped) },
+            }
           : undefined,
   ),
   ({ namesakes, ...plan }) => namesakes && plan,

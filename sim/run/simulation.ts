@@ -366,13 +366,13 @@ export class Simulation {
     return majority;
   }
 
-  /** Heals a majority, if possible without `shunned`, and returns it. The other nodes fail permanently. */
-  leaveMinority(shunned?: NodeId): NodeId[] {
+  /** Heals a majority, if possible without `avoided`, and returns it. The other nodes fail permanently. */
+  leaveMinority(avoided?: NodeId): NodeId[] {
     const { world, workload } = this;
     this.director.end();
     this.#isMended = true;
     for (const each of [workload, ...this.#invited]) each.thinkFactor = thinkFactorAfterFaults;
-    const majority = chooseMajority(this, shunned);
+    const majority = chooseMajority(this, avoided);
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
     this.#healing.heal(majority);

@@ -9,7 +9,7 @@ import type { World } from '../../world/world.ts';
 import { expectNoDefect } from '../ask-once.ts';
 import type { Participant } from '../participant.ts';
 import { ttlMs } from '../patient-client.ts';
-import { type ExtensionSettings, extensionTypes, installedOn, type Order, orderOf } from './extensions.ts';
+import { type Deployment, deploymentFor, type ExtensionSettings, extensionTypes, installedOn } from './extensions.ts';
 
 const name = 'eventually-extended';
 const lookMs = 200;
@@ -37,20 +37,22 @@ export class ExtensionOperator implements Participant {
   }
 
   get agents(): string[] {
-    return [...this.#ledger.agents.keys()].filter((agent) => orderOf(this.#settings, agent) !== undefined);
+    return [...this.#ledger.agents.keys()].filter((agent) => deploymentFor(this.#settings, agent) !== undefined);
   }
 
-  /** The first order of each type that has no agent yet. */
-  get #dueOrders(): Order[] {
+  /** The first deployment of each type that has no agent yet. */
+  get #dueDeployments(): Deployment[] {
     const { agents } = this;
-    const open = this.#settings.orders.filter((order) => !agents.some((agent) => agent.startsWith(order.name)));
-    return open.filter((order) => open.find(({ type }) => type === order.type) === order);
+    const open = this.#settings.deployments.filter(
+      (deployment) => !agents.some((agent) => agent.startsWith(deployment.name)),
+    );
+    return open.filter((deployment) => open.find(({ type }) => type === deployment.type) === deployment);
   }
 
   begin(untilMs: number): void {
     const [world, random] = [this.#world, this.#random];
     if (world.nowMs >= untilMs) return;
-    for (const order of this.#dueOrders) this.#give(order);
+    for (const deployment of this.#dueDeployments) this.#deploy(deployment);
     if (this.agents.length > 0) {
       const agent = random.pick(this.agents);
       const host = this.#ledger.agents.get(agent)?.placement?.host;
@@ -63,12 +65,12 @@ export class ExtensionOperator implements Participant {
     world.timeline.after(random.between(0, 2 * this.#settings.everyMs), () => this.begin(untilMs));
   }
 
-  /** Sends an order as the API of its entry node would: with that node's built-in code, if the order has none. */
-  #give(order: Order): void {
+  /** Sends a deployment as the API of its entry node would: with that node's built-in code, if the deployment has none. */
+  #deploy(deployment: Deployment): void {
     const { running } = this.#world;
     if (running.length === 0) return;
     const node = this.#random.pick(running);
-    const { type, name: given, strategy, holders, replicas, isBuiltin, isAutonomous } = order;
+    const { type, name: given, strategy, holders, replicas, isBuiltin, isAutonomous } = deployment;
     const { builtin: source } = installedOn(this.#settings, this.#world, node);
     const code = isBuiltin ? source !== undefined && ({ source, builtin: true } as const) : extensionTypes[type].code;
     const partition = isAutonomous && ({ partition: 'autonomous' } as const);
@@ -145,14 +147,15 @@ export class ExtensionOperator implements Participant {
     return this.#eligibility.openNodes.filter((node) => this.#eligibility.fits(tenant, node));
   }
 
-  /** Gives the remaining orders. Only a leader without the strategy, or the lack of a suitable node, excuses one. */
+  /** Sends the remaining deployments. Only a leader without the strategy, or the lack of a suitable node, excuses one. */
   #whatIsRefused(): string | undefined {
     const { hasStrategies } = installedOn(this.#settings, this.#world, this.#ledger.leader ?? '');
-    const orders = this.#dueOrders.filter(
-      (order) => (hasStrategies || order.type !== 'scored') && this.#nodesFor(order.name, order.type).length > 0,
+    const deployments = this.#dueDeployments.filter(
+      (deployment) =>
+        (hasStrategies || deployment.type !== 'scored') && this.#nodesFor(deployment.name, deployment.type).length > 0,
     );
-    for (const order of orders) this.#give(order);
-    return orders[0] && `${orders[0].name} cannot be deployed`;
+    for (const deployment of deployments) this.#deploy(deployment);
+    return deployments[0] && `${deployments[0].name} cannot be deployed`;
   }
 
   #whyNoAnswer(agent: string): string | undefined {

@@ -21,7 +21,7 @@ export const extensionTypes = {
   boxed: { code: { container: { image: 'box:1', memoryMb: 64, cpus: 1, pids: 16 } }, needs: ['container:box:1'] },
 } satisfies Record<string, { code: CodeSpec; needs: string[] }>;
 
-export interface Order {
+export interface Deployment {
   /** Name of the agent or the group. No name is the beginning of another one. */
   name: string;
   type: keyof typeof extensionTypes;
@@ -37,7 +37,7 @@ export interface Order {
 export interface ExtensionSettings {
   /** By the index of a node's address; further nodes begin the list again. */
   nodes: Installed[];
-  orders: Order[];
+  deployments: Deployment[];
   /** Mean time between two actions of the operator, ms. */
   everyMs: number;
   /** Time after which a node reports that its container engine is down, ms. */
@@ -48,10 +48,10 @@ export interface ExtensionSettings {
 export function drawExtensions(random: Random, nodes: number): ExtensionSettings {
   const kinds = [drawScored, drawStock, drawRuntimes];
   const sure = random.pick(kinds);
-  const orders = kinds.flatMap((kind) => (kind === sure || random.chance(0.25) ? kind(random) : []));
+  const deployments = kinds.flatMap((kind) => (kind === sure || random.chance(0.25) ? kind(random) : []));
   const [strategiesChance, builtins] = [random.pick([1, 0.6, 0.6]), random.pick([['a'], ['a', 'b'], ['a', 'b', '']])];
   const installed = Array.from({ length: nodes }, (_, index): Installed => {
-    // The first node has every runtime and the built-in type, so that an order can be carried out.
+    // The first node has every runtime and the built-in type, so that a deployment can be carried out.
     const builtin = index === 0 ? 'a' : random.pick(builtins);
     const runtimes = [...extensionTypes.scripted.needs, ...extensionTypes.boxed.needs];
     return {
@@ -63,14 +63,19 @@ export function drawExtensions(random: Random, nodes: number): ExtensionSettings
   // Production waits for 10 s, which few outages of a short run would outlast.
   return {
     nodes: installed,
-    orders,
+    deployments,
     everyMs: random.pick([400, 1_500]),
     engineDownAfterMs: random.pick([500, 10_000]),
   };
 }
 
-const drawOrder = (random: Random, type: Order['type'], letter: string, more: Partial<Order> = {}): Order => ({
-  name: `${type}-${letter}`,
+const drawDeployment = (
+  random: Random,
+  type: Deployment['type'],
+  suffix: string,
+  more: Partial<Deployment> = {},
+): Deployment => ({
+  name: `${type}-${suffix}`,
   type,
   strategy: 'least_loaded',
   holders: random.pick([1, 3, 3]),
@@ -78,26 +83,27 @@ const drawOrder = (random: Random, type: Order['type'], letter: string, more: Pa
   ...more,
 });
 
-const drawGroup = (random: Random): Partial<Order> => (random.chance(0.5) ? { replicas: random.pick([1, 2]) } : {});
+const drawGroup = (random: Random): Partial<Deployment> =>
+  random.chance(0.5) ? { replicas: random.pick([1, 2]) } : {};
 
-function drawScored(random: Random): Order[] {
+function drawScored(random: Random): Deployment[] {
   const strategy = (): string => random.pick(['newest', 'faulty', 'faulty', 'faulty=1,least_loaded=2']);
   return [
-    drawOrder(random, 'scored', 'a', { strategy: strategy() }),
-    drawOrder(random, 'scored', 'b', { strategy: strategy(), ...drawGroup(random) }),
+    drawDeployment(random, 'scored', 'a', { strategy: strategy() }),
+    drawDeployment(random, 'scored', 'b', { strategy: strategy(), ...drawGroup(random) }),
   ];
 }
 
-/** Only the last order may be a group, whose agents get the code that the type has when they are created. */
-const drawStock = (random: Random): Order[] => [
-  drawOrder(random, 'stock', 'a', { isBuiltin: true }),
-  drawOrder(random, 'stock', 'b', { isBuiltin: random.chance(0.5) }),
-  drawOrder(random, 'stock', 'c', { isBuiltin: true, ...drawGroup(random) }),
+/** Only the last deployment may be a group, whose agents get the code that the type has when they are created. */
+const drawStock = (random: Random): Deployment[] => [
+  drawDeployment(random, 'stock', 'a', { isBuiltin: true }),
+  drawDeployment(random, 'stock', 'b', { isBuiltin: random.chance(0.5) }),
+  drawDeployment(random, 'stock', 'c', { isBuiltin: true, ...drawGroup(random) }),
 ];
 
-const drawRuntimes = (random: Random): Order[] => [
-  drawOrder(random, 'scripted', 'a', drawGroup(random)),
-  drawOrder(random, 'boxed', 'a', drawGroup(random)),
+const drawRuntimes = (random: Random): Deployment[] => [
+  drawDeployment(random, 'scripted', 'a', drawGroup(random)),
+  drawDeployment(random, 'boxed', 'a', drawGroup(random)),
 ];
 
 /** What is installed at an address. */
@@ -107,16 +113,16 @@ export const installedAt = ({ nodes }: ExtensionSettings, index: number): Instal
 export const installedOn = (settings: ExtensionSettings, world: World, node: string): Installed =>
   installedAt(settings, addressIndexOf(world.host(node).profile));
 
-/** The order of an agent, or of its branch; undefined for the agents of other clients. */
-export const orderOf = ({ orders }: ExtensionSettings, agent: string): Order | undefined =>
-  orders.find(({ name }) => agent.startsWith(name));
+/** The deployment of an agent, or of its branch; undefined for the agents of other clients. */
+export const deploymentFor = ({ deployments }: ExtensionSettings, agent: string): Deployment | undefined =>
+  deployments.find(({ name }) => agent.startsWith(name));
 
 /** Checks the extensions in a replay file. */
 export function areExtensions(settings: ExtensionSettings | null): boolean {
-  if (!Array.isArray(settings?.nodes) || !Array.isArray(settings.orders)) return false;
-  const { nodes, orders, everyMs, engineDownAfterMs } = settings;
+  if (!Array.isArray(settings?.nodes) || !Array.isArray(settings.deployments)) return false;
+  const { nodes, deployments, everyMs, engineDownAfterMs } = settings;
   const areNodes = nodes.length > 0 && nodes.every((node) => Array.isArray(node?.capabilities));
-  const isOrder = (order: Order): boolean =>
-    typeof order?.name === 'string' && Object.hasOwn(extensionTypes, order.type);
-  return areNodes && orders.every(isOrder) && everyMs > 0 && engineDownAfterMs >= 0;
+  const isDeployment = (deployment: Deployment): boolean =>
+    typeof deployment?.name === 'string' && Object.hasOwn(extensionTypes, deployment.type);
+  return areNodes && deployments.every(isDeployment) && everyMs > 0 && engineDownAfterMs >= 0;
 }

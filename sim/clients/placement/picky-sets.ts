@@ -4,7 +4,7 @@ import type { Random } from '../../engine/random.ts';
 import { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
-import { type ExtensionSettings, extensionTypes, orderOf } from '../extensions/extensions.ts';
+import { deploymentFor, type ExtensionSettings, extensionTypes } from '../extensions/extensions.ts';
 import { deployStrategies, type Operators } from '../operators.ts';
 
 /** Agents with one declaration. They are named after their type: `picky-a-1`, `picky-a-2`, … */
@@ -166,8 +166,8 @@ export function eligibilityOf(
   return new Eligibility(ledger, {
     offered: (node) => offeredBy(node, world.host(node).profile),
     declared(agent) {
-      const order = extensions && orderOf(extensions, agent);
-      if (order !== undefined) return { capabilities: extensionTypes[order.type].needs };
+      const deployment = extensions && deploymentFor(extensions, agent);
+      if (deployment !== undefined) return { capabilities: extensionTypes[deployment.type].needs };
       const set = picky && setOf(picky, agent);
       return set ? declaredBy(set) : operators.needs(agent);
     },

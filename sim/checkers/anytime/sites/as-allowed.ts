@@ -63,7 +63,7 @@ export class AsAllowed implements SitesChecker {
       },
       did: (node, effect) => {
         if (effect.type !== 'startAgent' || effect.agentType !== builtinType || site.builtinFrom !== 'site') return;
-        // The ids of a cluster's nodes begin with the same letter.
+        // The ids of a cluster's nodes have the same first character.
         if (!effect.source.startsWith(builtinCodeOf(node.charAt(0))))
           throw new Violation(
             this.name,

@@ -6,7 +6,7 @@ import { runPlan } from '../../../../sim/run/run.ts';
 
 const boxed: ExtensionSettings = {
   nodes: [{ hasStrategies: false, capabilities: ['container:box:1'] }],
-  orders: [{ name: 'boxed-a', type: 'boxed', strategy: 'least_loaded', holders: 1 }],
+  deployments: [{ name: 'boxed-a', type: 'boxed', strategy: 'least_loaded', holders: 1 }],
   everyMs: 1_000,
   engineDownAfterMs: 500,
 };
@@ -27,7 +27,7 @@ test('plans have every kind of extension, a replay keeps them, and damaged ones 
     return readReplay(replayText({ ...run, plan: calmPlan('a', plan) }), { version: '1', hash: 'p' }, false).plan;
   };
   const drawn = Array.from({ length: 60 }, (_, i) => drawPlan(`extensions ${i}`).extensions ?? []).flat();
-  expect(new Set(drawn.flatMap(({ orders }) => orders.map(({ type }) => type))).size).toBe(4);
+  expect(new Set(drawn.flatMap(({ deployments }) => deployments.map(({ type }) => type))).size).toBe(4);
   for (const extensions of drawn) expect(read({ extensions }).extensions).toEqual(extensions);
-  expect(() => read({ extensions: { ...boxed, orders: [{}] } })).toThrow(ReplayRefused);
+  expect(() => read({ extensions: { ...boxed, deployments: [{}] } })).toThrow(ReplayRefused);
 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
-import { OrderedCode } from '../../../../../sim/checkers/anytime/placement/ordered-code.ts';
-import type { Order } from '../../../../../sim/clients/extensions/extensions.ts';
+import { DeployedCode } from '../../../../../sim/checkers/anytime/placement/deployed-code.ts';
+import type { Deployment } from '../../../../../sim/clients/extensions/extensions.ts';
 
-const order = (name: string, type: Order['type'], isBuiltin = false): Order => ({
+const deployment = (name: string, type: Deployment['type'], isBuiltin = false): Deployment => ({
   name,
   type,
   isBuiltin,
@@ -12,14 +12,14 @@ const order = (name: string, type: Order['type'], isBuiltin = false): Order => (
 });
 
 function starter() {
-  const checker = new OrderedCode({
+  const checker = new DeployedCode({
     nodes: ['one', 'two'].map((builtin) => ({ builtin, hasStrategies: false, capabilities: [] })),
-    orders: [
-      order('a', 'stock', true),
-      order('b', 'stock', true),
-      order('c', 'stock'),
-      order('d', 'stock', true),
-      order('e', 'scripted'),
+    deployments: [
+      deployment('a', 'stock', true),
+      deployment('b', 'stock', true),
+      deployment('c', 'stock'),
+      deployment('d', 'stock', true),
+      deployment('e', 'scripted'),
     ],
     everyMs: 1,
     engineDownAfterMs: 0,
