@@ -11,13 +11,23 @@ export interface DisasterSettings {
   faultsMs: number;
   /** Whether the operator gives `--accept-older-state`. */
   acceptsOlderState: boolean;
+  /** Whether the operator gives `--redeployed keep`, not `delete`, if a choice is needed. */
+  keepsRedeployed?: boolean;
+  /** Whether a minority of the recovered cluster fails at the end, and the others must go on alone. */
+  losesMinority?: boolean;
 }
 
 /** Draws the loss of the majority at the end of a run in a few runs. */
-export const drawDisaster = (random: Random, chance = 0.06): { disaster?: DisasterSettings } =>
-  random.chance(chance)
-    ? { disaster: { faultsMs: random.pick([500, 2_000, 5_000]), acceptsOlderState: random.chance(0.4) } }
-    : {};
+export function drawDisaster(random: Random, chance = 0.06): { disaster?: DisasterSettings } {
+  if (!random.chance(chance)) return {};
+  const disaster = {
+    faultsMs: random.pick([500, 2_000, 5_000]),
+    acceptsOlderState: random.chance(0.4),
+    keepsRedeployed: random.chance(0.5),
+    losesMinority: random.chance(0.7),
+  };
+  return { disaster };
+}
 
 /** Kinds that destroy no disk: the disaster alone decides which are left. */
 const kindsAfter: readonly FaultKind[] = ['crash', 'powerLoss', 'pause', 'partition', 'oneWay', 'reset', 'migrate'];

@@ -3,6 +3,7 @@ import type { ErrorBody } from '../../node/core/model/errors.ts';
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import { lacksCheckpoint } from '../../node/core/state-machine/backup/restore-plan.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';
@@ -10,23 +11,28 @@ import { awaitSettled } from '../checkers/eventually-settled.ts';
 import type { RestoreLog } from '../clients/backup/logs.ts';
 import { type Backup, Restorer } from '../clients/backup/restorer.ts';
 import { type Observer, Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
 import type { Director } from '../faults/director.ts';
-import { Healing } from '../faults/healing.ts';
+import type { Healing } from '../faults/healing.ts';
 import { calmPlan, type Plan } from '../faults/plan.ts';
+import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
+import { Load } from './disaster/load.ts';
 
 const name = 'eventually-restored';
 const withinMs = 120_000;
 const faultsMs = 3_000;
 const kinds: readonly FaultKind[] = ['crash', 'powerLoss', 'pause', 'partition', 'reset'];
 
+/** Most moments are early, since a restore without faults takes a fraction of a second. */
+const drawMoment = (random: Random): number => Math.round(random.between(0, random.pick([100, 500, faultsMs])));
+
 /** The plan of the cluster into which a run's last backup is restored, with faults of its own. */
 export function newClusterPlan({ seed, settings }: Plan, nodes: number, { random }: World): Plan {
   const drawn = random.fork('new cluster');
   const strikes = Array.from({ length: drawn.below(5) }, () => ({
-    // A restore without faults takes a fraction of a second.
-    atMs: Math.round(drawn.between(0, drawn.pick([100, 500, faultsMs]))),
+    atMs: drawMoment(drawn),
     kind: drawn.pick(kinds),
     lastsMs: Math.round(drawn.between(100, 3_000)),
     draw: drawn.below(2 ** 31),
@@ -55,6 +61,13 @@ interface NewCluster {
   world: World;
   director: Director;
   restored: RestoreLog;
+  ledger: Ledger;
+  healing: Healing;
+  foreignAgents: () => readonly string[];
+  leaveMinority(): NodeId[];
+  awaitMajority(majority: NodeId[]): void;
+  expectProgress(majority: readonly NodeId[]): void;
+  canRun(agent: string, nodes: ReadonlySet<NodeId>): boolean;
 }
 
 /** What is known of the cluster that the backup is from. */
@@ -65,32 +78,51 @@ interface OldCluster {
   index: number;
   /** Undefined if an accepted loss has voided some messages. */
   consequences: Consequences | undefined;
+  /** Whether a minority of the new cluster fails during the restore. */
+  losesMinority: boolean;
   /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
   mayRepeat(agent: string, serial: number): boolean;
 }
 
 /** Restores a backup into a new cluster under faults, and waits until every message of the backup took effect once. */
-export function restoreInto({ plan, world, director, restored }: NewCluster, old: OldCluster): void {
+export function restoreInto(cluster: NewCluster, old: OldCluster): void {
+  const { plan, world, director, restored, ledger, healing } = cluster;
   const { backup, counters } = old;
   const fail = (what: string): Error => world.failure(what, new Violation(name, `in the new cluster, ${what}`));
-  const healing = new Healing(world);
-  world.watch(healing);
   awaitSettled(world, [], withinMs);
   for (const [agent, checkpoint] of backup.checkpoints)
     restored.restoring(backup.source.id, agent, checkpoint, old.index);
   const ends: (ErrorBody | undefined)[] = [];
-  new Restorer(world, world.random.fork('restorer')).cluster(backup, (error) => ends.push(error));
-  director.begin(plan.strikes);
-  world.runFor(plan.faultsMs);
-  director.end();
-  healing.heal(world.nodes);
-  world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
-  if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);
+  let majority: NodeId[] | undefined;
+  const random = world.random.fork('restorer');
+  new Restorer(world, random, () => majority).cluster(backup, (error) => ends.push(error));
+  const awaitEnd = (): void => {
+    world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
+    if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);
+  };
   // An agent that had not run yet has no checkpoint, but messages may be on their way to it.
   const wanted = counters.filter((agent) => {
     const record = backup.state.agents.get(agent);
     return record !== undefined && !lacksCheckpoint(backup, record);
   });
+  director.begin(plan.strikes);
+  if (old.losesMinority) {
+    world.runFor(drawMoment(random.fork('minority')));
+    cluster.foreignAgents = () => [...ledger.agents.keys()];
+    majority = cluster.leaveMinority();
+    cluster.awaitMajority(majority);
+    awaitEnd();
+    const nodes = new Set(majority);
+    const left = wanted.filter((agent) => cluster.canRun(agent, nodes));
+    const silent = new Load(world, wanted).awaitTasks(left, majority, withinMs);
+    if (silent.length > 0) throw fail(`no task is acknowledged by ${silent.join(', ')} while a minority is away`);
+    cluster.expectProgress(majority);
+  } else {
+    world.runFor(plan.faultsMs);
+    director.end();
+  }
+  healing.heal(world.nodes);
+  awaitEnd();
   let wrong: string | undefined;
   for (const endMs = world.nowMs + withinMs; world.nowMs < endMs; world.runFor(500)) {
     wrong = whatIsWrong(readCounts(world, wanted), wanted, old);

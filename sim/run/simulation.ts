@@ -325,8 +325,13 @@ export class Simulation {
       counters,
       index,
       consequences,
+      losesMinority: plan.backups?.losesMinority === true,
       mayRepeat: (agent, serial) => oracle.mayRepeat(agent, serial),
     });
+  }
+
+  get healing(): Healing {
+    return this.#healing;
   }
 
   get #isDeployed(): boolean {

@@ -21,13 +21,16 @@ export interface BackupSettings {
   everyMsMax: number;
   /** Number of nodes of a new cluster into which the last backup is restored after the run; none when omitted. */
   newNodes?: number;
+  /** Whether a minority of that cluster fails during the restore, and the others must finish it alone. */
+  losesMinority?: boolean;
 }
 
 /** A quarter of the runs take backups. */
 export function drawBackups(random: Random): { backups: BackupSettings } | undefined {
   if (!random.chance(1 / 4)) return undefined;
   const everyMsMax = random.pick([500, 3_000]);
-  return { backups: { everyMsMax, ...(random.chance(0.5) && { newNodes: random.pick([1, 3, 3, 5]) }) } };
+  const newCluster = random.chance(0.5) && { newNodes: random.pick([1, 3, 3, 5]), losesMinority: random.chance(0.5) };
+  return { backups: { everyMsMax, ...newCluster } };
 }
 
 /** The code that an agent ran may have no room among the versions of its type. */

@@ -1,6 +1,8 @@
 import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
 import { keys } from '../../../node/core/log/records.ts';
 import { defaultSettings, timeoutProfiles } from '../../../node/core/model/settings.ts';
+import { noBytes } from '../../../node/core/primitives/bytes.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
 import { sourceOf } from '../../agents/counter-code.ts';
@@ -10,6 +12,9 @@ import { SameState } from '../../checkers/anytime/holders/same-state.ts';
 import { OneLeaderPerTerm } from '../../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../../checkers/anytime/same-log.ts';
 import { awaitSettled, type Settled } from '../../checkers/eventually-settled.ts';
+import { expectSteady } from '../../checkers/eventually-steady.ts';
+import { LeaderChangeReasons } from '../../checkers/leader-change-reasons.ts';
+import { partlyReached } from '../../checkers/partly-reached.ts';
 import { deploymentOf } from '../../clients/deployment.ts';
 import type { Operators } from '../../clients/operators.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
@@ -29,7 +34,8 @@ import type { Losses } from '../../oracle/losses.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { inspect, recover } from './command.ts';
-import { type CountedTask, firstSerial, Load } from './load.ts';
+import { firstSerial, Load } from './load.ts';
+import { loseMinority } from './lost-minority.ts';
 import { checker, LostHistory, Promises } from './promises.ts';
 
 /** A cluster that has settled, and whose clients are done. */
@@ -46,6 +52,8 @@ export interface Doomed {
 }
 
 const pollMs = 300;
+/** Several election timeouts of the slowest profile, which an operator may have set. */
+const steadyMs = 4_000 * timeoutProfiles.busy.election;
 const strangerMs = 1_500;
 const namesake = 'disaster-namesake';
 
@@ -60,7 +68,9 @@ export class Disaster {
   readonly #random: Random;
   readonly #counters: readonly string[];
   readonly #load: Load;
+  readonly #healing: Healing;
   readonly #withinMs: number;
+  readonly #leaders = new OneLeaderPerTerm();
   #lost: NodeId[] = [];
   /** Agents that the operator has deleted for good. */
   readonly #deleted = new Set<string>();
@@ -74,6 +84,7 @@ export class Disaster {
     this.#random = cluster.world.random.fork('disaster');
     this.#counters = cluster.workload.agents;
     this.#load = new Load(cluster.world, this.#counters);
+    this.#healing = new Healing(cluster.world);
     // An operator's slower profile may have outlasted the faults.
     this.#withinMs = timeoutProfiles.busy.host * withinMs;
   }
@@ -87,14 +98,18 @@ export class Disaster {
     if (inspection.best === undefined) throw this.#failure(`nothing can be recovered: ${inspection.advice}`);
     if (inspection.command === undefined) {
       // The voters have changed since the survivors were chosen. The advice to start them must be right, too.
-      this.#heal(survivors);
+      this.#healing.heal(survivors);
       return this.#settle({ wanted: [] });
     }
-    const { acceptsOlderState } = this.#settings;
     const best = inspection.best.node;
-    const promises = new Promises(world, { history, best, survivors, counters: this.#counters, acceptsOlderState });
+    const counters = [...this.#counters, namesake];
+    const promises = new Promises(world, { history, best, survivors, counters, ...this.#settings });
     // The option is given only when it is needed, so a refusal without a reason fails the run.
-    if (promises.redeployed.length > 0) inspection.command.push('--redeployed', 'delete');
+    const choice = this.#settings.keepsRedeployed ? 'keep' : 'delete';
+    if (promises.redeployed.length > 0) {
+      inspection.command.push('--redeployed', choice);
+      world.act('phase', 'world', `the operator chooses to ${choice} the redeployed ${promises.redeployed.join(', ')}`);
+    }
     const cluster = this.#recover(inspection, survivors);
     for (const fate of new Set(promises.fates.values()))
       world.act('phase', 'world', `an agent ${fate} after the recovery`);
@@ -131,6 +146,7 @@ export class Disaster {
     }
     for (const agent of ledger.agents.keys()) this.#agents.add(agent);
     world.dismissObservers();
+    world.watch(this.#healing);
     // Operators repeat their commands, and groups replace their agents.
     world.watch({
       reported: (_node, { kind, details }) => {
@@ -153,13 +169,20 @@ export class Disaster {
       if (this.#lost.length === 0 && doomed.length > 0) world.request(random.pick(doomed), operation, then);
     };
     const { source: _, ...deployment } = deploymentOf('counter', 1, 5);
-    const deploy = (request: string): void => ask({ ...deployment, request, name: namesake });
+    const deploy = (request: string, then?: () => void): void => ask({ ...deployment, request, name: namesake }, then);
+    const task = {
+      type: 'task',
+      agent: namesake,
+      task: 'first',
+      payload: toBytes('{"serial":1}'),
+      ttlMs: 3_000,
+    } as const;
     this.#agents.add(namesake);
     deploy('first-namesake');
     world.timeline.after(this.#settings.faultsMs - random.between(100, 350), () => {
       const { leader } = this.#cluster.losses.ledger;
       if (leader !== undefined) for (const node of survivors) if (node !== leader) world.cut(leader, node);
-      ask({ type: 'delete', agent: namesake }, () => deploy('second-namesake'));
+      ask({ type: 'delete', agent: namesake }, () => deploy('second-namesake', () => ask(task)));
     });
   }
 
@@ -202,7 +225,7 @@ export class Disaster {
         .map((key) => ({ key, value: read(node, key) }));
       sameLog.durable(node, writes);
     }
-    const checkers = [new OneLeaderPerTerm(), new ElectedByMajority(read), sameLog, new SameState(), promises];
+    const checkers = [this.#leaders, new ElectedByMajority(read), sameLog, new SameState(), promises];
     for (const each of checkers) world.watch(without(this.#lost, each));
     // The faults of the new cluster must not start them.
     for (const node of this.#lost) world.gone.add(node);
@@ -210,14 +233,8 @@ export class Disaster {
     for (const node of survivors) world.restart(node);
     this.#load.run(world.nowMs + this.#settings.faultsMs, promises);
     this.#strike('after');
-    this.#heal(survivors);
+    this.#healing.heal(survivors);
     this.#settle({ wanted: [] });
-  }
-
-  #heal(nodes: readonly NodeId[]): void {
-    const healing = new Healing(this.#world);
-    this.#world.watch(healing);
-    healing.heal(nodes);
   }
 
   /** A lost node starts on its old disk after all, and must not become a member. */
@@ -265,7 +282,7 @@ export class Disaster {
     const { fates } = promises;
     const needy = (): string[] =>
       [...fates].flatMap(([agent, fate]) => (fate === 'waits' || fate === 'is lost' ? [agent] : []));
-    const deleted = new Set(promises.redeployed);
+    const deleted = new Set(this.#settings.keepsRedeployed ? [] : promises.redeployed);
     this.#poll(() => {
       for (const { id: node, drain } of this.#ask({ type: 'nodes' })) if (drain) this.#send({ type: 'undrain', node });
       const views = this.#ask({ type: 'agents', consistency: 'leader' });
@@ -302,31 +319,48 @@ export class Disaster {
   #judge(promises: Promises, cluster: string): void {
     const { plan, admissions, limits } = this.#cluster;
     const votersMax = plan.settings?.votersMax ?? defaultSettings.votersMax;
-    this.#settle({ wanted: this.#wanted, votersMax, nonVoters: admissions?.nonVoters });
+    const whole = { wanted: this.#wanted, votersMax, nonVoters: admissions?.nonVoters };
+    this.#settle(whole);
+    if (this.#settings.losesMinority) {
+      this.#goOnWithMajority(promises);
+      this.#settle(whole);
+    }
     const shown = this.#ask({ type: 'status' }).cluster;
     if (shown !== cluster) throw this.#failure(`the cluster is ${shown}, not ${cluster}`);
     if (!promises.isInAuditTrail) throw this.#failure('no node reported the recovery');
-    this.#awaitTasks(promises);
+    const isKept = promises.redeployed.includes(namesake) && promises.fates.get(namesake)?.startsWith('continues');
+    const counters = isKept ? [...this.#counters, namesake] : this.#counters;
+    this.#awaitTasks(promises, counters, this.#world.running);
     const mayRepeat = limits.isLowered('resultsMax');
-    for (const agent of this.#counters)
-      this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent), mayRepeat));
+    for (const agent of counters) this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent), mayRepeat));
     const { keys: listed } = this.#ask({ type: 'kvList', prefix: 'disaster-', consistency: 'linearizable' });
     const lacking = promises.keys.find((owed) => !listed.some(({ key }) => key === owed));
     if (lacking !== undefined)
       throw this.#failure(`the key ${lacking} is gone, although a survivor had applied its write`);
   }
 
-  /** Waits until every counter has acknowledged a new task: one that keeps failing counts as settled. */
-  #awaitTasks(promises: Promises): void {
-    const silent = new Set(this.#counters);
-    const counted = (task: CountedTask): void => {
-      silent.delete(task.agent);
-      promises.counted(task);
-    };
-    this.#poll(() => {
-      for (const agent of silent) this.#load.count(this.#random.pick(this.#world.running), agent, { counted });
-      return silent.size === 0 ? undefined : `no task is acknowledged by ${[...silent].join(', ')}`;
-    });
+  /** A minority fails for good. The others must run the agents that they can recover, and their leader must stay. */
+  #goOnWithMajority(promises: Promises): void {
+    const world = this.#world;
+    const { nodes, agents } = loseMinority(world, this.#healing, this.#ask({ type: 'status' }));
+    const counters = this.#counters.filter((agent) => agents.includes(agent));
+    this.#settle({ wanted: counters, nodes });
+    const { node: leader, term = 0 } = this.#leaders.leader ?? {};
+    const hasUnheardMembers = partlyReached(world, nodes).length > 0;
+    const reasons = new LeaderChangeReasons({ members: new Map(), leader, term }, nodes, hasUnheardMembers);
+    world.watch(reasons);
+    for (const round of ['first', 'second']) {
+      expectSteady(world, this.#leaders, nodes, steadyMs / 2, { isExcused: () => reasons.isGiven });
+      this.#awaitTasks(promises, counters, nodes);
+      this.#ask({ type: 'kvPut', key: `majority-${round}`, value: noBytes }, nodes);
+    }
+    this.#healing.heal(world.nodes);
+  }
+
+  /** An agent that keeps failing counts as settled, so each counter must also acknowledge a new task. */
+  #awaitTasks(promises: Promises, counters: readonly string[], nodes: readonly NodeId[]): void {
+    const silent = this.#load.awaitTasks(counters, nodes, this.#withinMs, promises);
+    if (silent.length > 0) throw this.#failure(`no task is acknowledged by ${silent.join(', ')}`);
   }
 
   #settle(settled: Settled): void {

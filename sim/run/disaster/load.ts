@@ -7,6 +7,7 @@ import type { World } from '../../world/world.ts';
 /** Above the serials of the run's other clients. */
 export const firstSerial = 1_000_000_000;
 const everyMsMax = 120;
+const askAgainMs = 300;
 const keyChance = 0.15;
 const sendChance = 0.3;
 const encoder = new TextEncoder();
@@ -50,6 +51,19 @@ export class Load {
     this.#ask(node, { type: 'kvPut', key, value: noBytes }, (result) =>
       events.written(key, (result as Results['kvPut']).index),
     );
+  }
+
+  /** Sends tasks through these nodes until each agent has acknowledged one. Returns those that have not in time. */
+  awaitTasks(agents: readonly string[], nodes: readonly NodeId[], withinMs: number, events?: LoadEvents): string[] {
+    const world = this.#world;
+    const silent = new Set(agents);
+    const counted = (task: CountedTask): void => {
+      silent.delete(task.agent);
+      events?.counted(task);
+    };
+    for (const endMs = world.nowMs + withinMs; silent.size > 0 && world.nowMs < endMs; world.runFor(askAgainMs))
+      for (const agent of silent) this.count(this.#random.pick(nodes), agent, { counted });
+    return [...silent];
   }
 
   count(node: NodeId, agent: string, events: Pick<LoadEvents, 'counted'>): void {

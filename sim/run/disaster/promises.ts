@@ -67,6 +67,7 @@ export interface Remains {
   survivors: readonly NodeId[];
   counters: readonly string[];
   acceptsOlderState: boolean;
+  keepsRedeployed?: boolean;
 }
 
 /** Holds a recovered cluster to what docs/operations.md promises. Reads the disks before the recovery changes them. */
@@ -87,7 +88,7 @@ export class Promises implements Checker, LoadEvents {
   #epoch: number;
   #recoveredAt = Infinity;
 
-  constructor(world: World, { history, best, survivors, counters, acceptsOlderState }: Remains) {
+  constructor(world: World, { history, best, survivors, counters, acceptsOlderState, keepsRedeployed }: Remains) {
     this.#epoch = Math.max(...history.applied.values());
     const applied = Math.max(...survivors.map((node) => history.applied.get(node) ?? 0));
     this.keys = [...history.keys].flatMap(([key, index]) => (index <= applied ? [key] : []));
@@ -95,15 +96,23 @@ export class Promises implements Checker, LoadEvents {
     for (const node of survivors) this.#readReplicas(world, node, counters, (agent) => agents.get(agent)?.created ?? 0);
     for (const { id, active, created } of agents.values()) {
       const newest = this.#newest.get(id) ?? 0;
-      if ([...(history.creations.get(id) ?? [])].some((index) => index > created && index <= newest)) {
+      const isRedeployed = [...(history.creations.get(id) ?? [])].some((index) => index > created && index <= newest);
+      if (isRedeployed) this.redeployed.push(id);
+      if (isRedeployed && !keepsRedeployed) {
         this.fates.set(id, 'was redeployed');
-        this.redeployed.push(id);
         continue;
       }
       const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
       if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
       const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState, this.#held.has(id));
       this.fates.set(id, fate);
+      if (isRedeployed) {
+        // A recovery asks only a part of the holders, so it may miss what some of them lack.
+        const [first = [], ...others] = left.map((node) => this.#replicas.get(node)?.get(id) ?? []);
+        const everywhere = first.filter((serial) => others.every((serials) => serials.includes(serial)));
+        if (fate.startsWith('continues')) this.#owe(id, everywhere);
+        continue;
+      }
       // Tasks of later epochs may be on nodes of which only the lost decisions knew.
       const known = history.tasks.filter(
         ({ agent, epoch }) => agent === id && epoch <= Math.min(applied, active?.epoch ?? 0),

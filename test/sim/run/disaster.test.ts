@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { Results } from '../../../node/core/interface/operation.ts';
+import { errors } from '../../../node/core/model/errors.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
@@ -11,7 +12,7 @@ import { Simulation, settleWithinMs } from '../../../sim/run/simulation.ts';
 import { World } from '../../../sim/world/world.ts';
 
 /** Runs only the disaster. `change` stands between the nodes and their effects. */
-function run(change: (effect: Effect, isRecovered: boolean) => Effect = (effect) => effect): Marks {
+function run(change: (effect: Effect, world: World) => Effect = (effect) => effect, losesMinority = false): Marks {
   const simulation = new Simulation(
     calmPlan('disaster', { nodes: 3, workload: { agents: 2, clients: 0, holders: 3 } }),
   );
@@ -20,10 +21,10 @@ function run(change: (effect: Effect, isRecovered: boolean) => Effect = (effect)
   world.watch(marks);
   simulation.aroundNode = (init, create) => {
     const node = create(init);
-    return { handle: (event, at) => node.handle(event, at).map((effect) => change(effect, world.gone.size > 0)) };
+    return { handle: (event, at) => node.handle(event, at).map((effect) => change(effect, world)) };
   };
   simulation.begin();
-  new Disaster(simulation, { faultsMs: 500, acceptsOlderState: false }, settleWithinMs / 10).run();
+  new Disaster(simulation, { faultsMs: 500, acceptsOlderState: false, losesMinority }, settleWithinMs / 10).run();
   return marks;
 }
 
@@ -32,13 +33,26 @@ test('one of three nodes is recovered, and its agents continue once the operator
 });
 
 test('an agent that lacks acknowledged tasks after the recovery is a violation', () => {
-  const forgetting = (effect: Effect, isRecovered: boolean): Effect => {
+  const forgetting = (effect: Effect, { gone }: World): Effect => {
+    const isRecovered = gone.size > 0;
     if (!isRecovered || effect.type !== 'reply' || !effect.outcome.ok || !('state' in effect.outcome.result))
       return effect;
     const result = { ...(effect.outcome.result as Results['state']), state: toBytes('{"counts":{}}') };
     return { ...effect, outcome: { ok: true, result } };
   };
   expect(() => run(forgetting)).toThrow(/lacks \d+ acknowledged serials/);
+});
+
+test('a recovered cluster that acknowledges tasks only while it has all its nodes is a violation', () => {
+  const needingAll = (effect: Effect, { gone, nodes, network, running }: World): Effect => {
+    const isWhole = nodes.every((from) => running.includes(from) && nodes.every((to) => network.reaches(from, to)));
+    if (gone.size === 0 || isWhole || effect.type !== 'reply' || !effect.outcome.ok) return effect;
+    return 'task' in effect.outcome.result
+      ? { ...effect, outcome: { ok: false, error: errors.notLeader({ leader: '' }) } }
+      : effect;
+  };
+  expect(() => run(needingAll)).not.toThrow();
+  expect(() => run(needingAll, true)).toThrow('no task is acknowledged by');
 });
 
 test('a new cluster that begins below an index which only the lost nodes had reached is a violation', () => {

@@ -219,7 +219,7 @@ describe('the restore of a whole cluster', () => {
   // In CI, a quarter of the fresh seeds do the same.
   test.skipIf(process.env['CI'])('is an operation of the swarm, whose checkers accept it under faults', () => {
     const strikes = [{ atMs: 900, kind: 'crash', lastsMs: 800, draw: 1 }] as const;
-    const backups = { everyMsMax: 300, newNodes: 3 };
+    const backups = { everyMsMax: 300, newNodes: 3, losesMinority: true };
     const workload = { agents: 2, clients: 2, sendChance: 0.5 };
     const simulation = new Simulation(
       calmPlan('swarm', { nodes: 3, faultsMs: 2_500, strikes: [...strikes], backups, workload }),
