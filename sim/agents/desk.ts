@@ -22,8 +22,8 @@ export interface Heard {
   isExpired?: true;
 }
 
-/** The options of a message that a client chooses. */
-export type MessageOptions = Pick<Sending, 'ttlMs' | 'priority'>;
+/** The options of a message that a client chooses. Unlike `asks`, `reply` lets no instance crash. */
+export type MessageOptions = Pick<Sending, 'ttlMs' | 'priority' | 'reply'>;
 
 /**
  * State of the desk agent: how often each task took effect, the notifications about sent tasks, and the current timer

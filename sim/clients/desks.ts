@@ -2,7 +2,7 @@ import type { Operation, Results } from '../../node/core/interface/operation.ts'
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { Address } from '../../node/core/tasks/agent-outputs.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { type DeskTask, type DeskTimer, type MessageOptions, readDesk } from '../agents/desk.ts';
+import { type DeskState, type DeskTask, type DeskTimer, type MessageOptions, readDesk } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
@@ -10,6 +10,7 @@ import { ForgottenResults } from '../oracle/forgotten-results.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { World } from '../world/world.ts';
+import { type Attempt, type Demand, demandOf, inTurn, type Majority } from './demand.ts';
 import { deploymentOf } from './deployment.ts';
 import { DeskMessages, lastId } from './desk-messages.ts';
 import { PatientClient, patienceMs, ttlMs } from './patient-client.ts';
@@ -172,18 +173,20 @@ export class Desks {
       const agent = random.pick(this.#desks);
       const id = `desk-task-${++this.#count}`;
       const task: DeskTask = { id, ...this.#wish(random, id, agent) };
-      this.#openCount += 1;
-      this.#client.ask(
-        { type: 'task', agent, task: id, payload: encoder.encode(JSON.stringify(task)), ttlMs },
-        (outcome) => {
-          // A task fails when its agent already has too many messages under way.
-          if (!outcome.ok && outcome.error.code !== 'taskFailed' && !this.#limits.explains(outcome.error)) {
-            throw new Violation('desks', `${id} of ${agent} was refused: ${outcome.error.message}`);
-          }
-          this.#openCount -= 1;
-          this.#next(random);
-        },
-      );
+      this.#send(agent, task, () => this.#next(random));
+    });
+  }
+
+  #send(agent: string, task: DeskTask, done: (isDone: boolean) => void): void {
+    const payload = encoder.encode(JSON.stringify(task));
+    this.#openCount += 1;
+    this.#client.ask({ type: 'task', agent, task: task.id, payload, ttlMs }, (outcome) => {
+      // A task fails when its agent already has too many messages under way.
+      if (!outcome.ok && outcome.error.code !== 'taskFailed' && !this.#limits.explains(outcome.error)) {
+        throw new Violation('desks', `${task.id} of ${agent} was refused: ${outcome.error.message}`);
+      }
+      this.#openCount -= 1;
+      done(outcome.ok);
     });
   }
 
@@ -236,6 +239,61 @@ export class Desks {
     const named = `every-${random.below(2)}`;
     if (random.chance(0.1)) return { name: named };
     return { name: named, id: `every-${by}`, afterMs: random.below(2_000), everyMs: random.pick([400, 1_000, 2_500]) };
+  }
+
+  // ---- a majority makes progress alone ----
+
+  /** Timers must fire and messages must arrive, also those of a desk that has others for agents which cannot run. */
+  demands({ canRun }: Majority): Demand[] {
+    // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
+    const hasRoom = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
+    return this.#desks.flatMap((desk) => {
+      const runs = (): boolean => this.#isDeployed && canRun(desk);
+      const maySend = (): boolean => runs() && hasRoom();
+      const timer = this.#probe(desk, (id, by) => ({
+        timer: this.#messages.set(by, desk, { name: id, id, afterMs: 50 }),
+      }));
+      const question = this.#probe(desk, (id, by) => ({
+        send: this.#messages.send(id, by, desk, { type: 'booth' }, false, { reply: id }),
+      }));
+      const news = this.#probe(desk, (id, by) => ({ send: this.#messages.send(id, by, desk, { topic: 'news' }) }));
+      const isCounted = ({ counts }: DeskState, id: string): boolean => id in counts;
+      return [
+        demandOf(`a timer of ${desk} fires`, timer(desk, isCounted), runs),
+        demandOf(
+          `${desk} gets the answer of a booth`,
+          question(desk, ({ heard }, id) => Boolean(heard[id]?.outcomes)),
+          () => maySend() && this.#booths.some(canRun),
+        ),
+        ...this.agents.map((to) =>
+          demandOf(`${to} gets what ${desk} publishes`, news(to, isCounted), () => maySend() && canRun(to)),
+        ),
+      ];
+    });
+  }
+
+  /**
+   * One task of a desk, which causes the message or timer `id`. Returns a function that makes attempts which share that
+   * task, and succeed when the state of an agent shows the effect.
+   */
+  #probe(desk: string, wish: (id: string, by: string) => Pick<DeskTask, 'send' | 'timer'>) {
+    let id: string | undefined;
+    let isSent = false;
+    const send: Attempt = (done) => {
+      if (id !== undefined) return done(isSent);
+      const by = `desk-task-${++this.#count}`;
+      id = `probe-${by}`;
+      this.#send(desk, { id: by, ...wish(id, by) }, (isDone) => {
+        if (!isDone) id = undefined;
+        done((isSent = isDone));
+      });
+    };
+    return (agent: string, shows: (state: DeskState, id: string) => boolean): Attempt =>
+      inTurn(send, (done) =>
+        this.#client.ask({ type: 'state', agent, ttlMs }, (read) =>
+          done(read.ok && shows(readDesk((read.result as Results['state']).state), id ?? '')),
+        ),
+      );
   }
 
   // ---- end of the run ----

@@ -9,6 +9,7 @@ import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { SimRunner } from '../world/agents.ts';
 import type { World } from '../world/world.ts';
+import { type Attempt, type Demand, demandOf, type Majority } from './demand.ts';
 import type { Participant } from './participant.ts';
 
 export interface GatewaySettings {
@@ -84,6 +85,17 @@ export class Gateways implements Participant {
     if (this.#random.chance(0.5)) this.#report(gateway);
   }
 
+  /** Each node must get an answer when it asks for a loan. The limit may be used up, so it need not get one. */
+  demands({ nodes }: Majority): Demand[] {
+    return nodes.map((node) => {
+      const attempt: Attempt = (done) => {
+        if (this.#world.host(node).state !== 'running') return done(false);
+        if (!this.#borrow(this.#gatewayOf(node), [estimatedTokens], done)) done(false);
+      };
+      return demandOf(`the gateway of ${node} can ask for a loan`, attempt, () => this.#provided === 'yes');
+    });
+  }
+
   /** Compares the usage that the cluster shows with the batches, when all requests are answered. */
   judge(withinMs: number): void {
     const world = this.#world;
@@ -138,18 +150,21 @@ export class Gateways implements Participant {
     throw new Violation('anytime-within-limits', `with a call on ${node}, ${what}`);
   }
 
-  #borrow(gateway: Gateway, waiting: readonly number[]): void {
+  /** Returns whether a request was due. */
+  #borrow(gateway: Gateway, waiting: readonly number[], done?: (isAnswered: boolean) => void): boolean {
     const { node, allowance } = gateway;
     const askedMs = this.#world.clockMs(node);
     const borrowing = gateway.isBorrowing ? undefined : allowance.next(waiting, askedMs);
-    if (borrowing === undefined) return;
+    if (borrowing === undefined) return false;
     gateway.isBorrowing = true;
     this.#ask<'borrow'>(node, { type: 'borrow', provider: this.#provider.name, node, ...borrowing }, (result) => {
       gateway.isBorrowing = false;
+      done?.(result !== undefined);
       if (result?.loan === undefined) return;
       allowance.add(result.loan.id, result.loan, askedMs);
       if (waiting.length > 0 && allowance === gateway.allowance) this.#call(gateway);
     });
+    return true;
   }
 
   #report(gateway: Gateway): void {

@@ -4,6 +4,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
+import { type Demand, demandOf, type Majority } from './demand.ts';
 import { deploymentOf } from './deployment.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
 import { retried } from './retried.ts';
@@ -29,6 +30,7 @@ export interface GuestTask {
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
 const thinkMsMax = 200;
 const encoder = new TextEncoder();
+const taskIdOf = (agent: string, count: number): string => `${agent}-task-${count}`;
 
 /** A user's agents and their clients. Each agent has one client, which retries every task until it is answered. */
 export class Guests {
@@ -78,12 +80,25 @@ export class Guests {
     this.#isStopping = true;
   }
 
+  /** Each agent must answer the next task of its client. */
+  demands({ canRun }: Majority): Demand[] {
+    return [...this.sentTasks].map(([agent, tasks]) => {
+      const next = taskIdOf(agent, tasks.size + 1);
+      const isAnswered = (): boolean => tasks.get(next)?.answered !== undefined;
+      return demandOf(
+        `${agent} answers a task`,
+        (done) => done(isAnswered()),
+        () => canRun(agent),
+      );
+    });
+  }
+
   #next(agent: string, random: Random, count: number): void {
     this.#world.timeline.after(random.between(1, thinkMsMax) * this.thinkFactor, () => {
       if (this.#isStopping) return;
       const { tasks } = this.settings;
       const payload = encoder.encode(JSON.stringify(tasks[(count - 1) % tasks.length]));
-      const task = `${agent}-task-${count}`;
+      const task = taskIdOf(agent, count);
       const record: GuestTask = { payload, sentMs: this.#world.nowMs, answered: undefined, tries: 0 };
       this.sentTasks.get(agent)?.set(task, record);
       this.#openCount += 1;

@@ -4,6 +4,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
+import { type Demand, demandOf, type Majority } from './demand.ts';
 import type { Participant } from './participant.ts';
 
 export interface RegisterSettings {
@@ -53,6 +54,11 @@ export class Register implements Participant {
     this.#next(untilMs);
   }
 
+  /** Each node must answer a linearizable read, which takes another way than a command. */
+  demands({ nodes }: Majority): Demand[] {
+    return nodes.map((node) => demandOf(`${node} reads the register`, (done) => this.#read(node, done)));
+  }
+
   /**
    * A deposed leader believes for less than an election timeout that it still leads. Requests at random times rarely
    * fit a write at its successor and a read at the deposed leader into that time.
@@ -82,12 +88,13 @@ export class Register implements Participant {
     world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => this.#next(untilMs));
   }
 
-  #read(node: NodeId): void {
-    this.#ask(node, { type: 'kvGet', key, consistency: 'linearizable' }, (outcome) => {
+  #read(node: NodeId, done?: (isRead: boolean) => void): void {
+    const versionIn = (outcome: Outcome): number | undefined => {
       if (!outcome.ok) return outcome.error.code === 'keyUnknown' ? 0 : undefined;
       const { value, index } = outcome.result as Results['kvGet'];
       return this.#tookEffect(fromBytes(value), index);
-    });
+    };
+    this.#ask(node, { type: 'kvGet', key, consistency: 'linearizable' }, versionIn, done);
   }
 
   #write(node: NodeId, then?: () => void): void {
@@ -106,10 +113,16 @@ export class Register implements Participant {
   }
 
   /** `versionIn`: the version that an answer names, if any. */
-  #ask(node: NodeId, operation: OperationOf<'kvGet' | 'kvPut'>, versionIn: (outcome: Outcome) => number | undefined) {
+  #ask(
+    node: NodeId,
+    operation: OperationOf<'kvGet' | 'kvPut'>,
+    versionIn: (outcome: Outcome) => number | undefined,
+    done?: (hasVersion: boolean) => void,
+  ) {
     const known = this.#newest;
     this.#world.request(node, operation, ({ outcome }) => {
       const index = outcome && versionIn(outcome);
+      done?.(index !== undefined);
       if (index === undefined) return;
       if (index < known)
         throw new Violation(name, `${node} answers ${operation.type} with version ${index}, after ${known} was seen`);

@@ -8,6 +8,7 @@ import type { Random } from '../engine/random.ts';
 import type { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import type { Asked, World } from '../world/world.ts';
+import { type Attempt, type Demand, demandOf, inTurn, type Majority } from './demand.ts';
 import { deploymentOf } from './deployment.ts';
 import { excusingRepeats } from './repeats.ts';
 import { retried } from './retried.ts';
@@ -240,6 +241,20 @@ export class Workload {
       if (entryNode !== undefined) this.#read(client, agent, () => {}, entryNode);
       this.#send(this.#newTask(client, agent, { poison: 0, isCancelled: false, derived: {}, entryNode }), () => {});
     }
+  }
+
+  /** Each agent must acknowledge a task of any client. */
+  demands({ canRun }: Majority): Demand[] {
+    return this.agents.map((agent) => {
+      const before = this.#oracle.acknowledgedCount(agent);
+      const poke: Attempt = (done) => {
+        this.poke([agent]);
+        done(true);
+      };
+      const attempt = inTurn(poke, (done) => done(this.#oracle.acknowledgedCount(agent) > before));
+      // If no client was told that the agents are deployed, they may not exist.
+      return demandOf(`${agent} acknowledges a task`, attempt, () => this.#isDeployed && canRun(agent));
+    });
   }
 
   #next(client: Client): void {

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
+import { type Attempt, type Demand, demandOf, type Majority } from '../clients/demand.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
@@ -62,6 +63,8 @@ export class Flows {
   readonly #approvers: Approvers[];
   readonly #users = new Set<RunUser>();
   readonly #executors = new Map<SimExecutor, Place>();
+  /** The node on which each agent was started last. */
+  readonly #hosts = new Map<string, NodeId>();
   #parked: RunUser | undefined;
   /** The latest time that a clock has shown to a flow agent. */
   #latestMs = 0;
@@ -101,6 +104,7 @@ export class Flows {
     world.install(type, flowProgram({ ...this.#parts, random: random.fork('executors'), realm, unique, onExecutor }));
     world.watch({
       ended: (node) => this.#executors.forEach((at, executor) => at.node === node && executor.close()),
+      did: (node, effect) => effect.type === 'startAgent' && this.#hosts.set(effect.agent, node),
       happened: (node, event) => event.type === 'taskRan' && this.#readClock(node),
     });
   }
@@ -127,14 +131,26 @@ export class Flows {
     this.#isStopping = true;
   }
 
+  /** A run that starts now must end. It calls another run only if all agents can run, since any of them may get that. */
+  demands({ canRun }: Majority): Demand[] {
+    const hosts = new Map(this.#hosts);
+    // Sleeps and the pauses between tries follow the wall clock, and that of a new host may be an hour behind.
+    const haveStayed = (): boolean => this.agents.every((agent) => this.#hosts.get(agent) === hosts.get(agent));
+    return this.agents.map((agent) => {
+      const attempt: Attempt = (done) =>
+        this.#userOf(this.#scripts.probe(this.agents.every(canRun)), () => done(true), agent).start();
+      return demandOf(`a new run of ${agent} ends`, attempt, () => this.isDeployed && canRun(agent) && haveStayed());
+    });
+  }
+
   #next(random: Random): void {
     this.#world.timeline.after(random.between(0, 1_000) * this.thinkFactor ** 2, () => {
       if (!this.#isStopping) this.#userOf(this.#scripts.draw(random), () => this.#next(random)).start();
     });
   }
 
-  #userOf(script: Script, done: () => void): RunUser {
-    const user = new RunUser(this.#parts, this.#random.pick(this.agents), script, () => {
+  #userOf(script: Script, done: () => void, agent = this.#random.pick(this.agents)): RunUser {
+    const user = new RunUser(this.#parts, agent, script, () => {
       this.#users.delete(user);
       done();
     });

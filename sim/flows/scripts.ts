@@ -63,6 +63,19 @@ export class Scripts {
     return this.add({ id: `run-${++this.#count}`, flow, actions });
   }
 
+  /** A short run with a step that asks a model, an event and a sleep, and perhaps a call. */
+  probe(calls: boolean): Script {
+    const id = `run-${++this.#count}`;
+    const actions: Action[] = [
+      { kind: 'step', id: `step-of-${id}`, requests: ['a'], tokens: 5 },
+      { kind: 'event', id: `event-of-${id}` },
+      { kind: 'sleep', id: `sleep-of-${id}`, ms: 10 },
+    ];
+    const script: Script = { id: `run-of-${id}`, flow: 'plain', actions: [] };
+    if (calls) actions.push({ kind: 'call', id: `call-of-${id}`, script });
+    return this.add({ id, flow: 'plain', actions });
+  }
+
   #drawActions(random: Random, length: number, frame: Frame): Action[] {
     return Array.from({ length }, () => this.#drawAction(random, frame));
   }

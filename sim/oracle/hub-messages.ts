@@ -69,6 +69,11 @@ export class HubMessages {
     });
   }
 
+  /** Whether a message or reply for the agent was dead-lettered. */
+  hasDeadLetter(agent: string): boolean {
+    return this.#deadLettering.has(agent);
+  }
+
   /** Notes the replies that a sender has for a message. */
   replied(id: string, replies: Reply[]): void {
     const message = this.all.get(id);

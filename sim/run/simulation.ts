@@ -2,7 +2,6 @@ import { inboxType } from '../../node/core/hub/inbox-name.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import { Node, type NodeInit } from '../../node/core/node.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { correspondent, correspondentName } from '../agents/correspondent.ts';
 import { counterUntil } from '../agents/counter.ts';
@@ -23,9 +22,6 @@ import { Notified } from '../checkers/eventually-notified.ts';
 import { isLogSlow, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
-import { expectSteady } from '../checkers/eventually-steady.ts';
-import { LeaderChangeReasons } from '../checkers/leader-change-reasons.ts';
-import { partlyReached } from '../checkers/partly-reached.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
@@ -54,7 +50,7 @@ import { Tallies } from '../clients/tallies/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { WebhookSenders } from '../clients/webhook-senders.ts';
 import { remoteCounter, Workload } from '../clients/workload.ts';
-import { type Checker, type Observer, Violation } from '../engine/checker.ts';
+import type { Checker, Observer } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import type { Program } from '../engine/program.ts';
 import { Director } from '../faults/director.ts';
@@ -74,17 +70,12 @@ import type { SimNode } from '../world/host.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { type SharedTime, World } from '../world/world.ts';
 import { Disaster } from './disaster/disaster.ts';
+import { expectMajorityProgress } from './majority-progress.ts';
 import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
 export const settleWithinMs = 60_000;
 const rolledOutWithinMs = 120_000;
-/** Time for which the leader must then stay, ms. */
-const steadyMs = 4_000;
-/** Time beyond that in which the requests of its second half must be answered, under the same leader, ms. */
-const steadyGraceMs = 10_000;
-const everyAgent = 'that every agent whose state can be recovered acknowledges a task';
-const everyNode = 'a command through every node of the majority';
 const askAgainMs = 3_000;
 const drainChance = 0.3;
 /** Factor by which clients wait longer once the faults are over: then every agent only has to get on. */
@@ -407,43 +398,21 @@ export class Simulation {
     this.#settle({ wanted, excused, nodes: majority, onLook: () => this.#healUntilMajority(majority, healed) });
   }
 
-  /** Agents and commands must get on in a majority that has settled, and its leader must stay. */
-  expectProgress(majority: readonly NodeId[]): void {
-    const { world, workload, ledger } = this;
-    const healed = new Set(majority);
-    const isReachable = (agent: string): boolean => this.canRun(agent, healed);
-    // A removed node is no member, so it excuses nothing, however long it knocks.
-    const hasUnheardMembers = partlyReached(world, majority).some((node) => !this.admissions?.removed.has(node));
-    const reasons = new LeaderChangeReasons(ledger, majority, hasUnheardMembers);
-    world.watch(reasons);
-    // If no client was told that the agents are deployed, they may not exist.
-    const agents = (): string[] => (workload.isDeployed ? workload.agents.filter(isReachable) : []);
-    world.runUntil(this.#askAgents(agents), settleWithinMs, everyAgent, 'eventually-progress');
-    world.runUntil(this.#askNodes(majority), settleWithinMs, everyNode, 'eventually-progress');
-    this.#expectSteadyProgress(majority, agents, reasons);
-  }
-
-  /** The leader must stay, and tasks and commands that are sent halfway through that time must get through. */
-  #expectSteadyProgress(majority: readonly NodeId[], agents: () => string[], reasons: LeaderChangeReasons): void {
-    const { world, leaders } = this;
-    const leniency = { isExcused: () => reasons.isGiven, removed: this.admissions?.removed };
-    // The time has to span several election timeouts under every profile.
-    const halfMs = (steadyMs / 2) * this.#slowestFactor('election');
-    expectSteady(world, leaders, majority, halfMs, leniency);
-    if (reasons.isGiven) return;
-    const demands = [
-      { what: everyAgent, isMet: this.#askAgents(agents) },
-      { what: everyNode, isMet: this.#askNodes(majority) },
-    ];
-    expectSteady(world, leaders, majority, halfMs, leniency);
-    const untilMs = world.nowMs + steadyGraceMs * slownessOf(this.plan);
-    for (const { what, isMet } of demands) {
-      while (!reasons.isGiven && !isMet()) {
-        const text = `the leader stayed, but this did not hold in time: ${what}`;
-        if (world.nowMs >= untilMs) throw world.failure(text, new Violation('eventually-progress', text));
-        expectSteady(world, leaders, majority, steadyMs / 8, leniency);
-      }
-    }
+  /** Every client must get on in a majority that has settled, and its leader must stay. */
+  expectProgress(nodes: readonly NodeId[]): void {
+    const { world, ledger, leaders } = this;
+    const healed = new Set(nodes);
+    expectMajorityProgress({
+      world,
+      ledger,
+      leaders,
+      majority: { nodes, canRun: (agent) => this.canRun(agent, healed) },
+      clients: [this.workload, ...this.#invited, ...this.#participants],
+      removed: this.admissions?.removed,
+      withinMs: settleWithinMs,
+      electionFactor: this.#slowestFactor('election'),
+      slowness: slownessOf(this.plan),
+    });
   }
 
   /** Waits until the cluster has settled. Agents may keep failing if clients repeatedly send them poison tasks. */
@@ -511,43 +480,6 @@ export class Simulation {
       this.#healing.heal(majority);
       this.#healing.cutThemOff();
     }
-  }
-
-  /** Sends a task to every reachable agent. Returns a function that says whether each has acknowledged a new one. */
-  #askAgents(agents: () => string[]): () => boolean {
-    const { oracle, workload } = this;
-    const before = new Map(workload.agents.map((agent) => [agent, oracle.acknowledgedCount(agent)]));
-    const asked = new Set<string>();
-    /** A node outside of the majority may give back the state of an agent later: then it is asked, too. */
-    const askOthers = (): void => {
-      const others = agents().filter((agent) => !asked.has(agent));
-      for (const agent of others) asked.add(agent);
-      if (others.length > 0) workload.poke(others);
-    };
-    const isGettingOn = (agent: string): boolean => oracle.acknowledgedCount(agent) > (before.get(agent) ?? 0);
-    askOthers();
-    return () => {
-      askOthers();
-      return agents().every(isGettingOn);
-    };
-  }
-
-  /**
-   * Sends a command through each of these nodes: agents go on even when the leader decides nothing. Returns a function
-   * that says whether all got through.
-   */
-  #askNodes(nodes: readonly NodeId[]): () => boolean {
-    const { world } = this;
-    const waiting = new Set(nodes);
-    const ask = (node: NodeId): void => {
-      const put: Operation = { type: 'kvPut', key: `from-${node}`, value: noBytes };
-      world.request(node, put, ({ outcome }) => {
-        if (outcome?.ok === true) waiting.delete(node);
-        else world.timeline.after(askAgainMs, () => ask(node));
-      });
-    };
-    for (const node of nodes) ask(node);
-    return () => waiting.size === 0;
   }
 
   // ---- everything heals ----

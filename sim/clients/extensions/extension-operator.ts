@@ -7,6 +7,7 @@ import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import { expectNoDefect } from '../ask-once.ts';
+import { type Attempt, type Demand, demandOf, type Majority } from '../demand.ts';
 import type { Participant } from '../participant.ts';
 import { ttlMs } from '../patient-client.ts';
 import { type Deployment, deploymentFor, type ExtensionSettings, extensionTypes, installedOn } from './extensions.ts';
@@ -112,6 +113,15 @@ export class ExtensionOperator implements Participant {
       world.act('mend', node, 'its container engine starts');
       for (const host of hosts) host.startEngine();
     };
+  }
+
+  /** Each agent must do a task. */
+  demands({ nodes, canRun }: Majority): Demand[] {
+    return this.agents.map((agent) => {
+      const attempt: Attempt = (done) =>
+        this.#ask(this.#taskFor(agent), (outcome) => done(outcome?.ok === true), this.#random.pick(nodes));
+      return demandOf(`${agent} does a task`, attempt, () => canRun(agent));
+    });
   }
 
   finish(_withinMs: number, isLost: (agent: string) => boolean): void {

@@ -13,6 +13,7 @@ import { copyIdOf, type HubMessage, HubMessages, hubChecker } from '../../oracle
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
+import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../demand.ts';
 import { deploymentOf } from '../deployment.ts';
 import type { Participant } from '../participant.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
@@ -103,6 +104,27 @@ export class Hub implements Participant {
       );
   }
 
+  /** The agent must get the reply to a new message for each program. */
+  demands({ canRun }: Majority): Demand[] {
+    const from = correspondentName;
+    return this.#programs.flatMap(({ id: container }) => {
+      if (container === undefined) return [];
+      const inbox = inboxOf(container);
+      let message: HubMessage;
+      const post: Attempt = (done) => {
+        const id = `post-${this.#messages.all.size + 1}`;
+        const lasting = { priority: 'high', ttlMs: hubLimits.ttlMsMax, postedMs: this.#world.nowMs } as const;
+        message = { id, from, container, asks: true, ...lasting, replies: [] };
+        this.#messages.all.set(id, message);
+        this.#sendByAgent(message, () => done(message.acceptedMs !== undefined));
+      };
+      const read: Attempt = (done) => this.#read(inbox, () => this.#read(from, () => done(message.replies.length > 0)));
+      const works = (agent: string): boolean => canRun(agent) && !this.#messages.hasDeadLetter(agent);
+      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox);
+      return demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
+    });
+  }
+
   /** Empties the inboxes, and waits for every reply. */
   finish(withinMs: number, isLost: (agent: string) => boolean): void {
     const world = this.#world;
@@ -162,7 +184,11 @@ export class Hub implements Participant {
 
   #postByAgent(done: () => void): void {
     const message = this.#draw(correspondentName, this.#random.chance(0.7));
-    if (message === undefined) return done();
+    if (message === undefined) done();
+    else this.#sendByAgent(message, done);
+  }
+
+  #sendByAgent(message: HubMessage, done: () => void): void {
     const { id, container, priority, asks } = message;
     const sending = { to: { container }, task: id, priority: taskPriorities[priority], ttlMs: message.ttlMs };
     this.#task(correspondentName, id, { ...sending, ...(asks && { reply: id }) }, (result) => {

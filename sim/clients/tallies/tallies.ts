@@ -12,6 +12,7 @@ import { ForgottenResults } from '../../oracle/forgotten-results.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import { RecordedOutcomes } from '../../oracle/recorded-outcomes.ts';
 import type { World } from '../../world/world.ts';
+import { type Attempt, type Demand, demandOf, type Majority } from '../demand.ts';
 import { deploymentOf } from '../deployment.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
 import { retried } from '../retried.ts';
@@ -181,6 +182,17 @@ export class Tallies {
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
   poke(agent: string, entryNode: NodeId, done: Done = () => {}): void {
     if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, done, entryNode);
+  }
+
+  /** Each agent must acknowledge a task for good: a majority has no need for a branch. */
+  demands({ canRun }: Majority): Demand[] {
+    return this.agents.map((agent) => {
+      const attempt: Attempt = (done) => {
+        const id = `tally-${++this.#count}`;
+        this.#ask(agent, { id }, (branch) => done(this.#tasks.get(id)?.answered !== undefined && branch === undefined));
+      };
+      return demandOf(`${agent} acknowledges a task`, attempt, () => this.isDeployed && canRun(agent));
+    });
   }
 
   #next(random: Random): void {
