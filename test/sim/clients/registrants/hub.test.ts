@@ -47,7 +47,11 @@ test('a broadcast that reaches only its first receiver is a violation', () => {
 
 test('a message that can neither be answered nor expires is a violation', () => {
   const deaf = changed((task) => task.replace(/"receipt":\d+/, '"receipt":0'));
-  expect(violationWith(deaf)?.what).toContain('stays in');
+  expect(violationWith(deaf)?.what).toContain('correspondent gets a reply');
+  // The check at the end must find it, too.
+  const simulation = new Simulation(plan, [], { [inboxType]: deaf });
+  simulation.expectProgress = () => {};
+  expect(runPlan(plan, simulation).violation?.what).toContain('stays in');
 });
 
 /** Accepted messages from the agent to the container `anna`, with the longest TTL, one after the other. */
