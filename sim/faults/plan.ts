@@ -41,6 +41,15 @@ import { drawOpenings, drawVariant } from './variants.ts';
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
 export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };
 
+/** How a line can stay broken: cut in one direction or both, refusing connections, or cut again and again. */
+export const lineBreaks = ['both', 'up', 'down', 'refused', 'flapping'] as const;
+
+export interface LineBreak {
+  /** Index of the site. */
+  site: number;
+  how: (typeof lineBreaks)[number];
+}
+
 /** The sites of a run. Its times are the means between two requests of a kind, ms. */
 export interface RemoteSites {
   /** Number of nodes of each site. */
@@ -54,6 +63,10 @@ export interface RemoteSites {
   leavesMinority?: true;
   /** Whether the nodes have a built-in type, which home orders without code. */
   hasBuiltinType?: true;
+  /** Whether the agents that move are of that type, whose code all nodes then share; only with `hasBuiltinType`. */
+  movesBuiltinType?: true;
+  /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
+  brokenLine?: LineBreak;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

@@ -3,7 +3,7 @@ import { noteBurstsMax } from '../clients/notes.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
-import { nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
+import { lineBreaks, nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
 import { sitesFaults } from '../sites/faults.ts';
 
 const format = 1;
@@ -124,7 +124,9 @@ function isPicky(picky: PickySettings | null): boolean {
 
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
-  if ([sites.leavesMinority, sites.hasBuiltinType].some((flag) => (flag ?? true) !== true)) return false;
+  const { leavesMinority, hasBuiltinType, movesBuiltinType, brokenLine: line } = sites;
+  if ([leavesMinority, hasBuiltinType, movesBuiltinType].some((flag) => (flag ?? true) !== true)) return false;
+  if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,

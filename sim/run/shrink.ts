@@ -103,7 +103,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
-  ...(['leavesMinority', 'hasBuiltinType'] as const).map(
+  ...(['brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType'] as const).map(
     (flag): Candidate =>
       (plan) => {
         if (plan.remoteSites?.[flag] === undefined) return undefined;

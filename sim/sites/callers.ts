@@ -101,6 +101,18 @@ export class Callers {
       );
   }
 
+  /** Sends a task to an agent at the site that has it. Returns a function that says whether it is acknowledged. */
+  pokeAt(cluster: Cluster, agent: string): () => boolean {
+    let isAcknowledged = false;
+    this.#send(
+      'local',
+      agent,
+      () => (isAcknowledged = true),
+      () => ({ cluster, name: agent }),
+    );
+    return () => isAcknowledged;
+  }
+
   /** Sends one more task to every agent, reads its state at its present owner, and compares that with all answers. */
   judge(): void {
     for (const agent of this.agents) {

@@ -9,7 +9,7 @@ import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
-import type { RemoteSites } from '../faults/plan.ts';
+import type { Plan, RemoteSites } from '../faults/plan.ts';
 import { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
@@ -25,7 +25,6 @@ export const envoyAt = (site: string): string => `${site}-envoy-1`;
 const openMax = 3;
 /** How home refuses an order for a site that was removed, and for one that has left. */
 const afterParting: ReadonlySet<string> = new Set(['remoteSiteUnknown', 'commandInvalid']);
-const spec = { strategy: 'least_loaded', capabilities: [], holders: 3 };
 
 /**
  * The operators of home, who send intents and move agents, and the owners of the sites, who change what they allow. All
@@ -35,28 +34,43 @@ export class SitesOperators {
   readonly parting: Parting;
   readonly #all: SitesWorld;
   readonly #settings: RemoteSites;
+  readonly #workload: Plan['workload'];
+  readonly #spec: { strategy: string; capabilities: string[]; holders: number };
   readonly #random: Random;
+  /** The requests whose outcome is not known yet. */
+  readonly #open: Operation[] = [];
   #requestCount = 0;
-  #openCount = 0;
   #isStopped = false;
 
-  constructor(all: SitesWorld, settings: RemoteSites) {
+  /** The agents get the strategy, the holders and the isolation of `workload`. */
+  constructor(all: SitesWorld, settings: RemoteSites, workload: Plan['workload']) {
+    const { strategy = 'least_loaded', holders = 3 } = workload;
+    this.#spec = { strategy, capabilities: [], holders };
+    this.#workload = workload;
     this.#all = all;
     this.#settings = settings;
     this.#random = all.home.world.random.fork('operators of sites');
     this.parting = new Parting(all, (...request) => this.#ask(...request));
   }
 
-  get isIdle(): boolean {
-    return this.#openCount === 0;
+  /** Whether every request has its outcome. `full`: a site for which home takes no further order. */
+  isIdle(full?: string): boolean {
+    return this.#open.every((operation) => operation.type === 'siteOrder' && operation.site === full);
   }
 
   /** Deploys the agents that get tasks. */
   deploy(): void {
-    this.#ask(this.#all.home, deploymentOf('roamer', roamers.length, spec.holders));
+    const { hasBuiltinType, movesBuiltinType } = this.#settings;
+    const { isolation } = this.#workload;
+    this.#ask(this.#all.home, {
+      ...deploymentOf('roamer', roamers.length, this.#spec.holders),
+      ...this.#spec,
+      ...(isolation && { isolation }),
+      ...(hasBuiltinType && movesBuiltinType && { agentType: builtinType, builtin: true }),
+    });
     for (const { cluster } of this.#all.sites) {
       const envoys = { group: `${cluster.name}-envoy`, agentType: 'envoy', source: 'simulated', replicas: 1 };
-      this.#order(cluster.name, { kind: 'deploy', ...spec, ...envoys });
+      this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...envoys });
     }
   }
 
@@ -81,7 +95,7 @@ export class SitesOperators {
       return this.#ask(cluster, { type: 'homeAllow', allow: { types: random.pick([[], [], [builtinType]]) } }, done);
     const group = { group: `${cluster.name}-stock`, agentType: builtinType, replicas: random.below(2) };
     const fallback = random.chance(0.4) && { source: 'simulated', isFallback: true as const };
-    this.#order(cluster.name, { kind: 'deploy', ...spec, ...group, ...fallback }, done);
+    this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...fallback }, done);
   }
 
   stop(): void {
@@ -108,7 +122,7 @@ export class SitesOperators {
       const type = this.#settings.hasBuiltinType
         ? { agentType: builtinType }
         : { agentType: 'envoy', source: 'simulated' };
-      const deploy: Order = { kind: 'deploy', ...spec, ...type, group, replicas: 1 };
+      const deploy: Order = { kind: 'deploy', ...this.#spec, ...type, group, replicas: 1 };
       const remove = (crew: string, then: () => void): void =>
         this.#order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
       remove('red', () => remove('blue', () => this.#order(name, deploy)));
@@ -116,11 +130,14 @@ export class SitesOperators {
     });
   }
 
-  /** Moves a roamer from home to a site, or from a site to home. Returns its target; undefined if it is no longer home's. */
-  moveOver(agent: string): Cluster | undefined {
+  /**
+   * Moves a roamer from home to one of these sites, or from a site to home. Returns its target; undefined if it is no
+   * longer home's, or there is no site.
+   */
+  moveOver(agent: string, sites: readonly Cluster[]): Cluster | undefined {
     const { home } = this.#all;
-    if (this.parting.site?.ledger.agents.has(agent)) return undefined;
-    const target = home.ledger.agents.has(agent) ? this.#random.pick(this.sites) : home;
+    if (sites.length === 0 || this.parting.site?.ledger.agents.has(agent)) return undefined;
+    const target = home.ledger.agents.has(agent) ? this.#random.pick(sites) : home;
     this.#ask(home, { type: 'siteMove', agent, ...(target !== home && { site: target.name }) });
     return target;
   }
@@ -149,7 +166,7 @@ export class SitesOperators {
     const group = `${site}-${random.pick(['red', 'blue'])}`;
     const replicas = random.pick([0, 1, 1, 2, 3, 9]);
     const source = sourceOf({ serial: random.below(3), migrates: false, reverses: false, breaks: undefined });
-    const deploy: Order = { kind: 'deploy', ...spec, group, agentType: 'crew', source, replicas };
+    const deploy: Order = { kind: 'deploy', ...this.#spec, group, agentType: 'crew', source, replicas };
     const scale: Order = { kind: 'scale', group, replicas };
     const upgrade: Order = { kind: 'upgrade', agentType: 'crew', source, settleMs: 200 };
     const remove: Order = { kind: 'delete', name: random.chance(0.8) ? group : ownAgent };
@@ -175,11 +192,11 @@ export class SitesOperators {
   }
 
   #ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
-    this.#openCount += 1;
+    this.#open.push(operation);
     const entryNodes = () => this.#all.nodesOf(cluster);
     const client = new PatientClient({ world: cluster.world, random: this.#random, askedAgain: retried, entryNodes });
     client.ask(operation, (outcome) => {
-      this.#openCount -= 1;
+      this.#open.splice(this.#open.indexOf(operation), 1);
       done(outcome);
     });
   }

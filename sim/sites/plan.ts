@@ -2,7 +2,16 @@ import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/kinds/fault.ts';
-import { calmPlan, drawPlan, gap, type Plan, type SitesStrike, type Wishes } from '../faults/plan.ts';
+import {
+  calmPlan,
+  drawPlan,
+  gap,
+  lineBreaks,
+  type Plan,
+  type RemoteSites,
+  type SitesStrike,
+  type Wishes,
+} from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
@@ -19,39 +28,76 @@ const minutesDefault = 0.4;
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
 const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 
+/** The parts of an ordinary plan that a run with sites leaves out. It has all others, also those that are added later. */
+export const leftOutWithSites = [
+  // Further agents and clients of a single cluster. They never use a line, and three clusters would pay for them.
+  'tallies',
+  'desks',
+  'registrants',
+  'namesakes',
+  'register',
+  'noteBursts',
+  'administrator',
+  'rareOperations',
+  'gateways',
+  'inspector',
+  'spreadAgents',
+  // The clusters would have to be given other addresses, keys or a newer log before they could be linked again.
+  'admissions',
+  'upgrades',
+  'backups',
+  'disaster',
+  // The demands on moves and orders assume that every node can take an agent.
+  'picky',
+  'agentsMax',
+  'isTight',
+  // The sites join before the first fault.
+  'faultsFromStart',
+] as const satisfies readonly (keyof Plan)[];
+
 /** Draws a run of home and two sites. Each strike of a single cluster hits one of the three. */
 export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('remote sites');
   const wanted = wishes.faults ?? faultsWithSites;
-  const { faultsMs, strikes, network, disk, settings, gatherMsMax, clockDriftMax } = drawPlan(seed, {
-    minutes: wishes.minutes ?? minutesDefault,
-    faults: faultsWithSites.filter((kind) => wanted.includes(kind)),
-  });
-  const remoteSites = {
+  // With more than three nodes, a link may end at a node that does not vote.
+  const nodes = wishes.nodes ?? random.fork('nodes of home').pick([3, 3, 3, 3, 3, 3, 4, 5]);
+  const size = { nodes, minutes: wishes.minutes ?? minutesDefault };
+  const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
+  // A plan whose faults were chosen has few settings.
+  const ordinary = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
+  const taken: Partial<Plan> = { ...ordinary };
+  for (const part of leftOutWithSites) delete taken[part];
+  const remoteSites: RemoteSites = {
     nodes: [1, 2].map(() => wishes.nodes ?? random.pick([1, 3, 3])),
     intentEveryMs: random.pick([300, 1_000, 4_000]),
     allowanceEveryMs: random.pick([1_500, 5_000, 60_000]),
     moveEveryMs: random.pick([150, 500, 2_000]),
     taskEveryMs: random.pick([200, 600]),
-    strikes: drawStrikes(random, faultsMs, wanted),
-    ...(random.fork('minority').chance(0.5) && { leavesMinority: true as const }),
-    ...(random.fork('built-in type').chance(0.4) && { hasBuiltinType: true as const }),
+    strikes: drawStrikes(random, ordinary.faultsMs, wanted),
+    ...(random.fork('minority').chance(0.5) && { leavesMinority: true, ...drawBreak(random.fork('line'), wanted) }),
+    ...(random.fork('built-in type').chance(0.4) && {
+      hasBuiltinType: true,
+      ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
+    }),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
-  const limits = wishes.faults === undefined && random.fork('task limits').chance(0.3) ? shortWindow : {};
+  const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   return calmPlan(seed, {
-    nodes: wishes.nodes ?? 3,
-    faultsMs,
+    ...taken,
     // In half of the runs the clusters are left in peace, so that many moves get to their last steps.
-    strikes: random.chance(0.5) ? strikes : [],
-    network,
-    disk,
-    clockDriftMax,
-    settings: { ...settings, ...limits },
-    ...(gatherMsMax !== undefined && { gatherMsMax }),
-    workload: { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000 },
+    strikes: random.chance(0.5) ? withFaults.strikes : [],
+    settings: { ...ordinary.settings, ...limits },
+    // With a short window the checkers identify tasks by their ids.
+    workload: { ...ordinary.workload, agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 },
     remoteSites,
   });
+}
+
+/** `--faults` selects each way to break a line as it selects the strike of the same kind. */
+function drawBreak(random: Random, wanted: readonly string[]): Pick<RemoteSites, 'brokenLine'> {
+  const like = { both: 'partition', up: 'oneWay', down: 'oneWay', refused: 'reset', flapping: 'partition' };
+  const how = random.pick(lineBreaks);
+  return random.chance(0.6) && wanted.includes(like[how]) ? { brokenLine: { site: random.below(2), how } } : {};
 }
 
 /** Each kind is off in half of the runs, as the faults of a single cluster are, unless it has a share of its own. */

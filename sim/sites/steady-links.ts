@@ -1,3 +1,6 @@
+import { highestTerm } from '../checkers/eventually-steady.ts';
+import { LeaderChangeReasons } from '../checkers/leader-change-reasons.ts';
+import { partlyReached } from '../checkers/partly-reached.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
@@ -16,6 +19,27 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
       if (line.acceptedCount === acceptedCount || terms() > before || !all.nodesOf(home).includes(homeNode)) return;
       const text = `${name} has opened a new link, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
+    };
+  });
+  return () => checks.forEach((check) => check());
+}
+
+/**
+ * Returns a check that no cluster has elected a leader since this call, unless it had a reason of its own. A term that
+ * some node has begun already may cost an election.
+ */
+export function watchLeaders(all: SitesWorld): () => void {
+  const checks = all.clusters.map((cluster) => {
+    const { name, world, ledger } = cluster;
+    const majority = all.nodesOf(cluster);
+    const reasons = new LeaderChangeReasons(ledger, majority, partlyReached(world, majority).length > 0);
+    world.watch(reasons);
+    const { term } = ledger;
+    const isElecting = highestTerm(world, world.nodes) > term;
+    return (): void => {
+      if (ledger.term === term || isElecting || reasons.isGiven) return;
+      const text = `${name} went from term ${term} to term ${ledger.term} while a line stayed broken`;
+      throw world.failure(text, new Violation('eventually-steady', text));
     };
   });
   return () => checks.forEach((check) => check());

@@ -1,5 +1,5 @@
 import { counter } from '../../agents/counter.ts';
-import { builtinCodeOf, builtinType } from '../../checkers/anytime/sites/sites-checker.ts';
+import { builtinCodeOf, builtinType, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
 import { Trace } from '../../engine/trace.ts';
@@ -18,10 +18,16 @@ export class NamedSimulation extends Simulation {
   constructor(name: string, plan: Plan, programs: Readonly<Record<string, Program>>, shared: SharedTime) {
     super({ ...plan, seed: `${plan.seed}/${name}` }, [], programs, shared);
     this.name = name;
-    if (plan.remoteSites?.hasBuiltinType)
-      this.aroundNode = (init, create) =>
-        create({ ...init, builtinTypes: new Map([[builtinType, builtinCodeOf(init.id)]]) });
+    const { hasBuiltinType, movesBuiltinType } = plan.remoteSites ?? {};
+    const codeOf = movesBuiltinType ? sharedCodeOf : builtinCodeOf;
+    if (hasBuiltinType)
+      this.aroundNode = (init, create) => create({ ...init, builtinTypes: new Map([[builtinType, codeOf(init.id)]]) });
   }
+}
+
+/** The founders are counted for home's size. Only home deploys agents with extensions, since a name means one agent. */
+function planOfSite({ expect: _, growsTo: __, extensions, ...plan }: Plan, nodes: number): Plan {
+  return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
 }
 
 /**
@@ -40,7 +46,12 @@ export function createClusters(
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {
-      return new NamedSimulation(name, { ...plan, nodes: sizes[at] as number }, known, { timeline, trace, letter });
+      const nodes = sizes[at] as number;
+      return new NamedSimulation(name, at === 0 ? { ...plan, nodes } : planOfSite(plan, nodes), known, {
+        timeline,
+        trace,
+        letter,
+      });
     });
   for (const cluster of clusters) {
     const own = new Set(cluster.workload.agents);

@@ -1,3 +1,4 @@
+import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { AccountInOrder } from '../../checkers/anytime/sites/account-in-order.ts';
 import { AsAllowed } from '../../checkers/anytime/sites/as-allowed.ts';
 import { IntentOnce } from '../../checkers/anytime/sites/intent-once.ts';
@@ -5,27 +6,42 @@ import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
 import { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { SealedSource } from '../../checkers/anytime/sites/sealed-source.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
-import { onEntry, type SitesChecker } from '../../checkers/anytime/sites/sites-checker.ts';
+import { onEntry, type SitesChecker, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
+import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { Violation } from '../../engine/checker.ts';
 import { guarded } from '../../engine/guard.ts';
 import { faults } from '../../faults/catalog.ts';
 import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
+import { BrokenLine } from '../../sites/broken-line.ts';
 import { Callers } from '../../sites/callers.ts';
 import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { SitesMoments } from '../../sites/moments.ts';
-import { generous, roamers, SitesOperators } from '../../sites/operators.ts';
-import type { SitesWorld } from '../../sites/sites-world.ts';
-import { watchLinks } from '../../sites/steady-links.ts';
+import { envoyAt, generous, roamers, SitesOperators } from '../../sites/operators.ts';
+import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
+import { watchLeaders, watchLinks } from '../../sites/steady-links.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
 
+/** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
+const brokenMsMin = 15_000;
+
+/** What home's log says of a move. */
+interface MoveEvent {
+  index: number;
+  phase: unknown;
+  site: unknown;
+  agent: unknown;
+  direction: unknown;
+  text: string;
+}
+
 /**
  * One run of home and its sites. First the sites join. Then faults strike the lines and all clusters while intents,
- * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone. Finally everything
- * heals, and the clusters have to come to an agreement.
+ * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone, and one line
+ * may stay broken meanwhile. Finally everything heals, and the clusters have to come to an agreement.
  */
 export class SitesSimulation {
   readonly plan: Plan;
@@ -47,7 +63,13 @@ export class SitesSimulation {
   readonly #checkers: readonly SitesChecker[];
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
   /** The last event of each move, by its id. */
-  readonly #moves = new Map<unknown, { index: number; phase: unknown; site: unknown; agent: unknown; text: string }>();
+  readonly #moves = new Map<unknown, MoveEvent>();
+  /** The last commit of a move, by its agent. */
+  readonly #commits = new Map<unknown, MoveEvent>();
+  /** Undefined unless a line stays broken at present. */
+  #broken: BrokenLine | undefined;
+  /** Agents that were ordered at a site while its line was broken. They must run in the end. */
+  #orderedLate: string[] = [];
   #areFaultsOver = false;
 
   constructor(plan: Plan) {
@@ -58,7 +80,7 @@ export class SitesSimulation {
     const all = createClusters({ ...plan, strikes: [] }, [plan.nodes, ...settings.nodes]);
     this.all = all;
     this.world = all.home.world;
-    this.#operators = new SitesOperators(all, settings);
+    this.#operators = new SitesOperators(all, settings, plan.workload);
     this.callers = new Callers(all, this.#operators.parting, this.#linearizable.clients, all.home.limits);
     this.#moments = new SitesMoments(all);
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
@@ -71,15 +93,17 @@ export class SitesSimulation {
         activeEpoch: (name, agent) => named(name).ledger.agents.get(agent)?.active?.epoch,
         instances: (name) => named(name).world.instances(),
       }),
-      new AsAllowed(generous),
+      new AsAllowed(generous, settings.movesBuiltinType && sharedCodeOf),
       new SitesApart(all.sites.map(({ cluster }) => cluster.name)),
     ];
     for (const { name, world } of all.clusters) for (const checker of this.#checkers) world.watch(checker.at(name));
     this.world.watch(
-      onEntry(({ index, kind, text, details: { move, phase, site, agent } }) => {
+      onEntry(({ index, kind, text, details: { move, phase, site, agent, direction } }) => {
         this.events.set(kind, (this.events.get(kind) ?? 0) + 1);
-        if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0))
-          this.#moves.set(move, { index, phase, site, agent, text });
+        const event = { index, phase, site, agent, direction, text };
+        if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0)) this.#moves.set(move, event);
+        if (kind === 'siteMoveCommitted' && index > (this.#commits.get(agent)?.index ?? 0))
+          this.#commits.set(agent, event);
       }),
     );
   }
@@ -141,9 +165,11 @@ export class SitesSimulation {
     for (const { line } of all.sites) line.heal();
   }
 
-  /** The lines are healed, and still lead to the broken nodes: a site has to find a node of home's majority. */
+  /** The healed lines still lead to the broken nodes: a site has to find a node of home's majority. */
   #healMajorities(): void {
     const { all, world, callers } = this;
+    const { brokenLine } = this.#settings;
+    this.#broken = brokenLine && new BrokenLine(all, this.plan, brokenLine);
     const random = world.random.fork('minorities');
     const majorities = all.clusters.map((cluster) => {
       const carriers = cluster === all.home ? all.sites.map(({ line }) => line.homeNode) : [];
@@ -156,27 +182,86 @@ export class SitesSimulation {
     for (const { cluster, majority } of majorities) cluster.awaitMajority(majority);
     this.#completeRequests(all.home.patienceMs);
     this.#deployLate(all.home.patienceMs);
-    const checkLinks = watchLinks(all, this.#operators.sites);
+    const checkAutonomy = this.#broken && this.#watchAutonomy(this.#broken);
+    const checkLinks = watchLinks(all, this.#connectedSites);
     // Each roamer goes both ways.
     this.#moveRoamers();
     this.#moveRoamers();
     for (const { cluster, majority } of majorities) cluster.expectProgress(majority);
     callers.poke();
-    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#isStranded(agent));
+    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#isExcused(agent));
     world.runUntil(
       areAnswered,
       all.home.patienceMs,
       'an answer to every task, from the majorities',
       'eventually-progress',
     );
+    checkAutonomy?.();
     checkLinks();
+    this.#broken?.heal();
+    this.#broken = undefined;
     all.majorities.clear();
+  }
+
+  /** Waits until a broken line is noticed. Returns the check that the site and all leaders have gone on since. */
+  #watchAutonomy(broken: BrokenLine): () => void {
+    const { all, world } = this;
+    const { site } = broken;
+    // After a parting neither side has a line to report.
+    const expectRefusals = (): unknown => site === this.#operators.parting.site || broken.expectRefusals();
+    expectRefusals();
+    const checkLeaders = watchLeaders(all);
+    const untilMs = world.nowMs + brokenMsMin;
+    return () => {
+      world.runFor(Math.max(0, untilMs - world.nowMs));
+      const agents = [envoyAt(site.name), ...roamers.filter((agent) => this.#isAway(agent) && !this.#isMoving(agent))];
+      for (const agent of agents.filter((each) => !this.#isStranded(each))) {
+        const what = `an answer from ${agent} at ${site.name}, whose line stays broken`;
+        world.runUntil(this.callers.pokeAt(site, agent), all.home.patienceMs, what, 'eventually-progress');
+      }
+      expectRefusals();
+      checkLeaders();
+    };
+  }
+
+  /** The sites that have not parted, and whose line works. */
+  get #connectedSites(): Cluster[] {
+    return this.#operators.sites.filter((site) => site !== this.#broken?.site);
+  }
+
+  /** Whether the last move that home has committed took a roamer to the site whose line is broken. */
+  #isAway(agent: string): boolean {
+    const { site, direction } = this.#commits.get(agent) ?? {};
+    return direction === 'out' && site === this.#broken?.site.name;
+  }
+
+  /** Whether a move waits for the broken line. Only an aborted move to the site leaves the agent free to move again. */
+  #isMoving(agent: string): boolean {
+    const waits = ({ phase, direction }: MoveEvent): boolean =>
+      phase !== 'done' && phase !== 'failed' && (phase !== 'aborting' || direction === 'in');
+    return this.#moves
+      .values()
+      .some((move) => move.agent === agent && move.site === this.#broken?.site.name && waits(move));
+  }
+
+  /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
+  #isExcused(agent: string): boolean {
+    const { site } = this.#broken ?? {};
+    if (site === undefined) return this.#isStranded(agent);
+    const isLeftThere = site === this.#operators.parting.site && site.ledger.agents.has(agent);
+    return agent === envoyAt(site.name) || isLeftThere || this.#isAway(agent) || this.#isStranded(agent);
   }
 
   /** An order must succeed once the owners have relented. */
   #deployLate(withinMs: number): void {
     this.#awaitOperators(withinMs);
-    this.#reconcile(withinMs, this.#operators.deployLate());
+    const ordered = this.#operators.deployLate();
+    const { site } = this.#broken ?? {};
+    this.#orderedLate = ordered.filter((agent) => site !== undefined && agent.startsWith(site.name));
+    this.#reconcile(
+      withinMs,
+      ordered.filter((agent) => !this.#orderedLate.includes(agent)),
+    );
   }
 
   /** Moves the roamers over the lines, with a task under way. Nothing may abort these moves. */
@@ -184,8 +269,8 @@ export class SitesSimulation {
     const { world, all } = this;
     this.callers.poke();
     const moves = roamers
-      .filter((agent) => !this.#isStranded(agent))
-      .map((agent) => ({ agent, target: this.#operators.moveOver(agent) }));
+      .filter((agent) => !this.#isExcused(agent) && !this.#isMoving(agent))
+      .map((agent) => ({ agent, target: this.#operators.moveOver(agent, this.#connectedSites) }));
     this.#awaitOperators(all.home.patienceMs);
     this.#reconcile(all.home.patienceMs);
     for (const { agent, target } of moves) {
@@ -205,13 +290,19 @@ export class SitesSimulation {
   }
 
   #awaitOperators(withinMs: number): void {
-    this.world.runUntil(() => this.#operators.isIdle, withinMs, 'an answer to every operator', 'eventually-progress');
+    const { name } = this.#broken?.site ?? {};
+    const isFull = (): boolean => name !== undefined && this.#intents.pendingAt(name).length >= siteLimits.pendingMax;
+    const isIdle = (): boolean => this.#operators.isIdle() || (this.#operators.isIdle(name) && isFull());
+    this.world.runUntil(isIdle, withinMs, 'an answer to every operator', 'eventually-progress');
   }
 
   /** Waits for the end of all that operators have begun. Then the owners allow everything again. */
   #completeRequests(withinMs: number): void {
     this.#awaitOperators(withinMs);
-    this.#operators.parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, withinMs);
+    const { parting } = this.#operators;
+    // A removed site learns of its removal only over its line.
+    if (parting.site !== this.#broken?.site)
+      parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, withinMs);
     // Intents and moves have to end under the allowance that the faults have left, too.
     this.#reconcile(withinMs);
     this.#operators.relent();
@@ -226,7 +317,7 @@ export class SitesSimulation {
     awaitIdle(callers, 'an answer to every task');
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
-    this.#reconcile();
+    this.#reconcile(settleWithinMs, this.#orderedLate);
     for (const checker of [...this.#checkers, this.#linearizable]) checker.finish?.();
     // Home comes last, since its verdict ends the story of the run.
     for (const cluster of all.clusters.reverse()) cluster.judge();
@@ -234,35 +325,47 @@ export class SitesSimulation {
 
   /**
    * The last events of the moves that have not ended. Only a parting may leave the end of a move unknown,
-   * and only the move of a stranded agent may wait.
+   * and only the move of a stranded agent may wait, or one that is decided and has to tell that over a broken line.
    */
   #openMoves(): string[] {
     return [...this.#moves.values()].flatMap(({ phase, site, agent, text }) => {
       const isGivenUp = phase === 'unknown' && this.#parted.atHome.has(String(site));
-      return phase === 'done' || phase === 'failed' || isGivenUp || this.#isStranded(String(agent)) ? [] : text;
+      const waits = site === this.#broken?.site.name && (phase === 'switching' || phase === 'aborting');
+      return phase === 'done' || phase === 'failed' || isGivenUp || waits || this.#isStranded(String(agent))
+        ? []
+        : text;
     });
   }
 
   /** `ordered`: agents that must run beside those of the callers. */
   #reconcile(withinMs = settleWithinMs, ordered: readonly string[] = []): void {
     const { all } = this;
+    const cutOff = this.#broken?.site.name;
+    const { extensions } = this.plan;
+    // `eventually-extended` judges the agents with extensions.
+    const isExtended = (agent: string): boolean =>
+      extensions !== undefined && deploymentFor(extensions, agent) !== undefined;
     const look = () => ({
-      clusters: all.clusters.map((cluster) => ({
-        name: cluster.name,
-        logged: [...cluster.ledger.agents.keys()],
-        running: cluster.world
-          .instances()
-          .flatMap(({ node, agent }) => (all.nodesOf(cluster).includes(node) ? agent : [])),
-      })),
+      clusters: all.clusters
+        .filter(({ name }) => name !== cutOff)
+        .map((cluster) => ({
+          name: cluster.name,
+          logged: [...cluster.ledger.agents.keys()],
+          running: cluster.world
+            .instances()
+            .flatMap(({ node, agent }) => (all.nodesOf(cluster).includes(node) ? agent : [])),
+        })),
       wanted: [...this.callers.agents, ...ordered],
-      excused: all.clusters
-        .flatMap(({ ledger }) => [...ledger.agents.keys()])
-        .filter((agent) => this.#isStranded(agent)),
+      excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
+        (agent) => this.#isExcused(agent) || isExtended(agent),
+      ),
       parted: this.#parted.atHome,
       underWay: [
-        ...this.#intents.pending.map((id) => `intent ${id} has no outcome`),
+        ...this.#intents.pending
+          .filter((id) => !this.#intents.pendingAt(cutOff).includes(id))
+          .map((id) => `intent ${id} has no outcome`),
         ...this.#openMoves(),
-        ...[this.#accounts.difference ?? []].flat(),
+        ...[this.#accounts.differenceWithout(cutOff) ?? []].flat(),
       ],
     });
     awaitAgreed(this.world, look, withinMs, all.majorities.get(all.home)?.[0]);

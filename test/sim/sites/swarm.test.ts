@@ -46,10 +46,12 @@ test('a run keeps all guarantees when home removes a site in a move, and then ha
 });
 
 test('a built-in type is deployed and agents move both ways while a node of home stays broken', () => {
-  const drawn = drawSitesPlan('minority', { minutes: 0, faults: [] });
+  const drawn = drawSitesPlan('minority', { nodes: 3, minutes: 0, faults: [] });
   const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
   const flags = { leavesMinority: true, hasBuiltinType: true } as const;
-  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, ...flags, strikes: [] } };
+  // With fewer holders, the broken node could strand an agent.
+  const workload = { ...drawn.workload, holders: 3 };
+  const plan = { ...drawn, workload, remoteSites: { nodes: [1, 1], ...times, ...flags, strikes: [] } };
   const simulation = new SitesSimulation(plan);
   expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
   expect(simulation.events.get('siteMoveCommitted')).toBe(4);

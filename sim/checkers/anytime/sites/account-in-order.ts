@@ -46,7 +46,13 @@ export class AccountInOrder implements SitesChecker {
 
   /** What home has got wrong, or still lacks, of the logs of its sites; undefined when it has all of them. */
   get difference(): string | undefined {
+    return this.differenceWithout(undefined);
+  }
+
+  /** The same without a site whose line is broken. */
+  differenceWithout(cutOff: string | undefined): string | undefined {
     for (const [site, own] of this.#own) {
+      if (site === cutOff) continue;
       const told = (this.#told.get(site) ?? []).toSorted(byIndex);
       const sorted = own.toSorted(byIndex);
       const isOwed = ({ kind, details }: Report): boolean => owed.has(kind) && details['agent'] !== ownAgent;

@@ -33,15 +33,17 @@ interface Premises {
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';
   readonly #initial: Allowance;
+  readonly #codeOf: typeof builtinCodeOf;
   readonly #sites = new Map<string, Premises>();
   /** Counts what has happened, in place of a clock. */
   #moment = 0;
   /** When home first sent each task, and each read, by its request. */
   readonly #asked = new Map<string, number>();
 
-  /** `initial`: what the owners allow as they join. */
-  constructor(initial: Allowance) {
+  /** `initial`: what the owners allow as they join. `codeOf`: the code of the built-in type at a node. */
+  constructor(initial: Allowance, codeOf = builtinCodeOf) {
     this.#initial = initial;
+    this.#codeOf = codeOf;
   }
 
   at(cluster: string): Observer {
@@ -64,7 +66,7 @@ export class AsAllowed implements SitesChecker {
       did: (node, effect) => {
         if (effect.type !== 'startAgent' || effect.agentType !== builtinType || site.builtinFrom !== 'site') return;
         // The ids of a cluster's nodes have the same first character.
-        if (!effect.source.startsWith(builtinCodeOf(node.charAt(0))))
+        if (!effect.source.startsWith(this.#codeOf(node.charAt(0))))
           throw new Violation(
             this.name,
             `${node} starts ${effect.agent} with "${effect.source}", not with the site's code`,
@@ -124,9 +126,10 @@ export class AsAllowed implements SitesChecker {
       for (const each of ['tasks', 'stateReads'] as const) site.refusedSince[each] ??= ++this.#moment;
     }
     const order = kind === 'intentRefused' ? undefined : site.orders.get(String(details['intentId']));
-    if (order?.kind === 'deploy' && order.agentType === builtinType)
-      site.builtinFrom ??= order.source !== undefined && !site.allow.types.includes(builtinType) ? 'home' : 'site';
-    const wrong = order && whyNot(site, order);
+    const code = order && builtinIn(order);
+    if (code !== undefined)
+      site.builtinFrom ??= code.source !== undefined && !site.allow.types.includes(builtinType) ? 'home' : 'site';
+    const wrong = order && whyNot(site, order, this.#codeOf(name));
     if (wrong !== undefined)
       throw new Violation(this.name, `entry ${index} of ${name} applies an order to ${order?.kind}, though ${wrong}`);
     if (order?.kind === 'deploy' || order?.kind === 'scale') site.groups.set(order.group, order.replicas);
@@ -135,15 +138,24 @@ export class AsAllowed implements SitesChecker {
   }
 }
 
+/** The code that an order brings for the built-in type, if any; undefined for other types. */
+function builtinIn(order: Order): { source?: string | undefined } | undefined {
+  if (order.kind === 'moveArrive') return order.code.type === builtinType ? order.code : undefined;
+  return order.kind === 'deploy' && order.agentType === builtinType ? order : undefined;
+}
+
 /** All types but the built-in one have code from home. */
-function whyNot({ allow, groups, builtinFrom }: Premises, order: Order): string | undefined {
+function whyNot({ allow, groups, builtinFrom }: Premises, order: Order, ownCode: string): string | undefined {
   if (order.kind === 'delete') return order.name === ownAgent ? `${ownAgent} is the owner's` : undefined;
   if (order.kind === 'moveEnd') return undefined;
   if (order.kind === 'moveSeal') return allow.movesOut ? undefined : 'the owner lets no agent move out';
   if (order.kind === 'moveArrive' && !allow.movesIn) return 'the owner lets no agent move in';
   if (order.kind === 'scale' && order.replicas <= (groups.get(order.group) ?? 0)) return undefined;
-  const isOfSite = order.kind === 'deploy' && order.agentType === builtinType && builtinFrom === 'site';
-  if (isOfSite && !allow.types.includes(builtinType)) return `the owner does not offer the type ${builtinType}`;
+  const isOffered = allow.types.includes(builtinType);
+  const code = builtinIn(order);
+  // An order that brings the very code of the site may also count as one with code from home.
+  const isOfSite = code !== undefined && builtinFrom === 'site' && (isOffered || code.source !== ownCode);
+  if (isOfSite && !isOffered) return `the owner does not offer the type ${builtinType}`;
   if (!isOfSite && !allow.code) return 'the owner allows no code from home';
   if (order.kind === 'upgrade') return undefined;
   const [name, count] = order.kind === 'moveArrive' ? [order.agent.name, 1] : [order.group, order.replicas];

@@ -52,6 +52,11 @@ export class IntentOnce implements SitesChecker {
     return open.filter((course) => !this.#hasParted(course)).map(({ id }) => id);
   }
 
+  /** Those of them that wait for this site. */
+  pendingAt(site: string | undefined): string[] {
+    return this.pending.filter((id) => this.#course(id).accepted?.site === site);
+  }
+
   #hasParted({ accepted }: Course): boolean {
     return accepted !== undefined && this.#parted.has(accepted.site);
   }

@@ -36,3 +36,5 @@ export function onEntry(onReport: (report: Report) => void): Required<Pick<Obser
 export const builtinType = 'trading';
 /** The code of that type in a node's program. Nodes differ in it, as during an upgrade. */
 export const builtinCodeOf = (node: string): string => `built into ${node}`;
+/** Its code in runs in which agents of the type move: a site takes such an agent as its own only with the same code. */
+export const sharedCodeOf = (_node: string): string => 'simulated';

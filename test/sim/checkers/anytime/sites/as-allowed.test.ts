@@ -29,7 +29,8 @@ describe('anytime-as-allowed', () => {
     [{ code: false }, { kind: 'upgrade' }, 'allows no code'],
     [{}, { kind: 'deploy', group: 'blue', replicas: 2 }, 'that makes 4 agents, and the owner allows 3'],
     [{ types: [] }, { kind: 'deploy', agentType: 'trading' }, 'does not offer the type trading'],
-    [{ movesIn: false }, { kind: 'moveArrive', agent: { name: 'r' } }, 'lets no agent move in'],
+    [{ movesIn: false }, { kind: 'moveArrive', agent: { name: 'r' }, code: {} }, 'lets no agent move in'],
+    [{ types: [], code: false }, { kind: 'moveArrive', code: { type: 'trading', source: 's' } }, 'allows no code'],
     [{ movesOut: false }, { kind: 'moveSeal' }, 'lets no agent move out'],
     [{}, { kind: 'delete', name: 'counter' }, "counter is the owner's"],
   ])('under %j the order %j is found', (changes, order, what) => {

@@ -1,0 +1,111 @@
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
+import type { HomeView } from '../../node/core/model/sites/home.ts';
+import type { SiteView } from '../../node/core/model/sites/site.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
+import { Violation } from '../engine/checker.ts';
+import { valuesOf } from '../faults/mixed-settings.ts';
+import type { LineBreak, Plan } from '../faults/plan.ts';
+import type { Mend } from './line.ts';
+import { envoyAt } from './operators.ts';
+import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
+
+const name = 'eventually-autonomous-site';
+/** Far more than a refusal takes, so that a request that waits for the line does not end by its own limit, ms. */
+const ttlMs = 3_000;
+const atOnceMs = 1_000;
+/** No caller has this serial number, so the agent's final state shows whether a refused task took effect. */
+const probe = { type: 'task', task: 'refused', payload: toBytes('{"serial":0}') } as const;
+
+const isUnreachable = (outcome: Outcome): boolean =>
+  !outcome.ok && outcome.error.code === 'siteUnreachable' && outcome.error.details['mayHaveHappened'] !== true;
+
+/** A line that stays broken when the other faults have ended, and what `docs/sites.md` promises meanwhile. */
+export class BrokenLine {
+  readonly site: Cluster;
+  readonly #all: SitesWorld;
+  readonly #isFlapping: boolean;
+  /** Time of silence after which the line counts as cut, ms. */
+  readonly #silentMs: number;
+  #mend: Mend | undefined;
+  #isHealed = false;
+
+  /** Breaks the line. */
+  constructor(all: SitesWorld, plan: Plan, { site, how }: LineBreak) {
+    const remote = all.sites[site] as RemoteSite;
+    const factors = valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election);
+    this.site = remote.cluster;
+    this.#all = all;
+    this.#isFlapping = how === 'flapping';
+    this.#silentMs = defaultSettings.siteSilentMs * Math.max(...factors);
+    all.home.world.act('phase', 'world', `the line of ${this.site.name} stays broken`);
+    if (how === 'flapping') this.#flap(remote);
+    else this.#mend = how === 'refused' ? remote.line.refuse() : remote.line.cut(how);
+  }
+
+  /** Some of the cuts are long enough to be noticed, and some of the pauses between them too short for a new link. */
+  #flap({ cluster: { world }, line }: RemoteSite): void {
+    const random = world.random.fork('flapping line');
+    const after = (silences: number, run: () => void): void =>
+      world.timeline.after(random.between(0, silences * this.#silentMs), () => this.#isHealed || run());
+    const cut = (): void => {
+      this.#mend = line.cut(random.pick(['both', 'up', 'down'] as const));
+      after(2, () => {
+        this.#mend?.();
+        after(1, cut);
+      });
+    };
+    cut();
+  }
+
+  heal(): void {
+    this.#isHealed = true;
+    this.#mend?.();
+  }
+
+  /**
+   * Both sides must say that the site is autonomous, and every healthy node of home must refuse requests for it at once.
+   * A flapping line may be up at any moment, so a request only has to get some answer within its time limit.
+   */
+  expectRefusals(): void {
+    const { home } = this.#all;
+    const { site } = this;
+    const agent = `${site.name}:${envoyAt(site.name)}`;
+    const read = { type: 'state', agent, ttlMs } as const;
+    if (this.#isFlapping) return this.#expect(home, `answer a read of ${agent}`, read, () => true, ttlMs + atOnceMs);
+    const isCut = ({ state }: SiteView | HomeView): boolean => state === 'autonomous';
+    const isCutAtHome = (outcome: Outcome): boolean =>
+      outcome.ok && (outcome.result as SiteView[]).some((view) => view.name === site.name && isCut(view));
+    const isCutAtSite = (outcome: Outcome): boolean => outcome.ok && isCut(outcome.result as HomeView);
+    this.#expect(home, `show ${site.name} as autonomous`, { type: 'sites' }, isCutAtHome);
+    this.#expect(site, 'show its site as autonomous', { type: 'home' }, isCutAtSite);
+    this.#expect(home, `refuse a read of ${agent} at once`, read, isUnreachable);
+    this.#expect(home, `refuse a task of ${agent} at once`, { ...probe, agent, ttlMs }, isUnreachable);
+  }
+
+  /**
+   * Asks all healthy nodes until each has given the right answer within `answerMs`. A cut takes up to three times the
+   * silence to be noticed: one side hears the other until that gives up the link, and a new leader counts anew.
+   */
+  #expect(
+    cluster: Cluster,
+    what: string,
+    operation: Operation,
+    isRight: (outcome: Outcome) => boolean,
+    answerMs = atOnceMs,
+  ): void {
+    const { world } = cluster;
+    const endMs = world.nowMs + 3 * this.#silentMs;
+    for (const node of this.#all.nodesOf(cluster)) {
+      for (;;) {
+        const asked = world.request(node, operation);
+        while (asked.state === 'waiting' && world.nowMs < asked.askedMs + answerMs) world.runFor(50);
+        if (asked.outcome !== undefined && isRight(asked.outcome)) break;
+        const answer = JSON.stringify(asked.outcome ?? `nothing within ${answerMs} ms`).slice(0, 300);
+        const text = `the line of ${this.site.name} stays broken, and ${node} does not ${what}; it answers ${answer}`;
+        if (world.nowMs >= endMs) throw world.failure(text, new Violation(name, text));
+        world.runFor(250);
+      }
+    }
+  }
+}
