@@ -23,8 +23,8 @@ const isUnreachable = (outcome: Outcome): boolean =>
 /** A line that stays broken when the other faults have ended, and what `docs/sites.md` promises meanwhile. */
 export class BrokenLine {
   readonly site: Cluster;
+  readonly isFlapping: boolean;
   readonly #all: SitesWorld;
-  readonly #isFlapping: boolean;
   /** Time of silence after which the line counts as cut, ms. */
   readonly #silentMs: number;
   #mend: Mend | undefined;
@@ -36,7 +36,7 @@ export class BrokenLine {
     const factors = valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election);
     this.site = remote.cluster;
     this.#all = all;
-    this.#isFlapping = how === 'flapping';
+    this.isFlapping = how === 'flapping';
     this.#silentMs = defaultSettings.siteSilentMs * Math.max(...factors);
     all.home.world.act('phase', 'world', `the line of ${this.site.name} stays broken`);
     if (how === 'flapping') this.#flap(remote);
@@ -72,7 +72,7 @@ export class BrokenLine {
     const { site } = this;
     const agent = `${site.name}:${envoyAt(site.name)}`;
     const read = { type: 'state', agent, ttlMs } as const;
-    if (this.#isFlapping) return this.#expect(home, `answer a read of ${agent}`, read, () => true, ttlMs + atOnceMs);
+    if (this.isFlapping) return this.#expect(home, `answer a read of ${agent}`, read, () => true, ttlMs + atOnceMs);
     const isCut = ({ state }: SiteView | HomeView): boolean => state === 'autonomous';
     const isCutAtHome = (outcome: Outcome): boolean =>
       outcome.ok && (outcome.result as SiteView[]).some((view) => view.name === site.name && isCut(view));

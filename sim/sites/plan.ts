@@ -41,6 +41,7 @@ export const leftOutWithSites = [
   'rareOperations',
   'gateways',
   'inspector',
+  'keyChanges',
   'spreadAgents',
   // The clusters would have to be given other addresses, keys or a newer log before they could be linked again.
   'admissions',
@@ -60,7 +61,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('remote sites');
   const wanted = wishes.faults ?? faultsWithSites;
   // With more than three nodes, a link may end at a node that does not vote.
-  const nodes = wishes.nodes ?? random.fork('nodes of home').pick([3, 3, 3, 3, 3, 3, 4, 5]);
+  const nodes = wishes.nodes ?? random.fork('nodes of home').pick([3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
   const size = { nodes, minutes: wishes.minutes ?? minutesDefault };
   const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.

@@ -28,6 +28,11 @@ import { createClusters, type NamedSimulation } from './clusters.ts';
 /** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
 const brokenMsMin = 15_000;
 
+/** Time for which a break waits for a move, ms. */
+const aimMsMax = 2_000;
+/** Time in which home must abort a move once its log has the cut, ms. */
+const abortWithinMs = 10_000;
+
 /** What home's log says of a move. */
 interface MoveEvent {
   index: number;
@@ -113,6 +118,7 @@ export class SitesSimulation {
     guarded(() => {
       this.#begin();
       this.world.runFor(this.plan.faultsMs, this.onProgress);
+      this.#aimBreak();
       this.#endFaults();
       if (this.#settings.leavesMinority) this.#healMajorities();
       for (const cluster of this.all.clusters) cluster.healAll();
@@ -156,6 +162,17 @@ export class SitesSimulation {
     });
   }
 
+  /** A lasting break is hardest in the middle of a move, whose phases take only some milliseconds. */
+  #aimBreak(): void {
+    const { world } = this;
+    const { brokenLine, leavesMinority } = this.#settings;
+    if (brokenLine === undefined || !leavesMinority) return;
+    const name = this.all.sites[brokenLine.site]?.cluster.name;
+    const aim = world.random.fork('aim of the break').pick(['sealing', 'copying', 'copying', 'switching']);
+    const isDue = (): boolean => this.#moves.values().some(({ site, phase }) => site === name && phase === aim);
+    for (const endMs = world.nowMs + aimMsMax; world.nowMs < endMs && !isDue(); ) world.runFor(10);
+  }
+
   #endFaults(): void {
     const { all } = this;
     this.#areFaultsOver = true;
@@ -180,9 +197,10 @@ export class SitesSimulation {
       return { cluster, majority };
     });
     for (const { cluster, majority } of majorities) cluster.awaitMajority(majority);
+    this.#expectCut();
     this.#completeRequests(all.home.patienceMs);
     this.#deployLate(all.home.patienceMs);
-    const checkAutonomy = this.#broken && this.#watchAutonomy(this.#broken);
+    const checkAutonomy = this.#broken && this.#watchAutonomy(this.#broken.site);
     const checkLinks = watchLinks(all, this.#connectedSites);
     // Each roamer goes both ways.
     this.#moveRoamers();
@@ -203,13 +221,24 @@ export class SitesSimulation {
     all.majorities.clear();
   }
 
-  /** Waits until a broken line is noticed. Returns the check that the site and all leaders have gone on since. */
-  #watchAutonomy(broken: BrokenLine): () => void {
-    const { all, world } = this;
-    const { site } = broken;
+  /** Home must refuse requests for a site whose line is broken, and must not wait for it with an undecided move. */
+  #expectCut(): void {
+    const broken = this.#broken;
     // After a parting neither side has a line to report.
-    const expectRefusals = (): unknown => site === this.#operators.parting.site || broken.expectRefusals();
-    expectRefusals();
+    if (broken === undefined || broken.site === this.#operators.parting.site) return;
+    broken.expectRefusals();
+    if (broken.isFlapping) return;
+    const { name } = broken.site;
+    // A move home may still succeed, if home has the checkpoint.
+    const isUndecided = ({ site, direction, phase }: MoveEvent): boolean =>
+      site === name && direction === 'out' && ['asking', 'sealing', 'copying'].includes(String(phase));
+    const areDecided = (): boolean => !this.#moves.values().some(isUndecided);
+    this.world.runUntil(areDecided, abortWithinMs, `the abort of the moves to ${name}`, 'eventually-autonomous-site');
+  }
+
+  /** Returns the check that a site whose line is broken has gone on since this call, and that all leaders have stayed. */
+  #watchAutonomy(site: Cluster): () => void {
+    const { all, world } = this;
     const checkLeaders = watchLeaders(all);
     const untilMs = world.nowMs + brokenMsMin;
     return () => {
@@ -219,7 +248,7 @@ export class SitesSimulation {
         const what = `an answer from ${agent} at ${site.name}, whose line stays broken`;
         world.runUntil(this.callers.pokeAt(site, agent), all.home.patienceMs, what, 'eventually-progress');
       }
-      expectRefusals();
+      this.#expectCut();
       checkLeaders();
     };
   }

@@ -45,7 +45,7 @@ export const sites: readonly Mutant[] = [
   {
     name: 'cut-does-not-abort-a-move',
     area,
-    what: 'A move that waits for its site is never aborted, so its agent stays sealed while the line is cut.',
+    what: 'A cut does not abort a move, so its agent stays sealed until the time limit.',
     file: 'node/core/sites/move-controller.ts',
     edits: [{ from: "return 'the line to the site is cut';", to: 'return undefined;' }],
   },
