@@ -26,7 +26,8 @@ export class NamedSimulation extends Simulation {
 }
 
 /** The founders are counted for home's size. Only home deploys agents with extensions, since a name means one agent. */
-function planOfSite({ expect: _, growsTo: __, extensions, ...plan }: Plan, nodes: number): Plan {
+function planOfSite(ofHome: Plan, nodes: number): Plan {
+  const { expect: _, growsTo: __, extensions, ...plan } = ofHome;
   return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
 }
 

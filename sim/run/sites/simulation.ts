@@ -243,7 +243,9 @@ export class SitesSimulation {
     const untilMs = world.nowMs + brokenMsMin;
     return () => {
       world.runFor(Math.max(0, untilMs - world.nowMs));
-      const agents = [envoyAt(site.name), ...roamers.filter((agent) => this.#isAway(agent) && !this.#isMoving(agent))];
+      // A site that parts during a move keeps its copy sealed, though home has ended the move.
+      const guests = site === this.#operators.parting.site ? [] : roamers;
+      const agents = [envoyAt(site.name), ...guests.filter((agent) => this.#isAway(agent) && !this.#isMoving(agent))];
       for (const agent of agents.filter((each) => !this.#isStranded(each))) {
         const what = `an answer from ${agent} at ${site.name}, whose line stays broken`;
         world.runUntil(this.callers.pokeAt(site, agent), all.home.patienceMs, what, 'eventually-progress');

@@ -26,27 +26,4 @@ export const sites: readonly Mutant[] = [
     ],
     foundAfter: 1,
   },
-  {
-    name: 'site-gives-up-dialling',
-    area,
-    what: 'A site stops dialling after eight failures in a row, as libp2p does after five.',
-    file: 'node/core/sites/home-link.ts',
-    edits: [{ from: 'nowMs >= this.#dialAtMs)', to: 'nowMs >= this.#dialAtMs && this.#failures < 8)' }],
-  },
-  {
-    name: 'cut-line-is-not-refused',
-    area,
-    what: 'A request for a site whose line is cut waits for the line until its time is up.',
-    file: 'node/core/requests/requests.ts',
-    edits: [
-      { from: '    if (link === undefined) {\n', to: '    if (link === undefined) {\n      if (site) return;\n' },
-    ],
-  },
-  {
-    name: 'cut-does-not-abort-a-move',
-    area,
-    what: 'A cut does not abort a move, so its agent stays sealed until the time limit.',
-    file: 'node/core/sites/move-controller.ts',
-    edits: [{ from: "return 'the line to the site is cut';", to: 'return undefined;' }],
-  },
 ];

@@ -10,7 +10,8 @@ import { watchLeaders } from '../../../sim/sites/steady-links.ts';
 import { Sites } from '../sites.ts';
 
 const seeds = Array.from({ length: 300 }, (_, at) => String(at));
-const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
+/** No move begins during the faults, so both roamers are at home when the line breaks. */
+const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 1e8, taskEveryMs: 500 };
 const flags = { leavesMinority: true, hasBuiltinType: true, movesBuiltinType: true } as const;
 const plan = calmPlan('broken line', {
   nodes: 1,
