@@ -10,6 +10,7 @@ import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';
 import { awaitSettled } from '../checkers/eventually-settled.ts';
 import type { RestoreLog } from '../clients/backup/logs.ts';
 import { type Backup, Restorer } from '../clients/backup/restorer.ts';
+import type { Demanding } from '../clients/demand.ts';
 import { type Observer, Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
@@ -66,8 +67,7 @@ interface NewCluster {
   foreignAgents: () => readonly string[];
   leaveMinority(): NodeId[];
   awaitMajority(majority: NodeId[]): void;
-  expectProgress(majority: readonly NodeId[]): void;
-  canRun(agent: string, nodes: ReadonlySet<NodeId>): boolean;
+  expectProgress(majority: readonly NodeId[], others: readonly Demanding[]): void;
 }
 
 /** What is known of the cluster that the backup is from. */
@@ -112,11 +112,7 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
     majority = cluster.leaveMinority();
     cluster.awaitMajority(majority);
     awaitEnd();
-    const nodes = new Set(majority);
-    const left = wanted.filter((agent) => cluster.canRun(agent, nodes));
-    const silent = new Load(world, wanted).awaitTasks(left, majority, withinMs);
-    if (silent.length > 0) throw fail(`no task is acknowledged by ${silent.join(', ')} while a minority is away`);
-    cluster.expectProgress(majority);
+    cluster.expectProgress(majority, [new Load(world, wanted).demanding(wanted)]);
   } else {
     world.runFor(plan.faultsMs);
     director.end();

@@ -19,6 +19,7 @@ import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
+import { expectMajorityProgress } from '../checkers/eventually-progress.ts';
 import { isLogSlow, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
@@ -26,6 +27,7 @@ import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
+import type { Demanding } from '../clients/demand.ts';
 import { Desks } from '../clients/desks.ts';
 import { withCustomStrategies } from '../clients/extensions/custom-strategies.ts';
 import { ExtensionOperator } from '../clients/extensions/extension-operator.ts';
@@ -70,7 +72,6 @@ import type { SimNode } from '../world/host.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { type SharedTime, World } from '../world/world.ts';
 import { Disaster } from './disaster/disaster.ts';
-import { expectMajorityProgress } from './majority-progress.ts';
 import { Consequences, newClusterPlan, restoreInto } from './new-cluster.ts';
 
 /** Time within which the cluster must settle after the faults, in ms of virtual time. */
@@ -398,8 +399,8 @@ export class Simulation {
     this.#settle({ wanted, excused, nodes: majority, onLook: () => this.#healUntilMajority(majority, healed) });
   }
 
-  /** Every client must get on in a majority that has settled, and its leader must stay. */
-  expectProgress(nodes: readonly NodeId[]): void {
+  /** Every client must get on in a majority that has settled, and its leader must stay. `others`: further clients. */
+  expectProgress(nodes: readonly NodeId[], others: readonly Demanding[] = []): void {
     const { world, ledger, leaders } = this;
     const healed = new Set(nodes);
     expectMajorityProgress({
@@ -407,7 +408,7 @@ export class Simulation {
       ledger,
       leaders,
       majority: { nodes, canRun: (agent) => this.canRun(agent, healed) },
-      clients: [this.workload, ...this.#invited, ...this.#participants],
+      clients: [this.workload, ...this.#invited, ...this.#participants, ...others],
       removed: this.admissions?.removed,
       withinMs: settleWithinMs,
       electionFactor: this.#slowestFactor('election'),

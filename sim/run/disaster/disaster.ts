@@ -1,7 +1,6 @@
 import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
 import { keys } from '../../../node/core/log/records.ts';
 import { defaultSettings, timeoutProfiles } from '../../../node/core/model/settings.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
@@ -11,10 +10,9 @@ import { ElectedByMajority } from '../../checkers/anytime/elected-by-majority.ts
 import { SameState } from '../../checkers/anytime/holders/same-state.ts';
 import { OneLeaderPerTerm } from '../../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../../checkers/anytime/same-log.ts';
+import { expectMajorityProgress } from '../../checkers/eventually-progress.ts';
+import { slownessOf } from '../../checkers/eventually-prompt.ts';
 import { awaitSettled, type Settled } from '../../checkers/eventually-settled.ts';
-import { expectSteady } from '../../checkers/eventually-steady.ts';
-import { LeaderChangeReasons } from '../../checkers/leader-change-reasons.ts';
-import { partlyReached } from '../../checkers/partly-reached.ts';
 import { deploymentOf } from '../../clients/deployment.ts';
 import type { Operators } from '../../clients/operators.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
@@ -52,8 +50,6 @@ export interface Doomed {
 }
 
 const pollMs = 300;
-/** Several election timeouts of the slowest profile, which an operator may have set. */
-const steadyMs = 4_000 * timeoutProfiles.busy.election;
 const strangerMs = 1_500;
 const namesake = 'disaster-namesake';
 
@@ -330,7 +326,7 @@ export class Disaster {
     if (!promises.isInAuditTrail) throw this.#failure('no node reported the recovery');
     const isKept = promises.redeployed.includes(namesake) && promises.fates.get(namesake)?.startsWith('continues');
     const counters = isKept ? [...this.#counters, namesake] : this.#counters;
-    this.#awaitTasks(promises, counters, this.#world.running);
+    this.#awaitTasks(promises, counters);
     const mayRepeat = limits.isLowered('resultsMax');
     for (const agent of counters) this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent), mayRepeat));
     const { keys: listed } = this.#ask({ type: 'kvList', prefix: 'disaster-', consistency: 'linearizable' });
@@ -342,25 +338,31 @@ export class Disaster {
   /** A minority fails for good. The others must run the agents that they can recover, and their leader must stay. */
   #goOnWithMajority(promises: Promises): void {
     const world = this.#world;
-    const { nodes, agents } = loseMinority(world, this.#healing, this.#ask({ type: 'status' }));
-    const counters = this.#counters.filter((agent) => agents.includes(agent));
-    this.#settle({ wanted: counters, nodes });
+    const majority = loseMinority(world, this.#healing, this.#ask({ type: 'status' }));
+    this.#settle({ wanted: this.#counters.filter(majority.canRun), nodes: majority.nodes });
     const { node: leader, term = 0 } = this.#leaders.leader ?? {};
-    const hasUnheardMembers = partlyReached(world, nodes).length > 0;
-    const reasons = new LeaderChangeReasons({ members: new Map(), leader, term }, nodes, hasUnheardMembers);
-    world.watch(reasons);
-    for (const round of ['first', 'second']) {
-      expectSteady(world, this.#leaders, nodes, steadyMs / 2, { isExcused: () => reasons.isGiven });
-      this.#awaitTasks(promises, counters, nodes);
-      this.#ask({ type: 'kvPut', key: `majority-${round}`, value: noBytes }, nodes);
-    }
+    expectMajorityProgress({
+      world,
+      ledger: { members: new Map(), leader, term },
+      leaders: this.#leaders,
+      majority,
+      clients: [this.#load.demanding(this.#counters, promises)],
+      removed: undefined,
+      withinMs: this.#withinMs,
+      electionFactor: timeoutProfiles.busy.election,
+      slowness: slownessOf(this.#cluster.plan),
+    });
     this.#healing.heal(world.nodes);
   }
 
-  /** An agent that keeps failing counts as settled, so each counter must also acknowledge a new task. */
-  #awaitTasks(promises: Promises, counters: readonly string[], nodes: readonly NodeId[]): void {
-    const silent = this.#load.awaitTasks(counters, nodes, this.#withinMs, promises);
-    if (silent.length > 0) throw this.#failure(`no task is acknowledged by ${silent.join(', ')}`);
+  /** Waits until every counter has acknowledged a new task: one that keeps failing counts as settled. */
+  #awaitTasks(promises: Promises, counters: readonly string[]): void {
+    const all = { nodes: this.#world.running, canRun: () => true };
+    const demands = this.#load.demanding(counters, promises).demands(all);
+    this.#poll(() => {
+      const [unmet] = demands.filter((demand) => !demand.isMet());
+      return unmet && `this did not hold: ${unmet.what}`;
+    });
   }
 
   #settle(settled: Settled): void {

@@ -1,6 +1,7 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { type Attempt, type Demand, type Demanding, demandOf, type Majority } from '../../clients/demand.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 
@@ -46,27 +47,32 @@ export class Load {
     if (running.length === 0) return;
     const node = random.pick(running);
     if (this.#counters.length > 0 && !random.chance(keyChance))
-      return this.count(node, random.pick(this.#counters), events);
+      return this.#count(node, random.pick(this.#counters), events);
     const key = `disaster-${++this.#serial}`;
     this.#ask(node, { type: 'kvPut', key, value: noBytes }, (result) =>
       events.written(key, (result as Results['kvPut']).index),
     );
   }
 
-  /** Sends tasks through these nodes until each agent has acknowledged one. Returns those that have not in time. */
-  awaitTasks(agents: readonly string[], nodes: readonly NodeId[], withinMs: number, events?: LoadEvents): string[] {
-    const world = this.#world;
-    const silent = new Set(agents);
-    const counted = (task: CountedTask): void => {
-      silent.delete(task.agent);
-      events?.counted(task);
-    };
-    for (const endMs = world.nowMs + withinMs; silent.size > 0 && world.nowMs < endMs; world.runFor(askAgainMs))
-      for (const agent of silent) this.count(this.#random.pick(nodes), agent, { counted });
-    return [...silent];
+  /** Each of the agents must acknowledge a new task, if it can run. */
+  demanding(agents: readonly string[], events?: LoadEvents): Required<Demanding> {
+    const demands = ({ nodes, canRun }: Majority): Demand[] =>
+      agents.map((agent) => {
+        let isCounted = false;
+        const counted = (task: CountedTask): void => {
+          isCounted = true;
+          events?.counted(task);
+        };
+        const attempt: Attempt = (done) => {
+          this.#count(this.#random.pick(nodes), agent, { counted });
+          this.#world.timeline.after(askAgainMs, () => done(isCounted));
+        };
+        return demandOf(`${agent} acknowledges a task`, attempt, () => canRun(agent));
+      });
+    return { demands };
   }
 
-  count(node: NodeId, agent: string, events: Pick<LoadEvents, 'counted'>): void {
+  #count(node: NodeId, agent: string, events: Pick<LoadEvents, 'counted'>): void {
     const serial = ++this.#serial;
     const to = this.#random.pick(this.#counters);
     const sent = this.#random.chance(sendChance) && { send: { to, serial: ++this.#serial } };

@@ -1,19 +1,14 @@
 import type { StatusView } from '../../../node/core/interface/operation.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Majority } from '../../clients/demand.ts';
 import type { Healing } from '../../faults/healing.ts';
 import type { World } from '../../world/world.ts';
-
-export interface Remainder {
-  nodes: NodeId[];
-  /** The agents of which these nodes have at least half of the holders. */
-  agents: string[];
-}
 
 /**
  * Fails the largest minority of the voters of a settled cluster permanently, in half of the cases with the leader.
  * `status` stands in for the ledger, which knows only the history of the lost cluster.
  */
-export function loseMinority(world: World, healing: Healing, status: StatusView): Remainder {
+export function loseMinority(world: World, healing: Healing, status: StatusView): Majority {
   const random = world.random.fork('minority after the recovery');
   const voters = random.shuffle(status.nodes.filter(({ voter }) => voter).map(({ id }) => id));
   const first = random.chance(0.5) ? status.leader?.id : undefined;
@@ -25,5 +20,5 @@ export function loseMinority(world: World, healing: Healing, status: StatusView)
   healing.leave(lost);
   const isLeft = (holders: readonly NodeId[]): boolean =>
     holders.filter((holder) => nodes.includes(holder)).length >= holders.length / 2;
-  return { nodes, agents: status.agents.filter(({ holders }) => isLeft(holders)).map(({ id }) => id) };
+  return { nodes, canRun: (agent) => status.agents.some(({ id, holders }) => id === agent && isLeft(holders)) };
 }

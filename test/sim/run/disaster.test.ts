@@ -52,7 +52,7 @@ test('a recovered cluster that acknowledges tasks only while it has all its node
       : effect;
   };
   expect(() => run(needingAll)).not.toThrow();
-  expect(() => run(needingAll, true)).toThrow('no task is acknowledged by');
+  expect(() => run(needingAll, true)).toThrow(/a majority is healed, but .* acknowledges a task/);
 });
 
 test('a new cluster that begins below an index which only the lost nodes had reached is a violation', () => {

@@ -1,14 +1,14 @@
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { noBytes } from '../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import type { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
-import { expectSteady } from '../checkers/eventually-steady.ts';
-import { LeaderChangeReasons } from '../checkers/leader-change-reasons.ts';
-import { partlyReached } from '../checkers/partly-reached.ts';
 import { type Demand, type Demanding, demandOf, type Majority } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
+import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
+import { expectSteady } from './eventually-steady.ts';
+import { LeaderChangeReasons } from './leader-change-reasons.ts';
+import { partlyReached } from './partly-reached.ts';
 
 /** Time for which the leader must stay, ms. */
 const steadyMs = 4_000;
@@ -19,7 +19,7 @@ const lookEveryMs = 100;
 
 export interface MajorityProgressInit {
   world: World;
-  ledger: Ledger;
+  ledger: Pick<Ledger, 'members' | 'leader' | 'term'>;
   leaders: OneLeaderPerTerm;
   majority: Majority;
   clients: readonly Demanding[];
