@@ -46,8 +46,8 @@ export function whyNoRoom({ left, own, after, isClients }: Outgoing, messagesMax
   if (!isClients) return whyTooMuch(after, bytes, mailboxBytesMax);
   const isCrowded = count > 0 && left.letters.length >= messagesMax;
   if (bytes <= clientsMailboxBytesMax && !isCrowded) return whyTooMuch(after, bytes, clientsMailboxBytesMax);
-  // Cancelling or resetting a timer takes no more room than before.
-  if (count === 0 && bytes <= bytesOf(left)) return undefined;
+  // Cancelling or resetting a timer takes no more room than before, so only the number of timers counts.
+  if (count === 0 && bytes <= bytesOf(left)) return whyTooMuch(after, bytes, bytes);
   // Messages and timers that end make room. Repeating timers do not.
   const timers = after.timers.filter((timer) => timer.everyMs !== undefined || own.timers.includes(timer));
   const never = whyTooMuch(after, bytesOf({ letters: own.letters, timers }), clientsMailboxBytesMax);

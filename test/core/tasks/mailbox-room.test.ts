@@ -47,6 +47,15 @@ describe('room for the messages of a task', () => {
     expect(host.step('t4', { timers: [{ name: 'n', cancel: true }] })).toBeUndefined();
   });
 
+  test("a client's task cannot exceed the number of timers by replacing a large timer with small ones", () => {
+    const host = new Host();
+    const timer = { name: 'n', afterMs: 1, task: large(0.3) };
+    expect(host.step('t1', { send: [{ to: 'b', task: large(0.6) }], timers: [timer] })).toBeUndefined();
+    expect(host.step(given[0] as string, { send: [{ to: 'b', task: large(0.6) }] })).toBeUndefined();
+    const small = Array.from({ length: limits.timersMax + 1 }, (_, i) => ({ name: `s${i}`, afterMs: 1, task: 1 }));
+    expect(host.step('t2', { timers: [{ name: 'n', cancel: true }, ...small] })).toMatch(/65 timers, at most 64/);
+  });
+
   test("a client's task is refused for good beside repeating timers, and for now beside others", () => {
     const timers = (bounds: object) =>
       Array.from({ length: 3 }, (_, i) => ({ name: `n${i}`, afterMs: 1_000, task: large(0.3), ...bounds }));
