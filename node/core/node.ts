@@ -147,7 +147,7 @@ const contextOf = ({ id, start, profile, settings, at, random }: NodeInit, boot:
   boot,
   start,
   profile,
-  queuedBytes: queuedBytes(),
+  queuedBytes: queuedBytes(settings?.quotas),
   pastStates: pastStates(),
   settings: { ...defaultSettings, ...settings },
   out,

@@ -1,5 +1,4 @@
 import { type BranchEntry, isFork, isOpen } from '../model/branch.ts';
-import { limits } from '../model/settings.ts';
 import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -92,7 +91,7 @@ function whyOpen(state: ClusterState, node: NodeId, copy: Copy): string {
     const givenUp = `"conclave forks ${id} --delete ${nameIn(copy)}" gives it up`;
     return `${nameOf(state, node)} has to run so that it can be merged, or ${givenUp}`;
   }
-  if (!copy.isListed && branches.filter((each) => isOpen(each) || isFork(each)).length >= limits.branchesMax)
+  if (!copy.isListed && branches.filter((each) => isOpen(each) || isFork(each)).length >= state.quotas.branchesMax)
     return `there is room for it only when forks are deleted: "conclave forks ${id}"`;
   const isAnswering = placement !== undefined && active?.epoch === placement.epoch;
   if (!isAnswering || crashLoop !== undefined || gaveWay !== undefined) return `${id} merges it once it answers again`;

@@ -1,6 +1,6 @@
 import type { EventCode } from '../model/event-codes.ts';
 import type { PastState } from '../model/inspection.ts';
-import { limits, type Settings } from '../model/settings.ts';
+import { limits, type Quotas, type Settings } from '../model/settings.ts';
 import { FairQuota } from '../primitives/fair-quota.ts';
 import type { RecentLists } from '../primitives/recent-lists.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -30,7 +30,8 @@ export interface Context {
   wallMs: number;
 }
 
-export const queuedBytes = (): FairQuota => new FairQuota(limits.agentQueueBytesMax, limits.hostQueueBytesMax);
+export const queuedBytes = (quotas: Quotas = limits): FairQuota =>
+  new FairQuota(quotas.agentQueueBytesMax, quotas.hostQueueBytesMax);
 
 /** Reports an event that only this node saw. */
 export function reportLocally(

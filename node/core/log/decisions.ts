@@ -60,7 +60,7 @@ function changeForAudit(command: Command, news: News | undefined): Change | unde
 
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
 export class Decisions {
-  readonly state = new ClusterState();
+  readonly state: ClusterState;
   /** Index of the last applied entry on which a decision can depend. */
   decidedIndex = 0;
   raft: Raft;
@@ -87,6 +87,7 @@ export class Decisions {
   constructor(context: Context, stored: StoredLog, events: DecisionEvents) {
     this.#context = context;
     this.#events = events;
+    this.state = new ClusterState(context.settings.quotas);
     this.freshness = new LogFreshness(context);
     this.timeouts = new Timeouts(context);
     this.#records = new LogRecords(stored);

@@ -118,6 +118,8 @@ export interface Settings extends TaskLimits {
   leaseReads: boolean;
   /** Limits of consensus that differ from its defaults. For the simulator, whose logs and snapshots are small. */
   consensusLimits?: ConsensusLimits | undefined;
+  /** Replaces these `limits`, for the simulator. The state machine applies some, so all nodes must have the same. */
+  quotas?: Quotas | undefined;
   /** The timeout profile of this node until the log has one. The other settings are those of `lan`. */
   timeoutProfile: TimeoutProfile;
   /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
@@ -247,6 +249,22 @@ export type ConsensusLimits = Partial<
     | 'snapshotChunksInFlightMax'
     | 'directLearnersMin'
     | 'largeClusterAbove'
+  >
+>;
+
+/** The `limits` on queues and tables that the simulator lowers, as its runs are too small to reach them. */
+export type Quotas = Readonly<
+  Record<
+    | 'kvKeysMax'
+    | 'kvBytesMax'
+    | 'branchesMax'
+    | 'tasksPendingMax'
+    | 'tasksPendingBytesMax'
+    | 'agentEntryBytesMax'
+    | 'agentQueueBytesMax'
+    | 'hostQueueBytesMax'
+    | 'clientsMailboxBytesMax',
+    number
   >
 >;
 

@@ -1,5 +1,5 @@
 import type { Operation, TaskOperation } from '../interface/operation.ts';
-import { limits } from '../model/settings.ts';
+import { limits, type Quotas } from '../model/settings.ts';
 import { FairQuota } from '../primitives/fair-quota.ts';
 
 /**
@@ -9,10 +9,11 @@ import { FairQuota } from '../primitives/fair-quota.ts';
 export class RequestRoom {
   #others = 0;
   readonly #tasks: FairQuota;
-  readonly #taskBytes = new FairQuota(limits.agentEntryBytesMax, limits.tasksPendingBytesMax);
+  readonly #taskBytes: FairQuota;
 
-  constructor(agentEntryMax: number) {
-    this.#tasks = new FairQuota(agentEntryMax, limits.tasksPendingMax);
+  constructor(agentEntryMax: number, quotas: Quotas = limits) {
+    this.#tasks = new FairQuota(agentEntryMax, quotas.tasksPendingMax);
+    this.#taskBytes = new FairQuota(quotas.agentEntryBytesMax, quotas.tasksPendingBytesMax);
   }
 
   /** The limit that is reached; undefined when there is room. */

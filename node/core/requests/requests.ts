@@ -167,7 +167,7 @@ export class Requests {
     this.#peers = init.peers;
     this.#events = init.events;
     this.#lastNumber = textHash(init.context.start);
-    this.#room = new RequestRoom(init.context.settings.agentEntryMax);
+    this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
     this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, alive, here: tasksHere });

@@ -11,7 +11,7 @@ import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
 import type { Rollout, RolloutEnd } from '../model/rollout.ts';
 import type { ClusterTimeouts } from '../model/settings.ts';
-import { limits } from '../model/settings.ts';
+import { limits, type Quotas } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Admissions } from './access/admissions.ts';
@@ -151,6 +151,12 @@ export class ClusterState {
   readonly kv = new Map<string, KvRecord>();
   /** Size of the key-value space: characters of its keys plus bytes of its values. */
   kvBytes = 0;
+  /** The limits of the program; not part of a snapshot. */
+  readonly quotas: Quotas;
+
+  constructor(quotas: Quotas = limits) {
+    this.quotas = quotas;
+  }
 
   /** Raft's index of the last entry that was applied. */
   get raftIndex(): number {

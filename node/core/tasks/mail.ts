@@ -196,7 +196,7 @@ export class Mail {
         timers: after.timers.filter((_, at) => isOwn[at]),
       };
       const isClients = !over.startsWith('~') || isCommandTask(over);
-      return whyNoRoom({ left: before, own, after, isClients }, this.#context.settings.messagesMax);
+      return whyNoRoom({ left: before, own, after, isClients }, this.#context.settings);
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
     const whyTraced = judge(left, traced);

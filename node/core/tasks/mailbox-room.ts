@@ -1,5 +1,5 @@
 import { type AgentMessage, encodeMailbox, type Mailbox, whyTooMuch } from '../model/mailbox.ts';
-import { limits } from '../model/settings.ts';
+import { limits, type Settings } from '../model/settings.ts';
 import { toBytes } from '../primitives/text.ts';
 
 /**
@@ -35,8 +35,12 @@ interface Outgoing {
  * tasks get half of the room. The rest is for messages between agents: an agent whose tasks wait for room at another
  * agent would hold up both.
  */
-export function whyNoRoom({ left, own, after, isClients }: Outgoing, messagesMax: number): string | NoRoom | undefined {
-  const { payloadBytesMax, mailboxBytesMax, clientsMailboxBytesMax } = limits;
+export function whyNoRoom(
+  { left, own, after, isClients }: Outgoing,
+  { messagesMax, quotas = limits }: Settings,
+): string | NoRoom | undefined {
+  const { payloadBytesMax, mailboxBytesMax } = limits;
+  const { clientsMailboxBytesMax } = quotas;
   const count = own.letters.length;
   if (count > messagesMax) return `it would have ${count} messages to other agents, at most ${messagesMax} at once`;
   const bytes = bytesOf(after);

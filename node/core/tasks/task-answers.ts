@@ -31,6 +31,7 @@ export class TaskAnswers {
   readonly #out: Context['out'];
   readonly #agent: string;
   readonly #queueMax: number;
+  readonly #queueBytesMax: number;
   readonly #clients: TaskClients;
   /**
    * Unanswered tasks, by the node that asked and the task id: a task that the same node asks for again is answered
@@ -45,6 +46,7 @@ export class TaskAnswers {
     this.#agent = agent;
     this.#clients = clients;
     this.#queueMax = settings.agentQueueMax;
+    this.#queueBytesMax = (settings.quotas ?? limits).agentQueueBytesMax;
   }
 
   /**
@@ -59,7 +61,7 @@ export class TaskAnswers {
     if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };
     const bytes = this.#queuedBytes;
     const hasRoom = isDone
-      ? bytes.of(this.#agent) + payload.byteLength <= limits.agentQueueBytesMax * share
+      ? bytes.of(this.#agent) + payload.byteLength <= this.#queueBytesMax * share
       : bytes.hasRoom(this.#agent, payload.byteLength);
     return hasRoom ? undefined : { full: `bytes of ${what}`, fullMax: bytes.max };
   }

@@ -43,7 +43,7 @@ export function whyNotFound(
   if (known !== undefined && known.keepers.includes(keeper) && known.sequence >= branch.sequence)
     return 'the branch is already recorded';
   const kept = (agent.branches ?? []).filter((entry) => isOpen(entry) || isFork(entry)).length;
-  if (known !== undefined || kept < limits.branchesMax) return undefined;
+  if (known !== undefined || kept < state.quotas.branchesMax) return undefined;
   return `${id} has ${kept} branches and forks: ${forksFirst}`;
 }
 

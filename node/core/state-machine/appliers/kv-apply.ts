@@ -42,7 +42,8 @@ function whyNot(state: ClusterState, { key, ifIndex }: KvCommand): ConclaveError
 }
 
 function whyNotFit(state: ClusterState, key: string, value: Uint8Array): ConclaveError | undefined {
-  const { kvKeysMax, kvBytesMax, kvValueBytesMax } = limits;
+  const { kvValueBytesMax } = limits;
+  const { kvKeysMax, kvBytesMax } = state.quotas;
   const known = state.kv.get(key);
   if (value.byteLength > kvValueBytesMax) return errors.bodyTooLarge({ what: 'value', bytesMax: kvValueBytesMax });
   if (known === undefined && state.kv.size >= kvKeysMax) return errors.kvFull({ what: 'keys', max: kvKeysMax });
