@@ -1,5 +1,5 @@
 import { keys } from '../../node/core/log/records.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
+import { defaultSettings, limits } from '../../node/core/model/settings.ts';
 import { Node } from '../../node/core/node.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
@@ -50,6 +50,8 @@ import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
 import { DeployedCode } from './anytime/placement/deployed-code.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
 import { SoundInstances } from './anytime/placement/sound-instances.ts';
+import { BranchQuota } from './anytime/quotas/branch-quota.ts';
+import { KvQuota } from './anytime/quotas/kv-quota.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { Leased } from './anytime/registrants/leased.ts';
 import { SameLog } from './anytime/same-log.ts';
@@ -143,6 +145,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.workload.progressChance ? [new OwnProgress()] : []),
     ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
+    ...quotaCheckers(plan),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
@@ -185,6 +188,14 @@ const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
   // Only desks give deadlines to messages for other agents.
   ...(plan.desks?.optionsChance ? [messageInTime(world)] : []),
 ];
+
+function quotaCheckers({ settings: { quotas = limits } = {}, fillers }: Plan): Checker[] {
+  const hasFewBranches = quotas.branchesMax < limits.branchesMax;
+  return [
+    ...(fillers?.keys ? [new KvQuota(quotas)] : []),
+    ...(hasFewBranches ? [new BranchQuota(quotas.branchesMax)] : []),
+  ];
+}
 
 const messageInTime = (world: World): Checker =>
   new MessageInTime({

@@ -14,6 +14,7 @@ import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
+import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawCancelChance } from '../clients/tallies/cancellations.ts';
@@ -187,6 +188,8 @@ export interface Plan {
   namesakes?: NamesakeSettings;
   /** Clients that read and change one key; none when omitted. */
   register?: RegisterSettings;
+  /** Clients that fill the limits in `settings.quotas`, and an agent's timers; none when omitted. */
+  fillers?: FillerSettings;
   /** Nodes with labels, taints and counted resources, and agents with constraints; none when omitted. */
   picky?: PickySettings;
   /** Custom strategies, built-in types, interpreters and container engines, and their agents; none when omitted. */
@@ -311,7 +314,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
   const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
-  return withPlacement(random, wishes, {
+  return withLateDraws(random, wishes, {
     seed,
     nodes,
     ...drawFounding(random.fork('expect'), nodes),
@@ -352,8 +355,33 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   });
 }
 
-const withPlacement = (random: Random, wishes: Wishes, plan: Plan): Plan =>
-  withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
+/** Adds the parts that depend on the rest of the plan. */
+function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
+  const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
+  return withQuotas(random.fork('quotas'), wishes, placed);
+}
+
+/** Lowers limits on queues and tables in some of the ordinary runs, and adds the clients that fill them. */
+function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax) return plan;
+  const { settings = {}, tallies } = plan;
+  const drawn = drawQuotas(random, {
+    // `conclave recover` has no settings, and would apply the log under the real limits. Rare operations leave keys behind.
+    keys: !plan.disaster && !plan.rareOperations,
+    branches: !plan.disaster && tallies?.forkOperator !== undefined && !tallies.isSplitAtEnd,
+    // The agent needs room on the nodes, and its refusals must have no other cause.
+    tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
+    // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
+    timers: (settings.stateChunkBytes ?? 0) >= 200 && (settings.stateFetchBytesMax ?? 0) >= 500,
+  });
+  return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
+}
+
+/** The plan with the real limits on queues and tables, and without the clients that fill them. */
+export function withoutQuotas({ fillers, ...plan }: Plan): Plan {
+  const { quotas: _, ...settings } = plan.settings ?? {};
+  return fillers ? { ...plan, settings } : plan;
+}
 
 /** Adds extensions to some of the ordinary runs whose nodes have room for their agents. */
 function withExtensions(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {

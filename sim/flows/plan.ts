@@ -1,12 +1,12 @@
 import { taskLimits } from '../../node/core/model/task-limits.ts';
 import { Random } from '../engine/random.ts';
-import { drawPlan, type FlowSettings, type Plan, type Wishes } from '../faults/plan.ts';
+import { drawPlan, type FlowSettings, type Plan, type Wishes, withoutQuotas } from '../faults/plan.ts';
 
 /** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
   // Older programs cannot run flows. The other workloads would only take time.
-  const { picky: _p, extensions: _x, disaster: _e, ...ordinary } = drawPlan(seed, wishes);
+  const { picky: _p, extensions: _x, disaster: _e, ...ordinary } = withoutQuotas(drawPlan(seed, wishes));
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   return {
     ...plan,

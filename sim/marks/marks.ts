@@ -10,6 +10,7 @@ import { branchMarks } from './branches.ts';
 import { clusterMarks } from './cluster.ts';
 import type { Details, Observation, Observations } from './observations.ts';
 import { placementMarks } from './placement.ts';
+import { quotaMarks } from './quotas.ts';
 import { raftMarks } from './raft.ts';
 import { Scene } from './scene.ts';
 import { stateMarks } from './states.ts';
@@ -42,6 +43,7 @@ export const marks = new MarkTable(
   branchMarks,
   stateMarks,
   taskMarks,
+  quotaMarks,
 );
 
 /**

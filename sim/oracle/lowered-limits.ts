@@ -1,4 +1,5 @@
 import type { ErrorBody } from '../../node/core/model/errors.ts';
+import { limits, type Quotas, type Settings } from '../../node/core/model/settings.ts';
 import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
 
 /**
@@ -7,9 +8,17 @@ import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.t
  */
 export class LoweredLimits {
   readonly values: TaskLimits;
+  /** The limits that only the fillers are meant to reach. */
+  readonly quotas: Quotas;
 
-  constructor(settings: Partial<TaskLimits> = {}) {
+  constructor(settings: Partial<Settings> = {}) {
     this.values = { ...taskLimits, ...settings };
+    this.quotas = settings.quotas ?? limits;
+  }
+
+  /** Whether even a healthy cluster may turn ordinary tasks away. */
+  get areQueuesShort(): boolean {
+    return this.isLowered('agentQueueMax') || this.quotas.tasksPendingMax < limits.tasksPendingMax;
   }
 
   isLowered(limit: keyof TaskLimits): boolean {

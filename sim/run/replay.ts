@@ -1,6 +1,7 @@
 import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
+import { areFillers } from '../clients/quotas/quotas.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
 import { lineBreaks, nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
@@ -91,6 +92,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (![undefined, 'discovered', 'scanned'].includes(plan.registrants?.foundBy)) return 'plan.registrants';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
+  if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';
   for (const part of [
     'network',
     'disk',

@@ -1,5 +1,5 @@
 import { extensionTypes } from '../clients/extensions/extensions.ts';
-import type { Plan } from '../faults/plan.ts';
+import { type Plan, withoutQuotas } from '../faults/plan.ts';
 
 export interface ShrinkLimits {
   /** Maximum number of runs. */
@@ -148,6 +148,7 @@ const simpler: readonly Candidate[] = [
             }
           : undefined,
   ),
+  (plan) => plan.fillers && withoutQuotas(plan),
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ noteBursts, ...plan }) => (noteBursts === undefined ? undefined : plan),
   ({ register, ...plan }) => register && plan,

@@ -41,6 +41,7 @@ import { crewName, Operators } from '../clients/operators.ts';
 import type { Participant } from '../clients/participant.ts';
 import { PickyOperator } from '../clients/placement/picky-operator.ts';
 import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
+import { fillersOf } from '../clients/quotas/quotas.ts';
 import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
@@ -201,7 +202,7 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.isLowered('agentQueueMax'), isLogSlow(plan));
+    this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.areQueuesShort, isLogSlow(plan));
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.#healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing, this.#connected];
@@ -219,6 +220,7 @@ export class Simulation {
       plan.gateways && new Gateways(world, plan.gateways),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
+      ...fillersOf(world, ledger, plan.fillers, limits.quotas),
       plan.register && new Register(world, plan.register),
       plan.registrants?.hub &&
         new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub, slownessOf(plan) > 1),

@@ -1,5 +1,6 @@
 import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import type { BranchEntry } from '../../../node/core/model/branch.ts';
+import { type BranchEntry, isFork, isOpen } from '../../../node/core/model/branch.ts';
+import { limits } from '../../../node/core/model/settings.ts';
 import { readTally } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -38,9 +39,18 @@ export class ForkOperator {
   readonly #settings: ForkOperatorSettings;
   readonly #mayBeLost: MayBeLost;
   readonly #forks = new Map<string, Fork>();
+  /** Whether an agent may have so few branches that others wait at their keepers until forks are deleted. */
+  readonly #isRoomScarce: boolean;
   #isStopped = false;
 
-  constructor(world: World, settings: ForkOperatorSettings, agents: readonly string[], mayBeLost: MayBeLost) {
+  constructor(
+    world: World,
+    settings: ForkOperatorSettings,
+    agents: readonly string[],
+    mayBeLost: MayBeLost,
+    branchesMax: number = limits.branchesMax,
+  ) {
+    this.#isRoomScarce = branchesMax < limits.branchesMax;
     this.#world = world;
     this.#random = world.random.fork('fork operator');
     this.#settings = settings;
@@ -54,7 +64,25 @@ export class ForkOperator {
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.#isStopped = !this.#isRoomScarce;
+  }
+
+  /**
+   * Where room is scarce, deletes an agent's forks and gives up its lost branches, so that the waiting ones can be
+   * reconciled. Returns whether none of these is listed any more.
+   */
+  clear(agent: string, listed: readonly BranchEntry[]): boolean {
+    if (!this.#isRoomScarce) return true;
+    const world = this.#world;
+    const isGone = (entry: BranchEntry): boolean =>
+      isOpen(entry) && entry.keepers.every((node) => world.gone.has(node));
+    const left = listed.filter((entry) => isFork(entry) || isGone(entry));
+    for (const entry of left) {
+      const named = { agent, fork: entry.id, number: entry.number };
+      if (isFork(entry) && !this.#mayBeLost(agent, entry.id)) this.#onFork(named);
+      else world.request(this.#random.pick(world.nodes), { type: 'forkDelete', ...named });
+    }
+    return left.length === 0;
   }
 
   /** The counts of an agent's forks that the operator has saved. */
@@ -80,6 +108,8 @@ export class ForkOperator {
     const fork: Fork = { ...named, counts: undefined, isDeleted: false };
     this.#forks.set(keyOf(named), fork);
     this.#ask({ type: 'fork', ...named }, (read) => {
+      // `clear` may have given the fork up.
+      if (!read.ok && this.#isRoomScarce && this.#mayBeLost(fork.agent, fork.fork)) return;
       if (!read.ok) throw new Violation(name, `a fork is gone before its deletion: ${read.error.message}`);
       fork.counts = readTally((read.result as Results['fork']).state).counts;
       this.#world.act('fault', 'world', `an operator has saved the fork ${fork.fork} of ${fork.agent}, and deletes it`);
@@ -93,7 +123,10 @@ export class ForkOperator {
     const world = this.#world;
     world.timeline.after(afterMs + this.#random.between(0, this.#settings.thinkMsMax), () => {
       // Even a healthy cluster cannot answer for a fork whose disk is lost.
-      if (this.#isStopped || this.#mayBeLost(operation.agent, operation.fork)) return;
+      const mayBeLost = this.#mayBeLost(operation.agent, operation.fork);
+      // A disk also counts as lost while its node is being removed, which may be taken back.
+      if (mayBeLost && this.#isRoomScarce) return this.#ask(operation, done, retryMs);
+      if (this.#isStopped || mayBeLost) return;
       world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => {
         if (outcome !== undefined && (outcome.ok || outcome.error.code === 'forkUnknown')) done(outcome);
         else this.#ask(operation, done, retryMs);

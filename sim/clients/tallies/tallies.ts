@@ -122,7 +122,8 @@ export class Tallies {
     this.#cancellations = cancelChance ? new TallyCancellations(world, cancelChance, this, this.#outcomes) : undefined;
     const mayBeLost = branches.mayBeLost.bind(branches);
     this.#forkOperator =
-      settings.forkOperator && new ForkOperator(world, settings.forkOperator, this.agents, mayBeLost);
+      settings.forkOperator &&
+      new ForkOperator(world, settings.forkOperator, this.agents, mayBeLost, limits.quotas.branchesMax);
   }
 
   get agents(): string[] {
@@ -265,7 +266,9 @@ export class Tallies {
       const isLost = (keepers: readonly NodeId[]): boolean => keepers.every((node) => this.#world.gone.has(node));
       const isOpen = branches.some(({ end, keepers }) => end === undefined && !isLost(keepers));
       const isKept = this.#world.nodes.some((node) => this.#keepsOpen(node, agent, branches));
-      if (isOpen || isKept) return void this.#world.timeline.after(300, () => this.#awaitReconciled(agent, done));
+      const isCleared = this.#forkOperator?.clear(agent, branches) ?? true;
+      if (isOpen || isKept || !isCleared)
+        return void this.#world.timeline.after(300, () => this.#awaitReconciled(agent, done));
       const forks = branches.filter(({ end }) => end?.outcome === 'forked');
       this.#client.ask({ type: 'state', agent, ttlMs }, (read) => {
         if (!read.ok) throw new Violation(name, `the state of ${agent} cannot be read: ${read.error.message}`);

@@ -1,0 +1,25 @@
+import type { Observations } from './observations.ts';
+import { MarkTable } from './table.ts';
+
+const refusedWith =
+  (why: RegExp) =>
+  ({ outcome }: Observations['answered']) =>
+    !outcome.ok && why.test(outcome.error.message);
+
+export const quotaMarks = new MarkTable()
+  .mark('kv-keys-full', 'A write was refused because the key-value space had its most keys.')
+  .on('answered', refusedWith(/space is full: at most \d+ keys/))
+  .mark('kv-bytes-full', 'A write was refused because the key-value space had too few bytes left.')
+  .on('answered', refusedWith(/space is full: at most \d+ bytes/))
+  .mark('entry-tasks-full', 'An entry node refused a task because too many were pending there.')
+  .on('answered', refusedWith(/\d tasks of agent \S+ at this node/))
+  .mark('entry-bytes-full', 'An entry node refused a task because the pending ones were too large.')
+  .on('answered', refusedWith(/bytes of tasks of agent \S+ at this node/))
+  .mark('queue-bytes-full', 'A host refused a task because the queued ones were too large.')
+  .on('answered', refusedWith(/bytes of tasks of agent \S+\. /))
+  .mark('timers-full', 'A task failed because its agent would have had too many timers.')
+  .on('answered', refusedWith(/it would have \d+ timers/))
+  .mark('mailbox-bytes-full', "A client's task was refused because its agent's mailbox had too few bytes left.")
+  .on('answered', refusedWith(/bytes of its messages and timers/))
+  .mark('branch-waits-for-room', 'A branch waited at its keeper because its agent had too many branches and forks.')
+  .on('branchWaits');

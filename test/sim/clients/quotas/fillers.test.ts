@@ -1,0 +1,62 @@
+import { expect, test } from 'vitest';
+import { limits, type Quotas } from '../../../../node/core/model/settings.ts';
+import { Node } from '../../../../node/core/node.ts';
+import { areFillers, type FillerSettings } from '../../../../sim/clients/quotas/quotas.ts';
+import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/clients/quotas/task-filler.ts';
+import { calmPlan, drawPlan, withoutQuotas } from '../../../../sim/faults/plan.ts';
+import { Marks } from '../../../../sim/marks/marks.ts';
+import { quotaMarks } from '../../../../sim/marks/quotas.ts';
+import { Simulation } from '../../../../sim/run/simulation.ts';
+
+/** Runs the fillers without faults, and returns the marks. The nodes have `actual` in place of the plan's limit. */
+function run(fillers: FillerSettings, limit: string, planned: number, actual = planned): string[] {
+  const quotasWith = (value: number): Quotas => ({ ...limits, [limit]: value });
+  const parts = { nodes: 3, faultsMs: 4_000, workload: { agents: 1, clients: 1 }, fillers };
+  const simulation = new Simulation(calmPlan('fillers', { ...parts, settings: { quotas: quotasWith(planned) } }));
+  simulation.aroundNode = (init) => new Node({ ...init, settings: { ...init.settings, quotas: quotasWith(actual) } });
+  const marks = new Marks(simulation.world, quotaMarks);
+  simulation.world.watch(marks);
+  simulation.run();
+  return [...marks.hit.keys()];
+}
+
+const tasks = (limit: TaskFillerSettings['limit']): FillerSettings => ({ tasks: { limit, holders: 2 } });
+
+test.each([
+  ['kvKeysMax', 64, 'kv-keys-full', { keys: true }],
+  ['kvBytesMax', 8_192, 'kv-bytes-full', { keys: true }],
+  ['tasksPendingMax', 32, 'entry-tasks-full', tasks('tasksPendingMax')],
+  ['agentEntryBytesMax', 4_096, 'entry-bytes-full', tasks('agentEntryBytesMax')],
+  ['hostQueueBytesMax', 4_096, 'queue-bytes-full', tasks('hostQueueBytesMax')],
+  ['clientsMailboxBytesMax', 4_096, 'mailbox-bytes-full', tasks('clientsMailboxBytesMax')],
+  ['timersMax', limits.timersMax, 'timers-full', tasks('timersMax')],
+] as const)('a filler reaches %s', (limit, value, mark, fillers) => {
+  expect(run(fillers, limit, value)).toEqual([mark]);
+});
+
+test.each([
+  ['kvBytesMax', 8_192, 8_191, /has no room for/, { keys: true }],
+  ['kvBytesMax', 8_192, 8_193, /stores \d+ bytes/, { keys: true }],
+  ['tasksPendingMax', 8, 10, /refuses 0 of 5 tasks/, tasks('tasksPendingMax')],
+  ['hostQueueBytesMax', 4_096, 4_095, /refuses 2 of 2 tasks/, tasks('hostQueueBytesMax')],
+  ['clientsMailboxBytesMax', 4_096, 2_048, /its timers had room/, tasks('clientsMailboxBytesMax')],
+  ['clientsMailboxBytesMax', 4_096, 8_192, /acknowledged, though it exceeds/, tasks('clientsMailboxBytesMax')],
+] as const)('%s of %d is violated by nodes that have room for %d', (limit, planned, actual, what, fillers) => {
+  expect(() => run(fillers, limit, planned, actual)).toThrow(what);
+});
+
+test('plans draw every limit, and keep those of the state machine in runs with a disaster', () => {
+  const plans = Array.from({ length: 300 }, (_, i) => drawPlan(`quotas ${i}`)).filter(({ fillers }) => fillers);
+  const drawn = new Set(plans.flatMap(({ fillers }) => fillers?.tasks?.limit ?? []));
+  expect(drawn).toEqual(new Set([...queueLimits, ...timerLimits]));
+  for (const limit of ['kvKeysMax', 'kvBytesMax', 'branchesMax'] as const) {
+    const lowered = plans.filter(({ settings }) => settings?.quotas?.[limit] !== limits[limit]);
+    expect(lowered.length).toBeGreaterThan(0);
+    expect(lowered.filter(({ disaster }) => disaster)).toEqual([]);
+  }
+  for (const plan of plans) {
+    expect(areFillers(plan.fillers ?? null, plan.settings?.quotas)).toBe(true);
+    expect(JSON.stringify(withoutQuotas(plan))).not.toMatch(/"quotas"|"fillers"/);
+  }
+  expect(areFillers({ keys: true }, undefined)).toBe(false);
+});
