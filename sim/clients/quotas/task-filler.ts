@@ -1,8 +1,9 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import { type AlarmTask, alarm, readAlarm } from '../../agents/alarm.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -36,7 +37,8 @@ const timerBytesMax = 200;
 const timerBytesMin = 60;
 const everyMsMax = 1_000;
 const lookMs = 250;
-const movedWithinMs = 5_000;
+/** Longer than the slowest preparation of a simulated agent. */
+const movedWithinMs = 8_000;
 
 /**
  * A client that sends its own agent more tasks, bytes or timers than one limit allows, each task once. What was
@@ -55,6 +57,9 @@ export class TaskFiller implements Participant {
   readonly #told = new Map<number, boolean>();
   /** The tasks after which the agent may have had too many timers, or too large ones. */
   readonly #excessive = new Set<number | undefined>();
+  /** The attempts that reached a node, and the tasks of which the network delivered one twice. */
+  readonly #attempts = new Set<string>();
+  readonly #duplicated = new Set<string>();
   #count = 0;
   #isDeployed = false;
   /** A dead-lettered timer leaves the mailbox, and stays in the agent's own list. */
@@ -79,6 +84,9 @@ export class TaskFiller implements Participant {
       }),
     );
     world.watch({
+      happened: (node, event) => {
+        if (event.type === 'message') this.#noteAttempt(`${event.from} ${node}`, event.message);
+      },
       reported: (_node, { kind, details }) => {
         this.#hasDeadLetters ||= kind === 'taskSetAside' && details['agent'] === agent;
       },
@@ -160,6 +168,16 @@ export class TaskFiller implements Participant {
     };
   }
 
+  /** Attempts differ in the time that they have left. */
+  #noteAttempt(way: string, { type, body }: Message): void {
+    const passedOn = type === 'forward' ? decodeOperation(body.operation) : undefined;
+    const ask = type === 'taskAsk' ? body : passedOn?.type === 'task' ? passedOn : undefined;
+    if (ask?.agent !== agent) return;
+    const attempt = `${way} ${ask.task} ${ask.ttlMs}`;
+    if (this.#attempts.has(attempt)) this.#duplicated.add(ask.task);
+    this.#attempts.add(attempt);
+  }
+
   #onDone(id: number, bytes: number, { value }: Results['task']): void {
     this.#told.set(id, true);
     const timers = JSON.parse(fromBytes(value)) as number[];
@@ -187,7 +205,9 @@ export class TaskFiller implements Participant {
       const wentBack = this.#ledger.agents.get(agent)?.wentOnAt !== undefined;
       for (const [id, isDone] of this.#told) {
         const count = done.filter((other) => other === id).length;
-        if (count !== Number(isDone) && !(wentBack && count === 0))
+        // A host keeps no record of a refusal for lack of room, so it may accept a copy that the network has made.
+        const isExcused = isDone ? wentBack && count === 0 : this.#duplicated.has(`t${id}`) && count === 1;
+        if (count !== Number(isDone) && !isExcused)
           this.#fail(`t${id} of ${agent} was ${isDone ? 'acknowledged' : 'refused'}, and took effect ${count} times`);
       }
       const [waiting] = Object.keys(timers);
@@ -200,7 +220,7 @@ export class TaskFiller implements Participant {
   #moveTo(target: NodeId, withinMs: number): boolean {
     const world = this.#world;
     const isThere = (): boolean => this.#ledger.agents.get(agent)?.active?.host === target;
-    if (!isThere() && !this.#ask({ type: 'migrate', agent, target }, withinMs).ok) return false;
+    if (!isThere() && !this.#ask({ type: 'migrate', agent, target, wait: false }, withinMs).ok) return false;
     for (const endMs = world.nowMs + movedWithinMs; !isThere() && world.nowMs < endMs; ) world.runFor(lookMs / 10);
     return isThere();
   }
