@@ -135,11 +135,15 @@ export class Flows {
   demands({ canRun }: Majority): Demand[] {
     const hosts = new Map(this.#hosts);
     // Sleeps and the pauses between tries follow the wall clock, and that of a new host may be an hour behind.
-    const haveStayed = (): boolean => this.agents.every((agent) => this.#hosts.get(agent) === hosts.get(agent));
+    const hasStayed = (agent: string): boolean => this.#hosts.get(agent) === hosts.get(agent);
     return this.agents.map((agent) => {
       const attempt: Attempt = (done) =>
         this.#userOf(this.#scripts.probe(this.agents.every(canRun)), () => done(true), agent).start();
-      return demandOf(`a new run of ${agent} ends`, attempt, () => this.isDeployed && canRun(agent) && haveStayed());
+      return demandOf(
+        `a new run of ${agent} ends`,
+        attempt,
+        () => this.isDeployed && canRun(agent) && hasStayed(agent),
+      );
     });
   }
 

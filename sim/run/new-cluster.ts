@@ -16,7 +16,7 @@ import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
 import type { Director } from '../faults/director.ts';
 import type { Healing } from '../faults/healing.ts';
-import { calmPlan, type Plan } from '../faults/plan.ts';
+import { calmPlan, type Plan, withoutQuotas } from '../faults/plan.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import { Load } from './disaster/load.ts';
@@ -30,7 +30,9 @@ const kinds: readonly FaultKind[] = ['crash', 'powerLoss', 'pause', 'partition',
 const drawMoment = (random: Random): number => Math.round(random.between(0, random.pick([100, 500, faultsMs])));
 
 /** The plan of the cluster into which a run's last backup is restored, with faults of its own. */
-export function newClusterPlan({ seed, settings }: Plan, nodes: number, { random }: World): Plan {
+export function newClusterPlan(old: Plan, nodes: number, { random }: World): Plan {
+  // A backup may hold a full key-value space, and no filler deletes its keys here.
+  const { seed, settings } = withoutQuotas(old);
   const drawn = random.fork('new cluster');
   const strikes = Array.from({ length: drawn.below(5) }, () => ({
     atMs: drawMoment(drawn),

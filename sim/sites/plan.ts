@@ -11,6 +11,7 @@ import {
   type RemoteSites,
   type SitesStrike,
   type Wishes,
+  withoutQuotas,
 } from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
 
@@ -43,6 +44,7 @@ export const leftOutWithSites = [
   'inspector',
   'keyChanges',
   'spreadAgents',
+  'fillers',
   // The clusters would have to be given other addresses, keys or a newer log before they could be linked again.
   'admissions',
   'upgrades',
@@ -65,7 +67,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const size = { nodes, minutes: wishes.minutes ?? minutesDefault };
   const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.
-  const ordinary = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
+  const ordinary = wishes.faults === undefined ? withoutQuotas(drawPlan(seed, size)) : withFaults;
   const taken: Partial<Plan> = { ...ordinary };
   for (const part of leftOutWithSites) delete taken[part];
   const remoteSites: RemoteSites = {

@@ -20,7 +20,7 @@ import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { SitesMoments } from '../../sites/moments.ts';
 import { envoyAt, generous, roamers, SitesOperators } from '../../sites/operators.ts';
 import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
-import { watchLeaders, watchLinks } from '../../sites/steady-links.ts';
+import { watchLeaders, watchLinks } from '../../sites/steadiness.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';

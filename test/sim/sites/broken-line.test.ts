@@ -6,7 +6,7 @@ import { runSitesPlan } from '../../../sim/run/sites/run.ts';
 import { SitesSimulation } from '../../../sim/run/sites/simulation.ts';
 import { BrokenLine } from '../../../sim/sites/broken-line.ts';
 import { drawSitesPlan, leftOutWithSites } from '../../../sim/sites/plan.ts';
-import { watchLeaders } from '../../../sim/sites/steady-links.ts';
+import { watchLeaders } from '../../../sim/sites/steadiness.ts';
 import { Sites } from '../sites.ts';
 
 const seeds = Array.from({ length: 300 }, (_, at) => String(at));

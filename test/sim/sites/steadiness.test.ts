@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { watchLinks } from '../../../sim/sites/steady-links.ts';
+import { watchLinks } from '../../../sim/sites/steadiness.ts';
 import { Sites } from '../sites.ts';
 
 test('a new link is found, unless the former one ended at a broken node', () => {

@@ -24,6 +24,8 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
   return () => checks.forEach((check) => check());
 }
 
+const electionsMax = 3;
+
 /**
  * Returns a check that no cluster has elected a leader since this call, unless it had a reason of its own. A term that
  * some node has begun already may cost an election.
@@ -35,9 +37,11 @@ export function watchLeaders(all: SitesWorld): () => void {
     const reasons = new LeaderChangeReasons(ledger, majority, partlyReached(world, majority).length > 0);
     world.watch(reasons);
     const { term } = ledger;
-    const isElecting = highestTerm(world, world.nodes) > term;
+    const begun = highestTerm(world, world.nodes);
+    // A leader that learns of such a term steps down, and the votes for its successor may be split.
+    const termMax = begun > term ? begun + electionsMax : term;
     return (): void => {
-      if (ledger.term === term || isElecting || reasons.isGiven) return;
+      if (ledger.term <= termMax || reasons.isGiven) return;
       const text = `${name} went from term ${term} to term ${ledger.term} while a line stayed broken`;
       throw world.failure(text, new Violation('eventually-steady', text));
     };
