@@ -136,14 +136,12 @@ export class Flows {
     const hosts = new Map(this.#hosts);
     // Sleeps and the pauses between tries follow the wall clock, and that of a new host may be an hour behind.
     const hasStayed = (agent: string): boolean => this.#hosts.get(agent) === hosts.get(agent);
+    const calls = this.agents.every(canRun);
     return this.agents.map((agent) => {
-      const attempt: Attempt = (done) =>
-        this.#userOf(this.#scripts.probe(this.agents.every(canRun)), () => done(true), agent).start();
-      return demandOf(
-        `a new run of ${agent} ends`,
-        attempt,
-        () => this.isDeployed && canRun(agent) && hasStayed(agent),
-      );
+      const attempt: Attempt = (done) => this.#userOf(this.#scripts.probe(calls), () => done(true), agent).start();
+      const involved = calls ? this.agents : [agent];
+      const isOwed = (): boolean => this.isDeployed && involved.every((each) => canRun(each) && hasStayed(each));
+      return demandOf(`a new run of ${agent} ends`, attempt, isOwed);
     });
   }
 
