@@ -53,6 +53,7 @@ import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { BranchQuota } from './anytime/quotas/branch-quota.ts';
 import { KvQuota } from './anytime/quotas/kv-quota.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
+import { AsRegistered } from './anytime/registrants/as-registered.ts';
 import { Leased } from './anytime/registrants/leased.ts';
 import { SameLog } from './anytime/same-log.ts';
 import { SoundPlacement } from './anytime/sound-placement.ts';
@@ -145,6 +146,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.workload.progressChance ? [new OwnProgress()] : []),
     ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
+    ...(plan.registrants?.offers ? [new AsRegistered(plan.workload.remoteSpec)] : []),
     ...quotaCheckers(plan),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),

@@ -279,4 +279,6 @@ function whatIsWrongWithReservations({ nodes, agents }: StatusView): string | un
   return undefined;
 }
 
-const resourcesOf = ({ constraints }: AgentView): Readonly<Record<string, number>> => constraints?.resources ?? {};
+/** What an agent needs of its host. A remote agent reserves its resources in its registrant. */
+const resourcesOf = ({ constraints, remote }: AgentView): Readonly<Record<string, number>> =>
+  (remote ? undefined : constraints?.resources) ?? {};

@@ -1,5 +1,6 @@
 import type { Results } from '../../node/core/interface/operation.ts';
 import type { Isolation } from '../../node/core/model/agent-spec.ts';
+import type { RemoteSpec } from '../../node/core/model/registrants/remote-spec.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { type Client, type Derived, operationOf, type SentTask } from '../agents/sent-task.ts';
@@ -45,6 +46,8 @@ export interface WorkloadSettings {
   progressChance: number;
   /** The counters run in registrants, beside those of another workload. */
   remote?: true;
+  /** What the counters in registrants ask for. */
+  remoteSpec?: RemoteSpec;
 }
 
 export const defaultWorkload: WorkloadSettings = {
@@ -156,10 +159,10 @@ export class Workload {
 
   /** Deploys the counters, with retries under the same request id as a user would do, and then starts the clients. */
   begin(): void {
-    const { agents: count, holders, strategy, isolation, remote } = this.#settings;
+    const { agents: count, holders, strategy, isolation, remote, remoteSpec } = this.#settings;
     const operation = {
       ...deploymentOf(this.#type, count, holders),
-      ...(remote && { source: undefined, remote }),
+      ...(remote && { source: undefined, remote, ...remoteSpec }),
       request: `deploy-${this.#type}s`,
       strategy,
       ...(isolation && { isolation }),
@@ -177,6 +180,8 @@ export class Workload {
         else if (outcome === undefined || retried.has(outcome.error.code)) again();
         // The cluster is founded, but no node has joined yet that could host an agent.
         else if (outcome.error.code === 'agentUnplaceable') again();
+        // The preferred program is not registered at the moment.
+        else if (outcome.error.code === 'registrantUnknown' && remoteSpec?.preferredContainer) again();
         else throw new Violation('workload', `deploy was refused: ${outcome.error.message}`);
       });
       this.#world.timeline.after(deployPatienceMs, () => {

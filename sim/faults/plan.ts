@@ -1,5 +1,6 @@
 import type { RaftOptions } from '../../consensus/options.ts';
 import type { Settings } from '../../node/core/model/settings.ts';
+import { crewNode } from '../agents/crews.ts';
 import { offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
@@ -17,6 +18,7 @@ import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.t
 import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
+import { drawRemoteSpec } from '../clients/registrants/variety.ts';
 import { drawCancelChance } from '../clients/tallies/cancellations.ts';
 import { drawFlood } from '../clients/tallies/flood.ts';
 import { drawForkOperator } from '../clients/tallies/fork-operator.ts';
@@ -66,6 +68,8 @@ export interface RemoteSites {
   hasBuiltinType?: true;
   /** Whether the agents that move are of that type, whose code all nodes then share; only with `hasBuiltinType`. */
   movesBuiltinType?: true;
+  /** Whether home orders agents of all runtimes and with resources, and the owners change what they allow of these. */
+  variesRuntimes?: true;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
   brokenLine?: LineBreak;
 }
@@ -308,6 +312,8 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const tallies = drawTallies(random.fork('tallies'));
   const desks = drawDesks(random.fork('desks'));
   const registrants = wishes.faults === undefined ? drawRegistrants(random.fork('registrants')) : undefined;
+  if (registrants?.offers && registrants.remoteAgents)
+    workload.remoteSpec = drawRemoteSpec(random.fork('remote spec'), registrants.offers);
   const operators = wishes.faults === undefined ? drawOperators(random, plot) : {};
   const fixed = { ...limits, ...(operators.gateways && settingsForGateways) };
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
@@ -653,6 +659,7 @@ export function worldOf(plan: Plan) {
   const { seed, nodes, startSpreadMs, gatherMsMax, clockOffsetMsMax, clockDriftMax, network, disk, settings } = plan;
   const { taskTimeoutMs, processor, joins, rejoins, extensions } = plan;
   const chunkBytes = settings?.stateChunkBytes;
+  const forCrews = plan.remoteSites?.variesRuntimes && crewNode;
   return {
     seed,
     nodes,
@@ -675,7 +682,10 @@ export function worldOf(plan: Plan) {
     profile: (index: number) => ({
       ...(plan.hasNames && { name: `node-${index + 1}` }),
       agentsMax: plan.agentsMax,
-      ...offersOf(index, plan.picky?.nodes[index], extensions && installedAt(extensions, index).capabilities),
+      ...offersOf(index, forCrews?.traits ?? plan.picky?.nodes[index], [
+        ...(extensions ? installedAt(extensions, index).capabilities : []),
+        ...(forCrews?.capabilities ?? []),
+      ]),
       site: `site-${1 + (Math.floor(index / 2) % (plan.sites ?? 1))}`,
       ...((plan.perMachine ?? 1) > 1 && { machine: `machine-${1 + Math.floor(index / (plan.perMachine ?? 1))}` }),
     }),

@@ -1,7 +1,9 @@
+import { registrantProtocols } from '../../node/core/model/registrants/registrant.ts';
 import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { areFillers } from '../clients/quotas/quotas.ts';
+import type { RegistrantSettings } from '../clients/registrants/programs.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
 import { lineBreaks, nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
@@ -89,7 +91,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
-  if (![undefined, 'discovered', 'scanned'].includes(plan.registrants?.foundBy)) return 'plan.registrants';
+  if (plan.registrants && !areRegistrants(plan.registrants)) return 'plan.registrants';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';
@@ -99,10 +101,18 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
     'workload',
     ...(plan.flows === undefined ? [] : ['flows' as const]),
   ] as const) {
-    const values = Object.values(plan[part] ?? { missing: undefined });
-    if (!values.every((value) => typeof value === 'number' || typeof value === 'string')) return `plan.${part}`;
+    if (!Object.entries(plan[part] ?? { missing: undefined }).every(isSetting)) return `plan.${part}`;
   }
   return undefined;
+}
+
+const isSetting = ([name, value]: [string, { capabilities?: unknown } | undefined]): boolean =>
+  name === 'remoteSpec' ? Array.isArray(value?.capabilities) : typeof value === 'number' || typeof value === 'string';
+
+function areRegistrants({ foundBy, offers = [], rival }: RegistrantSettings): boolean {
+  if (![undefined, 'discovered', 'scanned'].includes(foundBy) || !Array.isArray(offers)) return false;
+  if (!offers.every((offer) => Array.isArray(offer?.capabilities) && offer.resources)) return false;
+  return [...offers, ...(rival ? [rival] : [])].every(({ protocol }) => registrantProtocols.includes(protocol));
 }
 
 function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): boolean {
@@ -126,8 +136,9 @@ function isPicky(picky: PickySettings | null): boolean {
 
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
-  const { leavesMinority, hasBuiltinType, movesBuiltinType, brokenLine: line } = sites;
-  if ([leavesMinority, hasBuiltinType, movesBuiltinType].some((flag) => (flag ?? true) !== true)) return false;
+  const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: line } = sites;
+  if ([leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes].some((flag) => (flag ?? true) !== true))
+    return false;
   if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(

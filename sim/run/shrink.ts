@@ -103,7 +103,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
-  ...(['brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType'] as const).map(
+  ...(['brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType', 'variesRuntimes'] as const).map(
     (flag): Candidate =>
       (plan) => {
         if (plan.remoteSites?.[flag] === undefined) return undefined;
@@ -119,7 +119,14 @@ const simpler: readonly Candidate[] = [
   ({ isKeyless, ...plan }) => isKeyless && plan,
   ({ processor, ...plan }) => processor && plan,
   ({ registrants, ...plan }) => registrants && plan,
-  ...(['hub', 'foundBy'] as const).map(
+  ({ workload: { remoteSpec, ...workload }, ...plan }) => remoteSpec && { ...plan, workload },
+  (plan) => {
+    // The remote counters may need what the programs offer.
+    if (plan.registrants?.offers === undefined || plan.workload.remoteSpec) return undefined;
+    const { offers: _, rival: __, ...registrants } = plan.registrants;
+    return { ...plan, registrants };
+  },
+  ...(['hub', 'foundBy', 'rival'] as const).map(
     (part): Candidate =>
       (plan) => {
         if (plan.registrants?.[part] === undefined) return undefined;

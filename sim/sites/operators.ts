@@ -1,8 +1,9 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { Allowance } from '../../node/core/model/sites/allowance.ts';
-import { allowanceDefault } from '../../node/core/model/sites/allowance.ts';
+import { allowanceDefault, runtimes } from '../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../node/core/model/sites/intent.ts';
 import { sourceOf } from '../agents/counter-code.ts';
+import { crews } from '../agents/crews.ts';
 import { builtinType, ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { PatientClient } from '../clients/patient-client.ts';
@@ -86,6 +87,28 @@ export class SitesOperators {
     this.#repeat('moves', moveEveryMs, (random, done) => this.#ask(this.#all.home, this.#drawMove(random), done));
     if (this.#settings.hasBuiltinType)
       this.#repeat('built-in type', intentEveryMs, (random, done) => this.#tryBuiltin(random, done));
+    if (this.#settings.variesRuntimes)
+      this.#repeat('runtimes', Math.min(intentEveryMs, 500), (random, done) => this.#tryRuntime(random, done));
+  }
+
+  /** An owner allows other runtimes or resources, or home orders a crew of any runtime that may reserve some. */
+  #tryRuntime(random: Random, done: () => void): void {
+    const { cluster } = random.pick(this.#all.sites);
+    const amounts = (cpu: number[], memory: number[]) => ({
+      ...(random.chance(0.8) && { cpu: random.pick(cpu) }),
+      ...(random.chance(0.8) && { memory: random.pick(memory) }),
+    });
+    if (random.chance(0.35)) {
+      const resources = amounts([250, 500, 2_000], [64, 128, 512]);
+      const allow = { runtimes: runtimes.filter(() => random.chance(0.75)), resources };
+      return this.#ask(cluster, { type: 'homeAllow', allow }, done);
+    }
+    const [agentType, code] = random.pick(Object.entries(crews));
+    // No program registers at a site, so the remote crew has a group that nobody scales.
+    const [name, replicas] = 'remote' in code ? ['idle', 0] : [random.pick(['red', 'blue']), random.below(4)];
+    const needs = random.chance(0.6) && { constraints: { resources: amounts([100, 500], [32, 100]) } };
+    const group = { group: `${cluster.name}-${name}`, agentType, replicas };
+    this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...code, ...needs }, done);
   }
 
   /** An owner offers the built-in type or ends that, or home orders it, at times with its own code to fall back on. */

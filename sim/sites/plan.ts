@@ -82,6 +82,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       hasBuiltinType: true,
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
+    ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};

@@ -22,9 +22,11 @@ export class RegistrantProgram {
   readonly #sessions = new Map<string, { epoch: number }>();
   readonly #world: World;
   readonly #random: Random;
+  readonly #owner: string;
   #isEnded = false;
 
-  constructor(world: World, registration: Registration) {
+  constructor(world: World, registration: Registration, owner = registration.name) {
+    this.#owner = owner;
     this.#world = world;
     this.#random = world.random.fork(`registrant ${registration.name}`);
     this.registration = registration;
@@ -32,8 +34,7 @@ export class RegistrantProgram {
 
   /** The lease of a program that was found is kept by the nodes' discovery, which acts as an administrator. */
   get #ownership(): Ownership {
-    const { source, name } = this.registration;
-    return source === 'registered' ? { owner: name } : { owner: 'discovery', asAdmin: true };
+    return this.registration.source === 'registered' ? { owner: this.#owner } : { owner: 'discovery', asAdmin: true };
   }
 
   begin(): void {

@@ -6,6 +6,7 @@ import type { RegistrantAccess } from '../../world/host.ts';
 import type { World } from '../../world/world.ts';
 import { drawHub, type HubSettings } from './hub.ts';
 import { RegistrantProgram } from './program.ts';
+import { drawOffers, type Offer, plainOffer, type Rival } from './variety.ts';
 
 export interface RegistrantSettings {
   programs: number;
@@ -22,6 +23,10 @@ export interface RegistrantSettings {
   remoteAgents?: number;
   /** Messages for the programs' inboxes; none when omitted. */
   hub?: HubSettings;
+  /** What each program registers; `plainOffer` when omitted. */
+  offers?: Offer[];
+  /** Only with `offers`. */
+  rival?: Rival;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -37,8 +42,10 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
   // Runs with remote agents have room to spare on their nodes, which inboxes need as well.
   const hub = remoteAgents > 0 ? drawHub(random.fork('hub')) : undefined;
   const foundBy = random.fork('found by').pick([undefined, undefined, 'discovered', 'scanned'] as const);
+  const programs = random.pick([1, 2, 3]);
+  const variety = random.fork('variety');
   return {
-    programs: random.pick([1, 2, 3]),
+    programs,
     leaseMs: random.pick([1_000, 2_000, 4_000]),
     reach: random.pick(['all', 'someAllowed', 'someRouted'] as const),
     areFickle: true,
@@ -46,6 +53,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     remoteAgents,
     ...(hub && { hub }),
     ...(foundBy && { foundBy }),
+    ...(variety.chance(0.6) && drawOffers(variety, programs)),
   };
 }
 
@@ -55,18 +63,24 @@ export class RegistrantPrograms {
   readonly #world: World;
   readonly #settings: RegistrantSettings;
   readonly #random: Random;
+  readonly #rival: RegistrantProgram | undefined;
   #haveEnded = false;
 
   constructor(world: World, settings: RegistrantSettings) {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('registrants');
-    const said = { protocol: 'conclave', capabilities: [], resources: {}, metadata: {} } as const;
     this.programs = Array.from({ length: settings.programs }, (_, i) => {
       const own = { name: `program-${i + 1}`, url: `http://10.99.0.${i + 1}:8001`, leaseMs: settings.leaseMs };
       const source = (i === 0 && settings.foundBy) || 'registered';
-      return new RegistrantProgram(world, { ...said, ...own, source });
+      return new RegistrantProgram(world, { ...(settings.offers?.[i] ?? plainOffer), ...own, source, metadata: {} });
     });
+    const last = this.programs.at(-1)?.registration;
+    // A registration would replace a program that was found, whose lease the simulator keeps under one id.
+    if (settings.rival === undefined || last?.source !== 'registered') return;
+    const { protocol, hasSameOwner } = settings.rival;
+    const claim = { ...last, name: 'rival', protocol, capabilities: ['type:other'] };
+    this.#rival = new RegistrantProgram(world, claim, hasSameOwner ? last.name : claim.name);
   }
 
   /** Starts the programs; fickle ones go down now and then until `untilMs`. */
@@ -74,10 +88,16 @@ export class RegistrantPrograms {
     const world = this.#world;
     for (const node of world.nodes) this.#allow(node);
     world.watch({ started: (node) => this.#allow(node) });
-    for (const program of this.programs) {
+    // The rival ends with the faults, so that the address is free for the program that has to be active then.
+    if (this.#rival) world.timeline.after(Math.max(0, untilMs - world.nowMs), () => this.#rival?.end());
+    for (const program of this.#all) {
       program.begin();
       if (this.#settings.areFickle) this.#interrupt(program, untilMs);
     }
+  }
+
+  get #all(): readonly RegistrantProgram[] {
+    return this.#rival ? [...this.programs, this.#rival] : this.programs;
   }
 
   reaches(node: NodeId): boolean {
@@ -102,9 +122,9 @@ export class RegistrantPrograms {
     });
   }
 
-  #probe(node: NodeId, { id, url }: Registrant): ReturnType<RegistrantAccess['probe']> {
+  #probe(node: NodeId, { id, name, url }: Registrant): ReturnType<RegistrantAccess['probe']> {
     if (!this.reaches(node)) return { afterMs: probeTimeoutMs, failure: { reason: `${url} did not answer in time` } };
-    const program = this.programs.find(({ registration }) => registration.url === url);
+    const program = name === 'rival' ? this.#rival : this.programs.find(({ registration }) => registration.url === url);
     const afterMs = this.#random.between(1, 20);
     if (program?.isUp !== true) return { afterMs, failure: { reason: `${url} does not answer` } };
     return program.id === id

@@ -1,4 +1,5 @@
 import { counter } from '../../agents/counter.ts';
+import { crews } from '../../agents/crews.ts';
 import { builtinCodeOf, builtinType, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
@@ -33,7 +34,7 @@ function planOfSite(ofHome: Plan, nodes: number): Plan {
 
 /**
  * Creates home and one or two sites from one plan. `sizes`: the number of nodes of each, home first. Beside `counter`,
- * which every cluster deploys for itself, they know the same program as the types `envoy`, `roamer`, `crew`
+ * which every cluster deploys for itself, they know the same program as the types `envoy`, `roamer`, the crews
  * and the built-in one.
  */
 export function createClusters(
@@ -43,7 +44,8 @@ export function createClusters(
 ): SitesWorld<NamedSimulation> {
   const timeline = new Timeline();
   const trace = new Trace();
-  const known = { envoy: counter, roamer: counter, crew: counter, [builtinType]: counter, ...programs };
+  const types = ['envoy', 'roamer', ...Object.keys(crews), builtinType];
+  const known = { ...Object.fromEntries(types.map((type) => [type, counter])), ...programs };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {

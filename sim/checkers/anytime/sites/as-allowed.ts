@@ -1,7 +1,8 @@
 import type { Report } from '../../../../node/core/interface/effect.ts';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { CodeSpec } from '../../../../node/core/model/agent-spec.ts';
 import type { Allowance } from '../../../../node/core/model/sites/allowance.ts';
-import type { Order } from '../../../../node/core/model/sites/intent.ts';
+import type { Order, OrderOf } from '../../../../node/core/model/sites/intent.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
@@ -15,6 +16,8 @@ interface Premises {
   orders: Map<string, Order>;
   /** The wanted number of agents of each group of home, and 1 for each agent that has moved in. */
   groups: Map<string, number>;
+  /** The last order that has deployed each group. */
+  deployed: Map<string, OrderOf<'deploy'>>;
   /** The moment since which the owner refuses a kind of request. */
   refusedSince: Partial<Record<Switch, number>>;
   /** Tasks that the site's own users have sent. */
@@ -28,7 +31,7 @@ interface Premises {
  * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
  * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
  * never reaches the owner's agent, and no agent at all once the site has parted. A built-in type that the owner offers
- * runs with the site's code.
+ * runs with the site's code. A runtime or a resource is refused only if the allowance does not cover it.
  */
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';
@@ -52,6 +55,7 @@ export class AsAllowed implements SitesChecker {
       allow: this.#initial,
       orders: new Map(),
       groups: new Map(),
+      deployed: new Map(),
       refusedSince: {},
       ownTasks: new Set(),
     };
@@ -113,7 +117,7 @@ export class AsAllowed implements SitesChecker {
       throw new Violation(this.name, `${what}, though home asked after the owner had refused ${kind}`);
   }
 
-  #onEntry(name: string, site: Premises, { index, kind, details }: Report): void {
+  #onEntry(name: string, site: Premises, { index, kind, text, details }: Report): void {
     if (kind === 'homeAllowanceSet' && !site.hasParted) {
       site.allow = details['allow'] as Allowance;
       for (const each of ['tasks', 'stateReads'] as const) {
@@ -125,13 +129,17 @@ export class AsAllowed implements SitesChecker {
       site.hasParted = true;
       for (const each of ['tasks', 'stateReads'] as const) site.refusedSince[each] ??= ++this.#moment;
     }
-    const order = kind === 'intentRefused' ? undefined : site.orders.get(String(details['intentId']));
+    const asked = site.orders.get(String(details['intentId']));
+    const order = kind === 'intentRefused' ? undefined : asked;
+    if (asked && !order && /--(runtimes|resources)/.test(text) && whyNotCovered(site, asked) === undefined)
+      throw new Violation(this.name, `entry ${index} of ${name} refuses what the owner allows: ${text}`);
     const code = order && builtinIn(order);
     if (code !== undefined)
       site.builtinFrom ??= code.source !== undefined && !site.allow.types.includes(builtinType) ? 'home' : 'site';
-    const wrong = order && whyNot(site, order, this.#codeOf(name));
+    const wrong = order && (whyNot(site, order, this.#codeOf(name)) ?? whyNotCovered(site, order));
     if (wrong !== undefined)
       throw new Violation(this.name, `entry ${index} of ${name} applies an order to ${order?.kind}, though ${wrong}`);
+    if (order?.kind === 'deploy') site.deployed.set(order.group, order);
     if (order?.kind === 'deploy' || order?.kind === 'scale') site.groups.set(order.group, order.replicas);
     else if (order?.kind === 'moveArrive') site.groups.set(order.agent.name, 1);
     else if (order?.kind === 'delete' || (order?.kind === 'moveEnd' && !order.runs)) site.groups.delete(order.name);
@@ -142,6 +150,29 @@ export class AsAllowed implements SitesChecker {
 function builtinIn(order: Order): { source?: string | undefined } | undefined {
   if (order.kind === 'moveArrive') return order.code.type === builtinType ? order.code : undefined;
   return order.kind === 'deploy' && order.agentType === builtinType ? order : undefined;
+}
+
+/** Why the allowed runtimes and resources do not cover an order. Only deployed groups reserve resources. */
+function whyNotCovered({ allow, groups, deployed }: Premises, order: Order): string | undefined {
+  if (order.kind === 'delete' || order.kind === 'moveEnd' || order.kind === 'moveSeal') return undefined;
+  if (order.kind === 'scale' && order.replicas <= (groups.get(order.group) ?? 0)) return undefined;
+  const code: CodeSpec =
+    order.kind === 'scale' ? (deployed.get(order.group) ?? {}) : order.kind === 'moveArrive' ? order.code : order;
+  const runtime = code.remote ? 'remote' : code.container ? 'container' : code.interpreter ? 'process' : 'worker';
+  if (!allow.runtimes.includes(runtime)) return `the owner does not allow the runtime ${runtime}`;
+  const counts = new Map('group' in order ? [...groups, [order.group, order.replicas]] : groups);
+  for (const resource of ['cpu', 'memory'] as const) {
+    let total = 0;
+    for (const [group, count] of counts) {
+      const spec = order.kind === 'deploy' && order.group === group ? order : deployed.get(group);
+      const { cpus = 0, memoryMb = 0 } = spec?.container ?? {};
+      const limit = resource === 'cpu' ? 1_000 * cpus : memoryMb;
+      total += count * Math.max(spec?.constraints?.resources?.[resource] ?? 0, limit);
+    }
+    const most = allow.resources[resource] ?? 0;
+    if (total > most) return `that makes ${total} of ${resource}, and the owner allows ${most}`;
+  }
+  return undefined;
 }
 
 /** All types but the built-in one have code from home. */

@@ -15,11 +15,12 @@ function watched() {
   let index = 0;
   const allow = (changes: Partial<Allowance>): void =>
     site.reported?.('a1', report(++index, 'homeAllowanceSet', { allow: { ...initial, ...changes } }));
-  const apply = (order: object): void => {
+  const apply = (order: object, refusal?: string): void => {
     const intents = [{ id: `i${++index}`, number: index, order: order as Order }];
     const bytes = encodeFrame({ type: 'receipt', receipt: { settled: 0, eventsSettled: 0, intents } });
     site.happened?.('a1', { type: 'linkFrame', link: 'l', bytes });
-    site.reported?.('a1', report(index, 'groupSet', { intentId: `i${index}` }));
+    const entry = report(index, refusal ? 'intentRefused' : 'groupSet', { intentId: `i${index}` });
+    site.reported?.('a1', { ...entry, text: refusal ?? '' });
   };
   return { home, site, allow, apply };
 }
@@ -33,11 +34,26 @@ describe('anytime-as-allowed', () => {
     [{ types: [], code: false }, { kind: 'moveArrive', code: { type: 'trading', source: 's' } }, 'allows no code'],
     [{ movesOut: false }, { kind: 'moveSeal' }, 'lets no agent move out'],
     [{}, { kind: 'delete', name: 'counter' }, "counter is the owner's"],
+    [{}, { kind: 'deploy', group: 'blue', replicas: 1, interpreter: 'node' }, 'does not allow the runtime process'],
+    [{ runtimes: [] }, { kind: 'scale', group: 'red', replicas: 3 }, 'does not allow the runtime worker'],
+    [{ resources: { cpu: 250 } }, { kind: 'scale', group: 'red', replicas: 3 }, '300 of cpu, and the owner allows 250'],
+    [
+      { runtimes: ['container' as const], resources: { cpu: 2_000 } },
+      { kind: 'deploy', group: 'blue', replicas: 1, container: { cpus: 1, memoryMb: 64 } },
+      '64 of memory, and the owner allows 0',
+    ],
   ])('under %j the order %j is found', (changes, order, what) => {
     const { allow, apply } = watched();
-    apply({ kind: 'deploy', group: 'red', replicas: 2 });
+    apply({ kind: 'deploy', group: 'red', replicas: 2, constraints: { resources: { cpu: 100 } } });
     allow(changes);
     expect(() => apply(order)).toThrow(what);
+  });
+
+  test('a refusal of a runtime is found only if the owner allows that runtime', () => {
+    const { apply } = watched();
+    const order = { kind: 'deploy', group: 'red', replicas: 1 };
+    apply({ ...order, remote: true }, 'allow --runtimes');
+    expect(() => apply(order, 'allow --runtimes')).toThrow('refuses what the owner allows');
   });
 
   test("an offered built-in type needs no leave for code, and must not run home's code", () => {

@@ -1,0 +1,158 @@
+import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
+import type { RemoteSpec } from '../../../../node/core/model/registrants/remote-spec.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Decision } from '../../../../strategies/strategy.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+
+type Claim = Registration & { owner: string };
+
+/** The details of the events that matter here. */
+interface Details {
+  agent: string;
+  container?: string;
+  registrant?: string;
+  via: NodeId[];
+  node: NodeId;
+  networks: string[];
+  /** The agents that lose their place by the entry: in a registrant that it changes, or by preemption. */
+  agents?: string[];
+  gaveWay?: string[];
+  decision?: Decision;
+  migration?: number;
+  rebalances?: true;
+}
+
+const mayShare = (a: Claim, b: Claim): boolean =>
+  a.owner === b.owner && [a, b].every(({ protocol, source }) => protocol === 'earlier' && source === 'registered');
+
+/**
+ * A remote agent gets a registrant that offers what it requires and has room, its preferred one if possible, and its
+ * `config` there. Its tasks run under one protocol. Two active registrants share an address only if one owner has
+ * registered both with the earlier protocol. The checker is for runs in which a name always registers the same offer.
+ */
+export class AsRegistered implements Checker {
+  readonly name = 'anytime-as-registered';
+  readonly #wanted: RemoteSpec;
+  /** By name. */
+  readonly #claims = new Map<string, Claim>();
+  /** By log index. */
+  readonly #entries = new Map<number, Report>();
+  /** The protocol of each instance, by agent and epoch, and that of each agent's first task, by agent. */
+  readonly #protocols = new Map<string, string>();
+
+  /** `wanted`: what all remote agents ask for. */
+  constructor(wanted: RemoteSpec = { capabilities: [] }) {
+    this.#wanted = wanted;
+  }
+
+  asked(_node: NodeId, _request: string, operation: Operation): void {
+    if (operation.type === 'register')
+      this.#claims.set(operation.registration.name, { ...operation.registration, owner: operation.owner });
+  }
+
+  answered(_node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
+    if (operation.type !== 'register' || outcome.ok || outcome.error.code !== 'addressTaken') return;
+    const claim = this.#claims.get(operation.registration.name) as Claim;
+    if (!this.#claims.values().some((other) => other !== claim && other.url === claim.url && !mayShare(claim, other)))
+      throw new Violation(this.name, `${claim.name} is refused ${claim.url}, which it may share`);
+  }
+
+  reported(_node: NodeId, report: Report): void {
+    if (report.index > 0) this.#entries.set(report.index, report);
+  }
+
+  did(node: NodeId, effect: Effect): void {
+    if (effect.type === 'startAgent' && effect.target !== undefined) {
+      const { registrant, config } = effect.target;
+      this.#protocols.set(`${effect.agent} ${effect.epoch}`, registrant.protocol);
+      if (config !== this.#wanted.config)
+        throw new Violation(this.name, `${node} starts ${effect.agent} with the config ${config}`);
+    }
+    if (effect.type !== 'runTask') return;
+    const protocol = this.#protocols.get(`${effect.agent} ${effect.epoch}`);
+    if (protocol === undefined) return;
+    const first = this.#protocols.get(effect.agent) ?? protocol;
+    this.#protocols.set(effect.agent, first);
+    if (protocol !== first)
+      throw new Violation(this.name, `${node} runs ${effect.agent} with the protocol ${protocol}, after ${first}`);
+  }
+
+  /** Nodes report the entries in any order among each other, so the log is judged at the end of a run. */
+  finish(): void {
+    /** The nodes that reach each registrant: it is active while there are any. */
+    const reached = new Map<string, NodeId[]>();
+    const places = new Map<string, string>();
+    /** The registrants that each agent has had, the latest first. */
+    const pasts = new Map<string, string[]>();
+    for (const { index, kind, details } of [...this.#entries.values()].sort((a, b) => a.index - b.index)) {
+      const said = details as unknown as Details;
+      const { agent, container, registrant } = said;
+      const fail = (what: string): never => {
+        throw new Violation(this.name, `entry ${index} ${what}`);
+      };
+      for (const left of (kind.startsWith('registrant') ? said.agents : said.gaveWay) ?? []) places.delete(left);
+      if (kind === 'registrantNetworks' && said.networks.length === 0)
+        for (const [id, via] of reached)
+          reached.set(
+            id,
+            via.filter((node) => node !== said.node),
+          );
+      if (registrant !== undefined) reached.set(registrant, kind === 'registrantRemoved' ? [] : said.via);
+      const holder = kind === 'registrantActive' && this.#holderAgainst(String(registrant), reached);
+      if (holder) fail(`makes ${registrant} active at the address of ${holder}`);
+      const from = places.get(agent);
+      if (container === undefined || container === from) continue;
+      if (kind === 'migrationBegun' && said.rebalances && this.#isPreferred(from))
+        fail(`rebalances ${agent} out of its preferred container ${from}`);
+      if (kind !== 'agentPlaced') continue;
+      places.set(agent, container);
+      const lack = this.#lackOf(container, [...places.values()].filter((id) => id === container).length);
+      if (lack !== undefined) fail(`places ${agent} in ${container}, which lacks ${lack}`);
+      const past = pasts.get(agent) ?? [];
+      const preferred = this.#passedOver(said, past);
+      if (preferred) fail(`places ${agent} in ${container}, though its preferred container ${preferred} can take it`);
+      pasts.set(agent, [container, ...past]);
+    }
+  }
+
+  /**
+   * The preferred registrant, if a placement should have chosen it and has not. An agent that only changes its host
+   * stays in its registrant, a move names its target, and an agent may avoid a registrant in which it has been.
+   */
+  #passedOver({ container, migration, decision }: Details, past: readonly string[]): string | undefined {
+    if (this.#isPreferred(container) || container === past[0] || migration !== undefined) return undefined;
+    // Only the decision tells what could take the agent at its time, before the entries that have overtaken it.
+    return decision?.containers?.ranked.find(({ node }) => this.#isPreferred(node) && !past.includes(node))?.node;
+  }
+
+  /** An id is the name and a number. */
+  #claimOf(id: string): Claim {
+    return this.#claims.get(id.replace(/-\d+$/, '')) as Claim;
+  }
+
+  #isPreferred(id: string | undefined): boolean {
+    return id !== undefined && this.#claimOf(id).name === this.#wanted.preferredContainer;
+  }
+
+  #holderAgainst(id: string, reached: ReadonlyMap<string, NodeId[]>): string | undefined {
+    const claim = this.#claimOf(id);
+    return reached.keys().find((each) => {
+      const other = this.#claimOf(each);
+      return reached.get(each)?.length && other !== claim && other.url === claim.url && !mayShare(claim, other);
+    });
+  }
+
+  /** What a registrant lacks for `count` agents; undefined when it can take them. */
+  #lackOf(id: string, count: number): string | undefined {
+    const { protocol, capabilities, resources } = this.#claimOf(id);
+    const wanted = this.#wanted;
+    if (protocol !== (wanted.protocol ?? protocol)) return `the protocol ${wanted.protocol}`;
+    if (capabilities.includes('type:other')) return 'its type';
+    if (count > (resources['agents'] ?? count)) return `room for ${count} agents`;
+    const cpu = count * (wanted.constraints?.resources?.['cpu'] ?? 0);
+    if (cpu > 1_000 * (resources['cpu_count'] ?? 0)) return `${cpu} of cpu`;
+    return wanted.capabilities.find((each) => !capabilities.includes(each));
+  }
+}

@@ -1,0 +1,89 @@
+import { expect, test } from 'vitest';
+import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
+import type { RemoteSpec } from '../../../../../node/core/model/registrants/remote-spec.ts';
+import { AsRegistered } from '../../../../../sim/checkers/anytime/registrants/as-registered.ts';
+import { plainOffer } from '../../../../../sim/clients/registrants/variety.ts';
+import { report } from '../../planted.ts';
+
+/** The programs `p` and `q` have registered, as `p-1` and `q-2`. */
+function watching(wanted: Partial<RemoteSpec>, p: object = {}, q: object = {}, ownerOfQ = 'one') {
+  const checker = new AsRegistered({ capabilities: [], ...wanted });
+  const register = (name: string, said: object, owner: string): Operation => {
+    const registration = { ...plainOffer, name, url: name, source: 'registered', ...said };
+    const operation = { type: 'register', registration, owner } as Operation;
+    checker.asked('n1', name, operation);
+    return operation;
+  };
+  register('p', p, 'one');
+  const claim = register('q', q, ownerOfQ);
+  let index = 0;
+  const log = (kind: Parameters<typeof report>[1], details: Record<string, unknown>): void => {
+    checker.reported('n1', report(++index, kind, details));
+    checker.finish();
+  };
+  const place = (agent: string, container: string, ...ranked: string[]): void =>
+    log('agentPlaced', { agent, container, decision: { containers: { ranked: ranked.map((node) => ({ node })) } } });
+  const refuse = (): void =>
+    checker.answered('n1', 'q', claim, { ok: false, error: { code: 'addressTaken' } } as Outcome);
+  return { checker, log, place, refuse };
+}
+
+test.each([
+  [{ protocol: 'earlier' as const }, {}, 'the protocol earlier'],
+  [{ capabilities: ['gpu'] }, {}, 'gpu'],
+  [{}, { capabilities: ['type:other'] }, 'its type'],
+  [{}, { resources: { agents: 1 } }, 'room for 2 agents'],
+  [{ constraints: { resources: { cpu: 500 } } }, { resources: { cpu_count: 0.5 } }, '1000 of cpu'],
+])('agents that want %j are found in a registrant with %j', (wanted, offer, lack) => {
+  const { place } = watching(wanted, offer);
+  expect(() => {
+    for (const agent of ['a', 'b']) place(agent, 'p-1');
+  }).toThrow(`which lacks ${lack}`);
+});
+
+test('an agent gets its preferred registrant, unless it only changes its host', () => {
+  const { log, place } = watching({ preferredContainer: 'q' });
+  place('a', 'p-1', 'p-1');
+  log('registrantViaChanged', { registrant: 'p-1', via: ['n2'], agents: ['a'] });
+  place('a', 'p-1', 'p-1', 'q-2');
+  expect(() => place('b', 'p-1', 'p-1', 'q-2')).toThrow('its preferred container q-2 can take it');
+});
+
+test('an operator may move an agent out of its preferred registrant, and a rebalance may not', () => {
+  const { log, place } = watching({ preferredContainer: 'q' });
+  place('a', 'q-2');
+  const move = { agent: 'a', container: 'p-1' };
+  log('migrationBegun', move);
+  expect(() => log('migrationBegun', { ...move, rebalances: true })).toThrow('rebalances a out of');
+});
+
+test('a start without the config is found, and so is a task under another protocol', () => {
+  const { checker } = watching({ config: '1' });
+  const run = (epoch: number, protocol: string, config?: string): void => {
+    checker.did('n1', {
+      type: 'startAgent',
+      agent: 'a',
+      epoch,
+      target: { registrant: { protocol }, config },
+    } as Effect);
+    checker.did('n1', { type: 'runTask', agent: 'a', epoch } as Effect);
+  };
+  run(1, 'earlier', '1');
+  expect(() => run(2, 'earlier')).toThrow('with the config undefined');
+  expect(() => run(3, 'conclave', '1')).toThrow('with the protocol conclave, after earlier');
+});
+
+test.each([
+  ['earlier', 'one', 'q is refused p, which it may share'],
+  ['earlier', 'two', 'makes q-2 active at the address of p-1'],
+  ['conclave', 'one', 'makes q-2 active at the address of p-1'],
+])('a second claim with the protocol %s by owner %s is judged', (protocol, owner, what) => {
+  const { log, refuse } = watching({}, { protocol: 'earlier' }, { protocol, url: 'p' }, owner);
+  const activate = (): void => {
+    for (const registrant of ['p-1', 'q-2']) log('registrantActive', { registrant, via: ['n1'] });
+  };
+  const [right, wrong] = what.includes('refused') ? [activate, refuse] : [refuse, activate];
+  right();
+  expect(wrong).toThrow(what);
+});
