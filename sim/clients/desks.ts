@@ -50,6 +50,7 @@ const readWithinMs = 3_000;
  */
 export class Desks {
   readonly #world: World;
+  readonly #ledger: Ledger;
   readonly #settings: DeskSettings;
   readonly #random: Random;
   readonly #client: PatientClient;
@@ -73,6 +74,7 @@ export class Desks {
 
   constructor(world: World, settings: DeskSettings, { ledger, acceptedLosses, limits }: Knowledge) {
     this.#world = world;
+    this.#ledger = ledger;
     this.#settings = settings;
     this.#random = world.random.fork('desks');
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
@@ -247,6 +249,14 @@ export class Desks {
   demands({ canRun }: Majority): Demand[] {
     // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
     const hasRoom = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
+    // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its holders.
+    const isPassedOver = (booth: string): boolean => {
+      const { placement, active, waits } = this.#ledger.agents.get(booth) ?? {};
+      const host = this.#ledger.members.get(placement?.host ?? '');
+      return waits === true || host?.membership !== 'alive' || placement?.epoch !== active?.epoch;
+    };
+    const isAnswered = (): boolean =>
+      this.#booths.some(canRun) && this.#booths.every((booth) => canRun(booth) || isPassedOver(booth));
     return this.#desks.flatMap((desk) => {
       const runs = (): boolean => this.#isDeployed && canRun(desk);
       const maySend = (): boolean => runs() && hasRoom();
@@ -263,7 +273,7 @@ export class Desks {
         demandOf(
           `${desk} gets the answer of a booth`,
           question(desk, ({ heard }, id) => Boolean(heard[id]?.outcomes)),
-          () => maySend() && this.#booths.some(canRun),
+          () => maySend() && isAnswered(),
         ),
         ...this.agents.map((to) =>
           demandOf(`${to} gets what ${desk} publishes`, news(to, isCounted), () => maySend() && canRun(to)),
