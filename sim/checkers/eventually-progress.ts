@@ -45,14 +45,14 @@ export function expectMajorityProgress(init: MajorityProgressInit): void {
   const stay = (forMs: number): void =>
     expectSteady(world, leaders, majority.nodes, forMs, { isExcused: () => reasons.isGiven, removed });
 
-  const first = new Round(init, init.withinMs);
+  const first = new Round(init, init.withinMs, 'first');
   while (first.isOpen('a majority is healed')) world.runFor(lookEveryMs);
 
   // The time has to span several election timeouts under every profile.
   const halfMs = (steadyMs / 2) * init.electionFactor;
   stay(halfMs);
   if (reasons.isGiven) return;
-  const second = new Round(init, steadyGraceMs * init.slowness);
+  const second = new Round(init, steadyGraceMs * init.slowness, 'second');
   stay(halfMs);
   second.restartClock();
   while (!reasons.isGiven && second.isOpen('the leader stayed')) stay(steadyMs / 8);
@@ -67,14 +67,14 @@ class Round {
   #unmet: readonly Demand[] = [];
   #sinceMs: number;
 
-  constructor({ world, majority, clients }: MajorityProgressInit, withinMs: number) {
+  constructor({ world, majority, clients }: MajorityProgressInit, withinMs: number, which: 'first' | 'second') {
     this.#world = world;
     this.#withinMs = withinMs;
     this.#sinceMs = world.nowMs;
     this.#demands = [
       ...clients.flatMap((client) => client.demands?.(majority) ?? []),
       ...majority.nodes.map((node) => commandThrough(world, node)),
-    ];
+    ].filter(({ isOnce }) => which === 'first' || !isOnce);
     this.#unmet = this.#demands;
     this.#look();
   }

@@ -7,7 +7,9 @@ import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
+import { type Attempt, type Demand, demandOf, inOrder, type Majority } from './demand.ts';
 import type { Participant } from './participant.ts';
+import { retried } from './retried.ts';
 
 export interface AdministratorSettings {
   /** Longest pause between two requests, ms. */
@@ -122,6 +124,8 @@ export class Administrator implements Participant {
   );
   #count = 0;
   #untilMs = 0;
+  /** The model allows for one request at a time. */
+  #isBusy = true;
   /** The latest command. `repeat` delivers the frame that forwarded it once more. */
   #latest: { node: NodeId; type: OperationType; repeat?: () => void } | undefined;
 
@@ -142,7 +146,21 @@ export class Administrator implements Participant {
 
   begin(untilMs: number): void {
     this.#untilMs = untilMs;
-    this.#command(this.#random.pick(this.#models));
+    this.#next(this.#random.pick(this.#models));
+  }
+
+  /** A command must be decided, and a read must show that. It may be refused, for example by an older log. */
+  demands({ nodes }: Majority): Demand[] {
+    const random = this.#random;
+    const model = random.pick(this.#models);
+    const command: Attempt = (done) => {
+      if (this.#isBusy) return done(false);
+      this.#command(model, random.pick(nodes), (outcome) =>
+        done(outcome !== undefined && (outcome.ok || !retried.has(outcome.error.code))),
+      );
+    };
+    const read: Attempt = (done) => this.#read(model, random.pick(nodes), done);
+    return [inOrder([command, read].map((step) => demandOf(`an administrator changes the ${model.name}`, step)))];
   }
 
   /** Reads every subject through every node. No command is under way any more. */
@@ -162,10 +180,18 @@ export class Administrator implements Participant {
       }
   }
 
-  #command(model: Model): void {
+  #next(model: Model): void {
     const random = this.#random;
-    if (this.#world.nowMs >= this.#untilMs) return;
-    const node = this.#anyNode();
+    this.#isBusy = this.#world.nowMs < this.#untilMs;
+    if (!this.#isBusy) return;
+    this.#command(model, this.#anyNode(), () => {
+      const next = random.chance(0.75) ? model : random.pick(this.#models);
+      this.#think(() => this.#read(model, this.#anyNode(), () => this.#next(next)));
+    });
+  }
+
+  #command(model: Model, node: NodeId, done: (outcome: Outcome | undefined) => void): void {
+    const random = this.#random;
     const { set, remove, isOpaque } = model.subject;
     // A subject that does not exist is removed, too, since the leader handles that case separately.
     const number = random.chance(0.5) ? 0 : ++this.#count;
@@ -178,8 +204,7 @@ export class Administrator implements Participant {
       else if (outcome === undefined || unknown.has(outcome.error.code)) model.open.push(value);
       // The network's own duplicates seldom come between the next command and the entry node's next use of its session.
       if (this.#world.nowMs < this.#untilMs && random.chance(this.#settings.delayChance)) before?.repeat?.();
-      const next = random.chance(0.75) ? model : random.pick(this.#models);
-      this.#think(() => this.#read(model, this.#anyNode(), () => this.#command(next)));
+      done(outcome);
     });
   }
 

@@ -1,4 +1,9 @@
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Random } from '../engine/random.ts';
+import type { World } from '../world/world.ts';
+import { ttlMs } from './patient-client.ts';
 
 /** The nodes that are healed while the faults of all others are permanent. */
 export interface Majority {
@@ -9,7 +14,9 @@ export interface Majority {
 
 /** Progress that a majority owes to a client. */
 export interface Demand {
-  what: string;
+  readonly what: string;
+  /** Whether the second round leaves the demand out, because it costs much or may take longer than that round. */
+  readonly isOnce?: true;
   /** The run asks this regularly, and the client sends its requests from here, so that they end with the wait. */
   isMet(): boolean;
 }
@@ -52,4 +59,43 @@ export function inTurn(first: Attempt, second: Attempt): Attempt {
       else done(false);
     });
   };
+}
+
+/** One demand, for the first round only. Each step begins when the one before is met or not owed. */
+export function inOrder(steps: readonly Demand[]): Demand {
+  let at = 0;
+  return {
+    isOnce: true,
+    get what() {
+      return steps[at]?.what ?? '';
+    },
+    isMet() {
+      while (steps[at]?.isMet()) at += 1;
+      return at === steps.length;
+    },
+  };
+}
+
+/** Attempts that consist of one request to any node of the majority. */
+export interface Requests {
+  ask(operation: Operation, isMet?: (outcome: Outcome) => boolean): Attempt;
+  /** The agent must acknowledge a new task with an empty object as its payload. */
+  task(agent: string): Attempt;
+}
+
+/** Time before an unmet request is repeated, ms. */
+const pauseMs = 200;
+
+/** Returns the attempts of a client whose choices come from `random`. */
+export function requestsTo(world: World, random: Random, { nodes }: Majority): Requests {
+  const ask: Requests['ask'] =
+    (operation, isMet = ({ ok }) => ok) =>
+    (done) =>
+      world.request(random.pick(nodes), operation, ({ outcome }) => {
+        if (outcome !== undefined && isMet(outcome)) done(true);
+        else world.timeline.after(pauseMs, () => done(false));
+      });
+  const task: Requests['task'] = (agent) => (done) =>
+    ask({ type: 'task', agent, task: `demanded-${Math.round(world.nowMs)}`, payload: toBytes('{}'), ttlMs })(done);
+  return { ask, task };
 }

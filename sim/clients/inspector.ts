@@ -6,6 +6,7 @@ import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import { type AskOnce, askingOnce } from './ask-once.ts';
+import { type Demand, demandOf, type Majority, requestsTo } from './demand.ts';
 import { deploymentOf } from './deployment.ts';
 import type { Participant } from './participant.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
@@ -16,11 +17,15 @@ export interface InspectorSettings {
   everyMs: number;
   /** Probability that a plan is applied. */
   applyChance: number;
+  /** Whether a `LateOperator` acts, too, if the nodes have room to spare. */
+  deploys?: true;
 }
 
 /** Draws the inspector; undefined in most runs. */
 export const drawInspector = (random: Random): InspectorSettings | undefined =>
-  random.chance(0.3) ? { everyMs: random.pick([40, 200]), applyChance: random.pick([0, 0.2, 0.6]) } : undefined;
+  random.chance(0.3)
+    ? { everyMs: random.pick([40, 200]), applyChance: random.pick([0, 0.2, 0.6]), deploys: true }
+    : undefined;
 
 const name = 'eventually-as-planned';
 const askAgainMs = 1_000;
@@ -50,6 +55,14 @@ export class Inspector implements Participant {
   begin(untilMs: number): void {
     this.#untilMs = untilMs;
     this.#next();
+  }
+
+  demands(majority: Majority): Demand[] {
+    const { ask } = requestsTo(this.#world, this.#random, majority);
+    return [
+      demandOf('the leader shows its agents', ask({ type: 'agents', ...atLeader })),
+      demandOf('the leader makes a plan', ask({ type: 'plan', asked: { kind: 'rebalance' }, ...atLeader })),
+    ];
   }
 
   #next(): void {

@@ -8,6 +8,7 @@ import type { Random } from '../engine/random.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { NamesakeLife } from '../oracle/namesake-life.ts';
 import type { World } from '../world/world.ts';
+import { type Attempt, type Demand, demandOf, inOrder, type Majority } from './demand.ts';
 import { deploymentOf } from './deployment.ts';
 import type { Participant } from './participant.ts';
 import { PatientClient, ttlMs } from './patient-client.ts';
@@ -77,10 +78,30 @@ export class Namesakes implements Participant {
     });
   }
 
-  /** Creates no agent after `untilMs`. */
+  /** After `untilMs`, creates an agent only on demand. */
   begin(untilMs: number): void {
     this.#untilMs = untilMs;
     this.#deploy(partner, {}, () => this.#create());
+  }
+
+  /** The present agent must come to its end, and then one more must live under its name. */
+  demands({ canRun }: Majority): Demand[] {
+    const isOwed = (): boolean => this.agents.every(canRun);
+    const hasEnded: Attempt = (done) => done(this.#waitsFor === undefined);
+    const begins: Attempt = (done) => {
+      if (this.#waitsFor === undefined) this.#createNext();
+      done(true);
+    };
+    const life = inOrder([hasEnded, begins, hasEnded].map((step) => demandOf('', step, isOwed)));
+    const what = (): string => `a ${namesake} is used and deleted (the operator waits for ${this.#waitsFor})`;
+    return [
+      {
+        ...life,
+        get what() {
+          return what();
+        },
+      },
+    ];
   }
 
   /** Waits until the last agent is deleted. */
@@ -104,7 +125,10 @@ export class Namesakes implements Participant {
 
   #create(): void {
     this.#waitsFor = undefined;
-    if (this.#world.nowMs >= this.#untilMs) return;
+    if (this.#world.nowMs < this.#untilMs) this.#createNext();
+  }
+
+  #createNext(): void {
     const life = new NamesakeLife(this.#life.number + 1);
     this.#life = life;
     const partition = this.#settings.isAutonomous ? 'autonomous' : undefined;

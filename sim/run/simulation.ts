@@ -39,6 +39,7 @@ import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import type { Participant } from '../clients/participant.ts';
+import { LateOperator, late } from '../clients/placement/late-operator.ts';
 import { PickyOperator } from '../clients/placement/picky-operator.ts';
 import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { fillersOf } from '../clients/quotas/quotas.ts';
@@ -160,8 +161,7 @@ export class Simulation {
         booth: desk,
         [spreadType]: plainTally,
         ...Object.fromEntries([...pickyTypes, ...Object.keys(extensionTypes)].map((type) => [type, tally])),
-        [namesake]: tally,
-        [partner]: tally,
+        ...Object.fromEntries([namesake, partner, late].map((type) => [type, tally])),
         [inboxType]: inbox,
         [correspondentName]: correspondent,
         ...programs,
@@ -219,6 +219,7 @@ export class Simulation {
       plan.rareOperations && new RareOperations(world, ledger),
       plan.gateways && new Gateways(world, plan.gateways),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
+      plan.inspector?.deploys && plan.agentsMax >= 100 ? new LateOperator(world, ledger, this.eligibility) : undefined,
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       ...fillersOf(world, ledger, plan.fillers, limits.quotas),
       plan.register && new Register(world, plan.register),
@@ -295,7 +296,7 @@ export class Simulation {
     const { world, oracle, plan } = this;
     const { agents } = this.workload;
     const backups = new SoundBackup((agent) => agents.includes(agent) && !oracle.wentBack(agent));
-    const operator = new BackupOperator(world, settings, { backups, restores: this.restored });
+    const operator = new BackupOperator(world, this.ledger, settings, { backups, restores: this.restored });
     this.#backups = { operator, consequences: new Consequences(agents) };
     world.watch(backups);
     world.watch(this.#backups.consequences);
@@ -410,7 +411,7 @@ export class Simulation {
       ledger,
       leaders,
       majority: { nodes, canRun: (agent) => this.canRun(agent, healed) },
-      clients: [this.workload, ...this.#invited, ...this.#participants, ...others],
+      clients: [this.workload, ...this.#invited, ...this.#participants, this.#backups?.operator ?? {}, ...others],
       removed: this.admissions?.removed,
       withinMs: settleWithinMs,
       electionFactor: this.#slowestFactor('election'),

@@ -9,12 +9,14 @@ import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
+import { type Attempt, type Demand, demandOf, inOrder, type Majority } from '../demand.ts';
 import { PatientClient } from '../patient-client.ts';
 import { retried } from '../retried.ts';
 import type { BackupLog, RestoreLog } from './logs.ts';
 import { type Backup, Restorer } from './restorer.ts';
-import { type TakenBackup, takeBackup } from './taking.ts';
+import { type Taken, type TakenBackup, takeBackup } from './taking.ts';
 
 export interface BackupSettings {
   /** Longest pause between two backups, ms. */
@@ -63,6 +65,7 @@ export class BackupOperator {
   readonly copies: string[] = [];
   entryNodes: readonly NodeId[] | undefined;
   readonly #world: World;
+  readonly #ledger: Ledger;
   readonly #settings: BackupSettings;
   readonly #logs: { backups: BackupLog; restores: RestoreLog };
   readonly #random: Random;
@@ -70,8 +73,14 @@ export class BackupOperator {
   readonly #restorer: Restorer;
   #isBusy = false;
 
-  constructor(world: World, settings: BackupSettings, logs: { backups: BackupLog; restores: RestoreLog }) {
+  constructor(
+    world: World,
+    ledger: Ledger,
+    settings: BackupSettings,
+    logs: { backups: BackupLog; restores: RestoreLog },
+  ) {
     this.#world = world;
+    this.#ledger = ledger;
     this.#settings = settings;
     this.#logs = logs;
     this.#random = world.random.fork('backups');
@@ -94,7 +103,7 @@ export class BackupOperator {
       if (nowMs >= untilMs) return this.#deleteCopy(() => (this.#isBusy = false));
       if (running.length === 0) return again();
       const judge = this.#logs.backups.begin();
-      const onTaken: Parameters<typeof takeBackup>[2] = (taken) => {
+      const onTaken = (taken: Taken): void => {
         if (!taken.ok) return again();
         const backup = backupOf(taken.backup);
         judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
@@ -104,6 +113,25 @@ export class BackupOperator {
       };
       takeBackup(this.#world, this.#random.pick(running), onTaken, this.#random.chance(0.3));
     });
+  }
+
+  /** A backup must have every agent that can run. It is not promised while a living member is out of reach. */
+  demands({ nodes, canRun }: Majority): Demand[] {
+    const { members, agents } = this.#ledger;
+    const mayLack = (agent: string): boolean => !canRun(agent) || this.copies.includes(agent);
+    const attempt: Attempt = (done) => {
+      const judge = this.#logs.backups.begin();
+      const onTaken = (taken: Taken): void => {
+        if (!taken.ok) return done(false);
+        const backup = backupOf(taken.backup);
+        judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
+        done([...backup.missing].every(mayLack));
+      };
+      takeBackup(this.#world, this.#random.pick(nodes), onTaken, [...agents.keys()].some(mayLack));
+    };
+    const isOwed = (): boolean =>
+      [...members].every(([node, { membership }]) => membership !== 'alive' || nodes.includes(node));
+    return [inOrder([demandOf('a backup has every agent that can run', attempt, isOwed)])];
   }
 
   #restore(backup: Backup, agent: string, done: () => void): void {

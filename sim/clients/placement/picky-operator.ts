@@ -7,6 +7,7 @@ import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import { type AskOnce, askingOnce } from '../ask-once.ts';
+import { type Demand, demandOf, type Majority, requestsTo } from '../demand.ts';
 import type { Participant } from '../participant.ts';
 import { type PickySet, type PickySettings, setOf } from './picky-sets.ts';
 import { Placed } from './placed.ts';
@@ -62,6 +63,16 @@ export class PickyOperator implements Participant {
     for (const [at, set] of this.#settings.sets.entries())
       this.#world.timeline.after(at * firstGapMs, () => this.#declare(set));
     this.#next(untilMs);
+  }
+
+  /** The agents that the log has placed on a node of the majority must answer. */
+  demands(majority: Majority): Demand[] {
+    const { task } = requestsTo(this.#world, this.#random, majority);
+    const isOwed = (agent: string): boolean => {
+      const { placement, waits } = this.#ledger.agents.get(agent) ?? {};
+      return !waits && majority.nodes.includes(placement?.host ?? '') && majority.canRun(agent);
+    };
+    return this.agents.map((agent) => demandOf(`${agent} answers`, task(agent), () => isOwed(agent)));
   }
 
   #next(untilMs: number): void {

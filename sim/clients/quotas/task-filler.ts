@@ -9,6 +9,7 @@ import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
+import { type Demand, demandOf, type Majority, requestsTo } from '../demand.ts';
 import { deploymentOf } from '../deployment.ts';
 import type { Participant } from '../participant.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
@@ -99,6 +100,11 @@ export class TaskFiller implements Participant {
       this.#isDeployed = true;
       this.#burst(untilMs);
     });
+  }
+
+  demands(majority: Majority): Demand[] {
+    const { task } = requestsTo(this.#world, this.#random, majority);
+    return [demandOf(`${agent} answers`, task(agent), () => this.#isDeployed && majority.canRun(agent))];
   }
 
   finish(withinMs: number, isLost: (agent: string) => boolean): void {

@@ -3,6 +3,7 @@ import { keys } from '../../../node/core/log/records.ts';
 import { instanceName } from '../../../node/core/model/branch.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
 import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
+import { limits as realLimits } from '../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { HolderRecord } from '../../../node/core/wire/messages.ts';
 import { readTally, type TallyTask } from '../../agents/tally.ts';
@@ -12,7 +13,7 @@ import { ForgottenResults } from '../../oracle/forgotten-results.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import { RecordedOutcomes } from '../../oracle/recorded-outcomes.ts';
 import type { World } from '../../world/world.ts';
-import { type Attempt, type Demand, demandOf, type Majority } from '../demand.ts';
+import { type Attempt, type Demand, demandOf, inOrder, type Majority, requestsTo } from '../demand.ts';
 import { deploymentOf } from '../deployment.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
 import { retried } from '../retried.ts';
@@ -186,14 +187,27 @@ export class Tallies {
   }
 
   /** Each agent must acknowledge a task for good: a majority has no need for a branch. */
-  demands({ canRun }: Majority): Demand[] {
-    return this.agents.map((agent) => {
+  demands(majority: Majority): Demand[] {
+    return this.agents.flatMap((agent) => {
+      const isOwed = (): boolean => this.isDeployed && majority.canRun(agent);
       const attempt: Attempt = (done) => {
         const id = `tally-${++this.#count}`;
         this.#ask(agent, { id }, (branch) => done(this.#tasks.get(id)?.answered !== undefined && branch === undefined));
       };
-      return demandOf(`${agent} acknowledges a task`, attempt, () => this.isDeployed && canRun(agent));
+      return [demandOf(`${agent} acknowledges a task`, attempt, isOwed), this.#merges(agent, majority, isOwed)];
     });
+  }
+
+  /** The branches that the majority keeps must end, unless they have to wait for room in the agent's list. */
+  #merges(agent: string, majority: Majority, isOwed: () => boolean): Demand {
+    const isKept = (listed: AgentView['branches'] = []): boolean =>
+      majority.nodes.some((node) => this.#keepsOpen(node, agent, listed));
+    const { ask } = requestsTo(this.#world, this.#random, majority);
+    const read = { type: 'agent', agent, consistency: 'linearizable' } as const;
+    const attempt = ask(read, (outcome) => outcome.ok && !isKept((outcome.result as AgentView).branches));
+    const hasRoom = this.#limits.quotas.branchesMax === realLimits.branchesMax;
+    const what = `the branches of ${agent} in the majority end`;
+    return inOrder([demandOf(what, attempt, () => hasRoom && isOwed() && isKept())]);
   }
 
   #next(random: Random): void {

@@ -24,6 +24,15 @@ function withBareMajority(parts: Partial<Plan>, programs: Record<string, Program
 }
 
 const programs = { programs: 1, leaseMs: 4_000, reach: 'all', areFickle: false } as const;
+const inspector = { everyMs: 200, applyChance: 0 };
+const picky = {
+  type: 'picky-a',
+  count: 2,
+  strategy: 'least_loaded',
+  holders: 3,
+  needs: { capabilities: [] },
+  priority: 0,
+};
 
 test.each<[string, Partial<Plan>, RegExp]>([
   ['counters', {}, /counter acknowledges a task; a command gets through/],
@@ -38,6 +47,13 @@ test.each<[string, Partial<Plan>, RegExp]>([
   ['the clients of the register', { register: { everyMsMax: 600 } }, /reads the register/],
   ['gateways', { gateways: { thinkMsMax: 400, limit: { requestsPerMinute: 8 } } }, /can ask for a loan/],
   ['agents with extensions', { extensions: drawExtensions(new Random('1'), 3) }, /does a task/],
+  ['the inspector', { inspector }, /shows its agents; the leader makes a plan; a command/],
+  ['operators', { inspector: { ...inspector, deploys: true } }, /late answers; late-crew has 1 active agents/],
+  ['namesakes', { namesakes: { holders: 3, isAutonomous: false, thinkMsMax: 200, hasteChance: 0 } }, /a namesake is/],
+  ['the administrator', { administrator: { thinkMsMax: 300, delayChance: 0 } }, /an administrator changes/],
+  ['backups', { backups: { everyMsMax: 3_000 } }, /a backup has every agent/],
+  ['agents with constraints', { picky: { nodes: [], sets: [picky], probes: [], everyMs: 2_000 } }, /picky-a.* answers/],
+  ['the task filler', { fillers: { tasks: { limit: 'timersMax', holders: 3 } } }, /alarm answers/],
 ])('a bare majority owes progress to %s', (_clients, parts, unmet) => {
   const { world, expectProgress } = withBareMajority(parts, { guest: tally });
   for (const node of world.running) world.pause(node);
