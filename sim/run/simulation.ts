@@ -138,7 +138,7 @@ export class Simulation {
   readonly #notified: Notified | undefined;
   /** Whether the broken versions of the counter agent work again. */
   #isMended = false;
-  readonly #healing: Healing;
+  readonly healing: Healing;
 
   /** `flowsCode`: the bundle of `flows/code.ts`, which a plan with flows needs. */
   constructor(
@@ -204,8 +204,8 @@ export class Simulation {
     this.notCompared = replayed?.notCompared ?? new Map();
     this.#prompt = new Prompt(() => world.nowMs, slownessOf(plan), !limits.areQueuesShort, isLogSlow(plan));
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
-    this.#healing = new Healing(world);
-    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.#healing, this.#connected];
+    this.healing = new Healing(world);
+    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.healing, this.#connected];
     for (const observer of watching) world.watch(observer);
     world.watch(new SecondLoss(world, this.losses));
     this.#notified = this.#watchWebhook();
@@ -325,10 +325,6 @@ export class Simulation {
     });
   }
 
-  get healing(): Healing {
-    return this.#healing;
-  }
-
   get #isDeployed(): boolean {
     return this.workload.isDeployed && this.#invited.every(({ isDeployed: deployed }) => deployed);
   }
@@ -375,9 +371,9 @@ export class Simulation {
     const majority = chooseMajority(this, avoided);
     const healed = new Set(majority);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
-    this.#healing.heal(majority);
+    this.healing.heal(majority);
     // Removed nodes go on and reach the majority, which must not be held up by them.
-    this.#healing.leave(world.nodes.filter((node) => !healed.has(node) && !this.admissions?.removed.has(node)));
+    this.healing.leave(world.nodes.filter((node) => !healed.has(node) && !this.admissions?.removed.has(node)));
     this.#speakTo(majority);
     return majority;
   }
@@ -481,8 +477,8 @@ export class Simulation {
       majority.push(node);
       healed.add(node);
       world.act('phase', 'world', `${node} heals, too: the voters were changed`);
-      this.#healing.heal(majority);
-      this.#healing.cutThemOff();
+      this.healing.heal(majority);
+      this.healing.cutThemOff();
     }
   }
 
@@ -494,8 +490,8 @@ export class Simulation {
     this.admissions?.heal();
     this.upgrades?.finish();
     for (const node of world.nodes) if (losses.isLost(node)) world.replace(node);
-    this.#healing.correctJoinAddresses((node) => this.ledger.members.has(node));
-    this.#healing.heal(world.nodes);
+    this.healing.correctJoinAddresses((node) => this.ledger.members.has(node));
+    this.healing.heal(world.nodes);
     world.network.loseFirstMessages(this.plan.firstLossChance ?? 0);
     const begun = new Set(this.#runningTasks());
     this.#speakTo(undefined);
@@ -520,7 +516,7 @@ export class Simulation {
     this.#awaitCrew();
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
-    if (this.#healing.awaitRestarts()) this.#settleAll();
+    if (this.healing.awaitRestarts()) this.#settleAll();
     this.#strikeLast();
     world.network.calm();
     const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
