@@ -1,6 +1,6 @@
 import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
 import { keys } from '../../../node/core/log/records.ts';
-import { defaultSettings, timeoutProfiles } from '../../../node/core/model/settings.ts';
+import { timeoutProfiles } from '../../../node/core/model/settings.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
@@ -27,6 +27,7 @@ import {
   letLag,
 } from '../../faults/disaster.ts';
 import { Healing } from '../../faults/healing.ts';
+import { valuesOf } from '../../faults/mixed-settings.ts';
 import type { Plan } from '../../faults/plan.ts';
 import type { Losses } from '../../oracle/losses.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
@@ -314,7 +315,7 @@ export class Disaster {
 
   #judge(promises: Promises, cluster: string): void {
     const { plan, admissions, limits } = this.#cluster;
-    const votersMax = plan.settings?.votersMax ?? defaultSettings.votersMax;
+    const votersMax = Math.min(...valuesOf(plan, 'votersMax'));
     const whole = { wanted: this.#wanted, votersMax, nonVoters: admissions?.nonVoters };
     this.#settle(whole);
     if (this.#settings.losesMinority) {
