@@ -39,7 +39,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 5,
+    foundAfter: 2,
   },
   {
     name: 'late-pieces-are-dropped',
@@ -47,7 +47,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || endIfTooLarge", to: 'run.end !== undefined || endIfTooLarge' }],
-    foundAfter: 9,
+    foundAfter: 6,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -71,6 +71,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 3,
+    foundAfter: 14,
   },
 ];

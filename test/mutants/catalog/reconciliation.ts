@@ -25,7 +25,7 @@ export const reconciliation: readonly Mutant[] = [
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
-    foundAfter: 57,
+    foundAfter: 68,
   },
   {
     name: 'rollback-without-state-conversion',

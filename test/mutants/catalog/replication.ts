@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 7,
+    foundAfter: 8,
   },
   {
     name: 'sequence-before-epoch',
@@ -57,7 +57,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -113,7 +113,7 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    foundAfter: 27,
+    foundAfter: 28,
   },
   {
     name: 'move-trusts-prepared-copy',
