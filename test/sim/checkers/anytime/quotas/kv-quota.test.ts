@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../../../node/core/model/errors.ts';
-import { BranchQuota } from '../../../../../sim/checkers/anytime/quotas/branch-quota.ts';
 import { KvQuota } from '../../../../../sim/checkers/anytime/quotas/kv-quota.ts';
 
 const report = (index: number, kind: string, details: Record<string, unknown>): Effect => ({
@@ -54,19 +53,4 @@ describe('anytime-kv-quota', () => {
     expect(() => ask(put(1), done)).toThrow('which no node stored');
     ask(put(1), done, () => change('b', 1));
   });
-});
-
-test('anytime-branch-quota counts a branch until it is merged, or its fork is deleted', () => {
-  const checker = new BranchQuota(1);
-  let index = 0;
-  const log = (kind: string, branch: string, outcome?: string) =>
-    checker.queued('n1', report(++index, kind, { agent: 'a', branch, number: 1, outcome }));
-  log('branchFound', 'b1');
-  log('branchEnded', 'b1', 'merged');
-  log('branchFound', 'b2');
-  log('branchEnded', 'b2', 'forked');
-  log('forkDeleted', 'b2');
-  log('branchFound', 'b3');
-  log('branchEnded', 'b3', 'forked');
-  expect(() => log('branchFound', 'b4')).toThrow('lists 2 branches of a, at most 1');
 });
