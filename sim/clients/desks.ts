@@ -43,6 +43,7 @@ const keys = ['a', 'b', 'c', 'd', 'e'] as const;
 const encoder = new TextEncoder();
 /** Without faults every node has applied the decisions of the log within this time, ms. */
 const readWithinMs = 3_000;
+const hostLagMsMax = 500;
 
 /**
  * Desks, booths and the clients whose tasks make desks send messages. Desks are deployed after the booths, so that
@@ -257,6 +258,12 @@ export class Desks {
     };
     const isAnswered = (): boolean =>
       this.#booths.some(canRun) && this.#booths.every((booth) => canRun(booth) || isPassedOver(booth));
+    // A host that knows of no active booth may choose one that cannot run, and it learns of the log a little later.
+    const awaitBooth: Attempt = (done) => {
+      if (this.#booths.every(canRun)) return done(true);
+      const isActive = this.#booths.some((booth) => !isPassedOver(booth));
+      this.#world.timeline.after(hostLagMsMax, () => done(isActive));
+    };
     return this.#desks.flatMap((desk) => {
       const runs = (): boolean => this.#isDeployed && canRun(desk);
       const maySend = (): boolean => runs() && hasRoom();
@@ -272,7 +279,10 @@ export class Desks {
         demandOf(`a timer of ${desk} fires`, timer(desk, isCounted), runs),
         demandOf(
           `${desk} gets the answer of a booth`,
-          question(desk, ({ heard }, id) => Boolean(heard[id]?.outcomes)),
+          inTurn(
+            awaitBooth,
+            question(desk, ({ heard }, id) => Boolean(heard[id]?.outcomes)),
+          ),
           () => maySend() && isAnswered(),
         ),
         ...this.agents.map((to) =>
