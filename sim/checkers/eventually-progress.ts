@@ -103,7 +103,7 @@ class Round {
   }
 }
 
-/** Agents go on even when the leader decides nothing, so a command has to show that the log does. */
+/** Agents answer tasks without the Raft log, so only a write shows that the log still commits. */
 function commandThrough(world: World, node: NodeId): Demand {
   const put: Operation = { type: 'kvPut', key: `from-${node}`, value: noBytes };
   return demandOf(`a command gets through ${node}`, (done) =>

@@ -21,7 +21,7 @@ export interface Demand {
   isMet(): boolean;
 }
 
-/** Clients that must get on in a majority. Each call returns demands that only new work can meet. */
+/** Clients whose requests a majority must serve alone. Each call returns demands that only new work can meet. */
 export interface Demanding {
   demands?(majority: Majority): Demand[];
 }

@@ -37,6 +37,14 @@ export class PatientClient {
     this.#try(operation, { done }, 1, firstNode);
   }
 
+  /** Runs the world until the outcome is final. If that takes longer than `withinMs`, it is a violation of `checker`. */
+  awaitOutcome(operation: Operation, withinMs: number, checker: string): Outcome {
+    const outcomes: Outcome[] = [];
+    this.ask(operation, (outcome) => outcomes.push(outcome));
+    this.#init.world.runUntil(() => outcomes.length > 0, withinMs, `an answer to ${operation.type}`, checker);
+    return outcomes[0] as Outcome;
+  }
+
   /** Like `ask`, but once `isWanted` is false nothing more is sent, and `done` is not called. */
   askWhile(isWanted: () => boolean, operation: Operation, done: Done): void {
     this.#try(operation, { done, isWanted }, 1);

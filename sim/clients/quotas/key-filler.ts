@@ -64,12 +64,7 @@ export class KeyFiller implements Participant {
 
   /** Writes a value that fills the space exactly, and one with a byte more: a count that is off by one byte shows. */
   judge(withinMs: number): void {
-    const ask = (operation: Operation): Outcome | undefined => {
-      let answer: Outcome | undefined;
-      this.#client.ask(operation, (outcome) => (answer = outcome));
-      this.#world.runUntil(() => answer !== undefined, withinMs, `an answer to ${operation.type}`, progress);
-      return answer;
-    };
+    const ask = (operation: Operation): Outcome => this.#client.awaitOutcome(operation, withinMs, progress);
     const keys = keysIn(ask({ type: 'kvList', prefix: '', consistency: 'linearizable' }));
     const room = keys.reduce(
       (left, { key, bytes }) => left - key.length - bytes,
@@ -117,4 +112,4 @@ export class KeyFiller implements Participant {
 }
 
 const progress = 'eventually-progress';
-const keysIn = (outcome: Outcome | undefined) => (outcome?.ok ? [...(outcome.result as Results['kvList']).keys] : []);
+const keysIn = (outcome: Outcome) => (outcome.ok ? [...(outcome.result as Results['kvList']).keys] : []);

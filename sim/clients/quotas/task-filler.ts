@@ -1,4 +1,4 @@
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import type { Operation, Results } from '../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
@@ -204,7 +204,7 @@ export class TaskFiller implements Participant {
   #judgeState(withinMs: number): void {
     const world = this.#world;
     for (const endMs = world.nowMs + withinMs; ; world.runFor(lookMs)) {
-      const read = this.#ask({ type: 'state', agent, ttlMs }, withinMs);
+      const read = this.#client.awaitOutcome({ type: 'state', agent, ttlMs }, withinMs, name);
       if (!read.ok) this.#fail(`the state of ${agent} cannot be read: ${read.error.message}`);
       const { done, timers, stray } = readAlarm((read.result as Results['state']).state);
       if (stray !== undefined) this.#fail(`the timer ${stray} of ${agent} fired twice, or its task was refused`);
@@ -226,7 +226,8 @@ export class TaskFiller implements Participant {
   #moveTo(target: NodeId, withinMs: number): boolean {
     const world = this.#world;
     const isThere = (): boolean => this.#ledger.agents.get(agent)?.active?.host === target;
-    if (!isThere() && !this.#ask({ type: 'migrate', agent, target, wait: false }, withinMs).ok) return false;
+    if (!isThere() && !this.#client.awaitOutcome({ type: 'migrate', agent, target, wait: false }, withinMs, name).ok)
+      return false;
     for (const endMs = world.nowMs + movedWithinMs; !isThere() && world.nowMs < endMs; ) world.runFor(lookMs / 10);
     return isThere();
   }
@@ -250,13 +251,6 @@ export class TaskFiller implements Participant {
           `the idle ${node} refuses ${refused.length} of ${sizes.length} tasks, of which just one exceeds ${limit}`,
         );
     }
-  }
-
-  #ask(operation: Operation, withinMs: number): Outcome {
-    const outcomes: Outcome[] = [];
-    this.#client.ask(operation, (outcome) => outcomes.push(outcome));
-    this.#world.runUntil(() => outcomes.length > 0, withinMs, `an answer to ${operation.type} of ${agent}`, name);
-    return outcomes[0] as Outcome;
   }
 
   #fail(what: string): never {

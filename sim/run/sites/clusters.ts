@@ -26,7 +26,10 @@ export class NamedSimulation extends Simulation {
   }
 }
 
-/** The founders are counted for home's size. Only home deploys agents with extensions, since a name means one agent. */
+/**
+ * A site has its own number of nodes, so it drops home's settings for bootstrapping. Only home deploys agents with
+ * extensions, since the checkers take agents of the same name in two clusters for one agent.
+ */
 function planOfSite(ofHome: Plan, nodes: number): Plan {
   const { expect: _, growsTo: __, extensions, ...plan } = ofHome;
   return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
