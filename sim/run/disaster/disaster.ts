@@ -114,6 +114,7 @@ export class Disaster {
     if (this.#random.chance(0.4)) this.#returnWithOldDisk();
     this.#replaceLost(best);
     this.#repeatLostRollouts();
+    this.#undoDrains();
     this.#mendAgents(promises);
     this.#judge(promises, cluster);
   }
@@ -274,6 +275,16 @@ export class Disaster {
     });
   }
 
+  /** Drains outlast the recovery. The leader is asked: a new node may not have read the log that far. */
+  #undoDrains(): void {
+    this.#poll(() => {
+      const nodes = this.#ask({ type: 'nodes', consistency: 'leader' });
+      const draining = nodes.filter(({ drain, membership }) => drain && membership === 'alive').map(({ id }) => id);
+      for (const node of draining) this.#send({ type: 'undrain', node });
+      return draining.length === 0 ? undefined : `the drain of ${draining.join(', ')} cannot be undone`;
+    });
+  }
+
   /** Accepts the best checkpoint of each agent that waits, and deletes those of which nothing is left. */
   #mendAgents(promises: Promises): void {
     const { fates } = promises;
@@ -281,7 +292,6 @@ export class Disaster {
       [...fates].flatMap(([agent, fate]) => (fate === 'waits' || fate === 'is lost' ? [agent] : []));
     const deleted = new Set(this.#settings.keepsRedeployed ? [] : promises.redeployed);
     this.#poll(() => {
-      for (const { id: node, drain } of this.#ask({ type: 'nodes' })) if (drain) this.#send({ type: 'undrain', node });
       const views = this.#ask({ type: 'agents', consistency: 'leader' });
       for (const { id: agent, stuck } of views.filter(({ id }) => needy().includes(id))) {
         const [best] = stuck?.survivors ?? [];
@@ -344,6 +354,7 @@ export class Disaster {
     const { node: leader, term = 0 } = this.#leaders.leader ?? {};
     expectMajorityProgress({
       world,
+      // All drains are undone, so no member's record can excuse a transfer.
       ledger: { members: new Map(), leader, term },
       leaders: this.#leaders,
       majority,
