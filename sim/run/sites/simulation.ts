@@ -17,6 +17,7 @@ import type { Plan, RemoteSites, SitesStrike } from '../../faults/plan.ts';
 import { BrokenLine } from '../../sites/broken-line.ts';
 import { Callers } from '../../sites/callers.ts';
 import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
+import { LoggedMoves, type MoveEvent } from '../../sites/logged-moves.ts';
 import { SitesMoments } from '../../sites/moments.ts';
 import { envoyAt, generous, roamers, SitesOperators } from '../../sites/operators.ts';
 import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
@@ -24,6 +25,7 @@ import { watchLeaders, watchLinks } from '../../sites/steadiness.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
+import { Excuses } from './excuses.ts';
 
 /** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
 const brokenMsMin = 15_000;
@@ -32,16 +34,6 @@ const brokenMsMin = 15_000;
 const aimMsMax = 2_000;
 /** Time in which home must abort a move once its log has the cut, ms. */
 const abortWithinMs = 10_000;
-
-/** What home's log says of a move. */
-interface MoveEvent {
-  index: number;
-  phase: unknown;
-  site: unknown;
-  agent: unknown;
-  direction: unknown;
-  text: string;
-}
 
 /**
  * One run of home and its sites. First the sites join. Then faults strike the lines and all clusters while intents,
@@ -67,10 +59,8 @@ export class SitesSimulation {
   readonly #parted = new Parted();
   readonly #checkers: readonly SitesChecker[];
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
-  /** The last event of each move, by its id. */
-  readonly #moves = new Map<unknown, MoveEvent>();
-  /** The last commit of a move, by its agent. */
-  readonly #commits = new Map<unknown, MoveEvent>();
+  readonly #moves = new LoggedMoves();
+  readonly #excuses: Excuses;
   /** Undefined unless a line stays broken at present. */
   #broken: BrokenLine | undefined;
   /** Agents that were ordered at a site while its line was broken. They must run in the end. */
@@ -88,6 +78,13 @@ export class SitesSimulation {
     this.#operators = new SitesOperators(all, settings, plan.workload);
     this.callers = new Callers(all, this.#operators.parting, this.#linearizable.clients, all.home.limits);
     this.#moments = new SitesMoments(all);
+    this.#excuses = new Excuses({
+      all,
+      moves: this.#moves,
+      parting: this.#operators.parting,
+      parted: this.#parted,
+      brokenSite: () => this.#broken?.site,
+    });
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
       this.#intents,
@@ -103,12 +100,9 @@ export class SitesSimulation {
     ];
     for (const { name, world } of all.clusters) for (const checker of this.#checkers) world.watch(checker.at(name));
     this.world.watch(
-      onEntry(({ index, kind, text, details: { move, phase, site, agent, direction } }) => {
-        this.events.set(kind, (this.events.get(kind) ?? 0) + 1);
-        const event = { index, phase, site, agent, direction, text };
-        if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0)) this.#moves.set(move, event);
-        if (kind === 'siteMoveCommitted' && index > (this.#commits.get(agent)?.index ?? 0))
-          this.#commits.set(agent, event);
+      onEntry((report) => {
+        this.events.set(report.kind, (this.events.get(report.kind) ?? 0) + 1);
+        this.#moves.onEntry(report);
       }),
     );
   }
@@ -169,7 +163,7 @@ export class SitesSimulation {
     if (brokenLine === undefined || !leavesMinority) return;
     const name = this.all.sites[brokenLine.site]?.cluster.name;
     const aim = world.random.fork('aim of the break').pick(['sealing', 'copying', 'copying', 'switching']);
-    const isDue = (): boolean => this.#moves.values().some(({ site, phase }) => site === name && phase === aim);
+    const isDue = (): boolean => this.#moves.latest.some(({ site, phase }) => site === name && phase === aim);
     for (const endMs = world.nowMs + aimMsMax; world.nowMs < endMs && !isDue(); ) world.runFor(10);
   }
 
@@ -207,7 +201,7 @@ export class SitesSimulation {
     this.#moveRoamers();
     for (const { cluster, majority } of majorities) cluster.expectProgress(majority);
     callers.poke();
-    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#isExcused(agent));
+    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#excuses.isUnreachable(agent));
     world.runUntil(
       areAnswered,
       all.home.patienceMs,
@@ -232,7 +226,7 @@ export class SitesSimulation {
     // A move home may still succeed, if home has the checkpoint.
     const isUndecided = ({ site, direction, phase }: MoveEvent): boolean =>
       site === name && direction === 'out' && ['asking', 'sealing', 'copying'].includes(String(phase));
-    const areDecided = (): boolean => !this.#moves.values().some(isUndecided);
+    const areDecided = (): boolean => !this.#moves.latest.some(isUndecided);
     this.world.runUntil(areDecided, abortWithinMs, `the abort of the moves to ${name}`, 'eventually-autonomous-site');
   }
 
@@ -245,8 +239,11 @@ export class SitesSimulation {
       world.runFor(Math.max(0, untilMs - world.nowMs));
       // A site that parts during a move keeps its copy sealed, though home has ended the move.
       const guests = site === this.#operators.parting.site ? [] : roamers;
-      const agents = [envoyAt(site.name), ...guests.filter((agent) => this.#isAway(agent) && !this.#isMoving(agent))];
-      for (const agent of agents.filter((each) => !this.#isStranded(each))) {
+      const agents = [
+        envoyAt(site.name),
+        ...guests.filter((agent) => this.#excuses.isAway(agent) && !this.#excuses.isMoving(agent)),
+      ];
+      for (const agent of agents.filter((each) => !this.#excuses.isStranded(each))) {
         const what = `an answer from ${agent} at ${site.name}, whose line stays broken`;
         world.runUntil(this.callers.pokeAt(site, agent), all.home.patienceMs, what, 'eventually-progress');
       }
@@ -258,29 +255,6 @@ export class SitesSimulation {
   /** The sites that have not parted, and whose line works. */
   get #connectedSites(): Cluster[] {
     return this.#operators.sites.filter((site) => site !== this.#broken?.site);
-  }
-
-  /** Whether the last move that home has committed took a roamer to the site whose line is broken. */
-  #isAway(agent: string): boolean {
-    const { site, direction } = this.#commits.get(agent) ?? {};
-    return direction === 'out' && site === this.#broken?.site.name;
-  }
-
-  /** Whether a move waits for the broken line. Only an aborted move to the site leaves the agent free to move again. */
-  #isMoving(agent: string): boolean {
-    const waits = ({ phase, direction }: MoveEvent): boolean =>
-      phase !== 'done' && phase !== 'failed' && (phase !== 'aborting' || direction === 'in');
-    return this.#moves
-      .values()
-      .some((move) => move.agent === agent && move.site === this.#broken?.site.name && waits(move));
-  }
-
-  /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
-  #isExcused(agent: string): boolean {
-    const { site } = this.#broken ?? {};
-    if (site === undefined) return this.#isStranded(agent);
-    const isLeftThere = site === this.#operators.parting.site && site.ledger.agents.has(agent);
-    return agent === envoyAt(site.name) || isLeftThere || this.#isAway(agent) || this.#isStranded(agent);
   }
 
   /** An order must succeed once the owners have relented. */
@@ -300,24 +274,16 @@ export class SitesSimulation {
     const { world, all } = this;
     this.callers.poke();
     const moves = roamers
-      .filter((agent) => !this.#isExcused(agent) && !this.#isMoving(agent))
+      .filter((agent) => !this.#excuses.isUnreachable(agent) && !this.#excuses.isMoving(agent))
       .map((agent) => ({ agent, target: this.#operators.moveOver(agent, this.#connectedSites) }));
     this.#awaitOperators(all.home.patienceMs);
     this.#reconcile(all.home.patienceMs);
     for (const { agent, target } of moves) {
       if (target === undefined || target.ledger.agents.has(agent)) continue;
-      const last = [...this.#moves.values()].findLast((move) => move.agent === agent);
+      const last = this.#moves.latest.findLast((move) => move.agent === agent);
       const text = `the majorities did not move ${agent} to ${target.name}; its last move: ${last?.text}`;
       throw world.failure(text, new Violation('eventually-progress', text));
     }
-  }
-
-  /** Whether an agent cannot run by design, since most of its holders stay broken. */
-  #isStranded(agent: string): boolean {
-    const { all } = this;
-    const lacks = (cluster: NamedSimulation): boolean =>
-      cluster.ledger.agents.has(agent) && !cluster.canRun(agent, new Set(all.nodesOf(cluster)));
-    return all.majorities.size > 0 && all.clusters.some(lacks);
   }
 
   #awaitOperators(withinMs: number): void {
@@ -333,7 +299,7 @@ export class SitesSimulation {
     const { parting } = this.#operators;
     // A removed site learns of its removal only over its line.
     if (parting.site !== this.#broken?.site)
-      parting.complete(this.#parted, roamers, () => this.#openMoves().length === 0, withinMs);
+      parting.complete(this.#parted, roamers, () => this.#excuses.openMoves().length === 0, withinMs);
     // Intents and moves have to end under the allowance that the faults have left, too.
     this.#reconcile(withinMs);
     this.#operators.relent();
@@ -352,20 +318,6 @@ export class SitesSimulation {
     for (const checker of [...this.#checkers, this.#linearizable]) checker.finish?.();
     // Home comes last, since its verdict ends the story of the run.
     for (const cluster of all.clusters.reverse()) cluster.judge();
-  }
-
-  /**
-   * The last events of the moves that have not ended. Only a parting may leave the end of a move unknown,
-   * and only the move of a stranded agent may wait, or one that is decided and has to tell that over a broken line.
-   */
-  #openMoves(): string[] {
-    return [...this.#moves.values()].flatMap(({ phase, site, agent, text }) => {
-      const isGivenUp = phase === 'unknown' && this.#parted.atHome.has(String(site));
-      const waits = site === this.#broken?.site.name && (phase === 'switching' || phase === 'aborting');
-      return phase === 'done' || phase === 'failed' || isGivenUp || waits || this.#isStranded(String(agent))
-        ? []
-        : text;
-    });
   }
 
   /** `ordered`: agents that must run beside those of the callers. */
@@ -388,14 +340,14 @@ export class SitesSimulation {
         })),
       wanted: [...this.callers.agents, ...ordered],
       excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
-        (agent) => this.#isExcused(agent) || isExtended(agent),
+        (agent) => this.#excuses.isUnreachable(agent) || isExtended(agent),
       ),
       parted: this.#parted.atHome,
       underWay: [
         ...this.#intents.pending
           .filter((id) => !this.#intents.pendingAt(cutOff).includes(id))
           .map((id) => `intent ${id} has no outcome`),
-        ...this.#openMoves(),
+        ...this.#excuses.openMoves(),
         ...[this.#accounts.differenceWithout(cutOff) ?? []].flat(),
       ],
     });

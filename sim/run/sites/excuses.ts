@@ -1,0 +1,69 @@
+import type { Parted } from '../../checkers/anytime/sites/parted.ts';
+import type { LoggedMoves, MoveEvent } from '../../sites/logged-moves.ts';
+import { envoyAt } from '../../sites/operators.ts';
+import type { Parting } from '../../sites/parting.ts';
+import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
+import type { NamedSimulation } from './clusters.ts';
+
+export interface ExcusesInit {
+  all: SitesWorld<NamedSimulation>;
+  moves: LoggedMoves;
+  parting: Parting;
+  parted: Parted;
+  /** The site whose line stays broken at present. */
+  brokenSite(): Cluster | undefined;
+}
+
+/** Decides which agents and moves owe no progress while minorities or a line stay broken. */
+export class Excuses {
+  readonly #init: ExcusesInit;
+
+  constructor(init: ExcusesInit) {
+    this.#init = init;
+  }
+
+  /** Whether the last move that home has committed took a roamer to the site whose line is broken. */
+  isAway(agent: string): boolean {
+    const { moves, brokenSite } = this.#init;
+    const { site, direction } = moves.lastCommitOf(agent) ?? {};
+    return direction === 'out' && site === brokenSite()?.name;
+  }
+
+  /** Whether a move waits for the broken line. Only an aborted move to the site leaves the agent free to move again. */
+  isMoving(agent: string): boolean {
+    const { moves, brokenSite } = this.#init;
+    const waits = ({ phase, direction }: MoveEvent): boolean =>
+      phase !== 'done' && phase !== 'failed' && (phase !== 'aborting' || direction === 'in');
+    return moves.latest.some((move) => move.agent === agent && move.site === brokenSite()?.name && waits(move));
+  }
+
+  /** Whether an agent cannot run by design, since most of its holders stay broken. */
+  isStranded(agent: string): boolean {
+    const { all } = this.#init;
+    const lacks = (cluster: NamedSimulation): boolean =>
+      cluster.ledger.agents.has(agent) && !cluster.canRun(agent, new Set(all.nodesOf(cluster)));
+    return all.majorities.size > 0 && all.clusters.some(lacks);
+  }
+
+  /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
+  isUnreachable(agent: string): boolean {
+    const site = this.#init.brokenSite();
+    if (site === undefined) return this.isStranded(agent);
+    const isLeftThere = site === this.#init.parting.site && site.ledger.agents.has(agent);
+    return agent === envoyAt(site.name) || isLeftThere || this.isAway(agent) || this.isStranded(agent);
+  }
+
+  /**
+   * The last events of the moves that have not ended and have no excuse. Only a parting may leave the end of a move
+   * unknown, and only the move of a stranded agent may wait, or one that is decided and has to tell that over a broken
+   * line.
+   */
+  openMoves(): string[] {
+    const { moves, parted, brokenSite } = this.#init;
+    return moves.latest.flatMap(({ phase, site, agent, text }) => {
+      const isGivenUp = phase === 'unknown' && parted.atHome.has(String(site));
+      const waits = site === brokenSite()?.name && (phase === 'switching' || phase === 'aborting');
+      return phase === 'done' || phase === 'failed' || isGivenUp || waits || this.isStranded(String(agent)) ? [] : text;
+    });
+  }
+}
