@@ -247,7 +247,7 @@ export class Node {
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     this.#queries = new Queries(context, hosting);
-    this.#restores = new Restores(context, decisions, manager, holder);
+    this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals);
     this.#lender = new Lender(context, decisions);
     const preview = manager.preview.bind(manager);
     this.#sites = new Sites({

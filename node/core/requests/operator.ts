@@ -21,6 +21,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
+import { CodeProposals } from './code-proposals.ts';
 import { conclude } from './conclusion.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
@@ -61,6 +62,7 @@ export class Operator {
   readonly #manager: Manager;
   readonly #views: Views;
   readonly #fitness: Fitness;
+  readonly codeProposals: CodeProposals;
   readonly removals: Removals;
   readonly registry: Registry;
   readonly siteAgents: SiteAgentRequests;
@@ -74,6 +76,7 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
+    this.codeProposals = new CodeProposals(decisions);
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
     this.siteAgents = new SiteAgentRequests(context, decisions, views);
@@ -100,23 +103,16 @@ export class Operator {
     const refused = this.#whyNotDeploy(operation);
     if (refused !== undefined) return conclude(this.#decisions, refused, by, onResult);
     const { type: _, builtin, name, ...deployment } = operation;
-    const isKnown = builtin === true && this.#hasOwnType(operation.agentType);
     const draft = {
       ...deployment,
       kind: 'agentsCreate' as const,
       by,
-      source: isKnown ? undefined : operation.source,
       name: operation.count === 1 ? name : undefined,
       base: name ?? operation.agentType,
       versioned: true,
       replacesType: true,
     };
-    this.#decisions.propose(draft, onResult);
-  }
-
-  /** At a site, the owner who asks for a built-in type must not get code that home has deployed under that name. */
-  #hasOwnType(type: string): boolean {
-    return this.#state.types.has(type) && !this.#state.home.types.has(type);
+    this.codeProposals.propose(draft, builtin === true, onResult);
   }
 
   #whyNotDeploy(operation: OperationOf<'deploy'>): ConclaveError | undefined {
@@ -267,7 +263,7 @@ export class Operator {
   /** Declares a group. Answers once the log holds the command; users query what follows from it. */
   setGroup(operation: OperationOf<'setGroup'>, by: Serial, done: Done<'setGroup'>): void {
     const { type: _, source, builtin, ...spec } = operation;
-    const { group, strategy, agentType } = spec;
+    const { group, strategy } = spec;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfGroup(group) : result);
     if (mixOf(strategy, strategies) === undefined) {
       return conclude(
@@ -279,9 +275,8 @@ export class Operator {
     }
     const early = this.#whyNotYet(operation);
     if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
-    const isKnown = builtin === true && this.#hasOwnType(agentType);
-    const code = { source: isKnown ? undefined : source, versioned: true, replacesType: true } as const;
-    this.#decisions.propose({ kind: 'groupSet', ...spec, ...code, by }, onResult);
+    const code = { source, versioned: true, replacesType: true } as const;
+    this.codeProposals.propose({ kind: 'groupSet', ...spec, ...code, by }, builtin === true, onResult);
   }
 
   scaleGroup(operation: OperationOf<'scaleGroup'>, by: Serial, done: Done<'scaleGroup'>): void {

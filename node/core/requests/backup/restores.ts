@@ -16,6 +16,7 @@ import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine
 import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
+import type { CodeProposals } from '../code-proposals.ts';
 import { conclude, refuseInLog } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
 
@@ -27,10 +28,12 @@ export class Restores {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #manager: Pick<Manager, 'logUpgrade'>;
+  readonly #codeProposals: CodeProposals;
   /** Number of `restoreBegin` commands on their way to the log. */
   #beginning = 0;
 
-  constructor(context: Context, decisions: Decisions, manager: Manager, holder: Holder) {
+  constructor(context: Context, decisions: Decisions, manager: Manager, holder: Holder, codeProposals: CodeProposals) {
+    this.#codeProposals = codeProposals;
     this.#context = context;
     this.#decisions = decisions;
     this.#manager = manager;
@@ -61,7 +64,7 @@ export class Restores {
     const feature = featureOf([{ kind: 'code', code }]);
     if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, by, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
-    this.#decisions.propose(draft, answer);
+    this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
 
   begin({ source }: OperationOf<'restoreBegin'>, by: Serial, done: StatusDone): void {
