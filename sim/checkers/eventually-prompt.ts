@@ -18,7 +18,7 @@ export function slownessOf({ settings, processor }: Plan): number {
   // A step that is sent in chunks takes most of a second if only a few bytes are in flight. So it does if an inline
   // state may have many chunks: none of its parts is on the holder's disk, and each chunk is a write of its own.
   const areCopiesSlow = stateFetchBytesMax < 100 || stateInlineBytes > 100 * stateChunkBytes;
-  // A holder that receives one state at a time ignores other offers, until their hosts repeat them.
+  // A holder that receives one state at a time lets the copies of other agents wait.
   const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
   return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);
 }

@@ -163,7 +163,7 @@ export interface Settings extends TaskLimits {
    * nodes.
    */
   stateFetchBytesMax: number;
-  /** Size of all states together that a node is receiving; at least one copy always continues. */
+  /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
   copyingBytesMax: number;
   /** A copy without progress for this long is abandoned. */
   copyIdleMs: number;

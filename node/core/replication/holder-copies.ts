@@ -2,9 +2,10 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { Write } from '../interface/effect.ts';
 import { limits } from '../model/settings.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
+import { CopyQueue } from './copy-queue.ts';
 import type { StateBytes, StatePart } from './state-bytes.ts';
 import { type FetchWindow, isSameVersion, StateCopy } from './state-copy.ts';
-import { decodeManifest } from './state-manifest.ts';
+import { decodeManifest, partsIn } from './state-manifest.ts';
 import type { ResultsAhead, StoredResults } from './stored-results.ts';
 import type { StoredState } from './stored-state.ts';
 import type { Sweep } from './sweep.ts';
@@ -37,6 +38,11 @@ interface Incoming extends Stored {
   ahead?: ResultsAhead | undefined;
 }
 
+interface Callbacks extends Pick<Incoming, 'done'> {
+  /** Called when there is room for an offer that had to wait. */
+  repeat: () => void;
+}
+
 /**
  * Large states on their way to this node as a holder. Their parts are written to disk as they arrive, under numbers of
  * their own, and belong to no step until all are there and the last write names them. Until then the holder keeps its
@@ -47,6 +53,7 @@ export class HolderCopies {
   readonly #window: FetchWindow;
   readonly #sweep: Sweep;
   readonly #incomingCopies = new Map<string, Incoming>();
+  readonly #queue: CopyQueue;
   /** Work that waits for a later turn, by key, and when it was queued. */
   readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number }>();
 
@@ -59,6 +66,7 @@ export class HolderCopies {
     this.#context = context;
     this.#window = window;
     this.#sweep = sweep;
+    this.#queue = new CopyQueue(context);
     this.#heldBytes = heldBytes;
   }
 
@@ -74,7 +82,13 @@ export class HolderCopies {
    * Begins a copy, or continues it, with the parts that are here already, whichever step they came for. `local`: the
    * whole state is in this node's memory, but not on disk.
    */
-  begin(from: NodeId, offer: Offer, { stored, results }: Stored, done: Incoming['done'], local?: StateBytes): void {
+  begin(
+    from: NodeId,
+    offer: Offer,
+    { stored, results }: Stored,
+    { done, repeat }: Callbacks,
+    local?: StateBytes,
+  ): void {
     const { agent } = offer;
     const before = this.#incomingCopies.get(agent);
     if (before !== undefined && isSameVersion(before.offer, offer)) {
@@ -92,8 +106,11 @@ export class HolderCopies {
     const known = [stored.state.parts, stored.stagedParts(), local?.parts ?? []];
     const init = { context: this.#context, window: this.#window, manifest, known, sources: [from] };
     const copy = new StateCopy({ ...init, version: offer });
-    // The host offers the state again later, when there may be room.
-    if (this.#isTooMuch(agent, copy.bytes, stored.state.length)) return this.#take(agent, stored.unstage());
+    const waiting = { bytes: copy.bytes, parts: partsIn(offer.parts), repeat };
+    const mayBegin =
+      !this.#isFull(agent, copy.bytes, stored.state.length) &&
+      this.#queue.admit(agent, waiting, this.bytes, before !== undefined);
+    if (!mayBegin) return this.#take(agent, stored.unstage());
     const kept = new Set(stored.stagedParts().length === 0 ? [] : copy.here());
     this.#take(
       agent,
@@ -116,13 +133,14 @@ export class HolderCopies {
     return this.#turnedAway.has(agent);
   }
 
-  #isTooMuch(agent: string, bytes: number, instead: number): boolean {
-    const copying = this.bytes;
-    const held = this.#heldBytes() + copying + bytes - instead;
+  /** Whether this node cannot keep the state. The host offers it again later, when there may be room. */
+  #isFull(agent: string, bytes: number, instead: number): boolean {
+    const held = this.#heldBytes() + this.bytes + bytes - instead;
     if (held <= limits.heldBytesMax) {
       this.#turnedAway.delete(agent);
-      return copying > 0 && copying + bytes > this.#context.settings.copyingBytesMax;
+      return false;
     }
+    this.#queue.remove(agent);
     if (!this.#turnedAway.has(agent)) {
       this.#turnedAway.add(agent);
       const text = `${this.#context.profile.name} has no room for the state of ${agent}: with it ${held} bytes would be kept, at most ${limits.heldBytesMax} are`;
@@ -216,11 +234,12 @@ export class HolderCopies {
     // An offer may arrive before the seal of its epoch, and its host repeats the same offer.
     if (offer !== undefined && offer.epoch >= below) return;
     this.#later.delete(agent);
+    this.#queue.remove(agent);
     copy?.end();
   }
 
   isUnderWay(agent: string): boolean {
-    return this.#incomingCopies.has(agent) || this.#later.has(agent);
+    return this.#incomingCopies.has(agent) || this.#later.has(agent) || this.#queue.has(agent);
   }
 
   /** Forgets the copy of a deleted agent. The caller deletes all of the agent's records. */
@@ -236,13 +255,15 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
+  /** Offers that have room come first: the repetitions of all other offers may take many turns. */
   #runLater(): void {
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
+    const offers = this.#queue.due(() => this.bytes).map((work) => [undefined, work] as const);
     let gone = 0;
-    for (const [key, { run, parts }] of due) {
+    for (const [key, { run, parts }] of [...offers, ...due]) {
       if (gone > 0 && gone + parts > turnPartsMax) return;
       gone += parts;
-      this.#later.delete(key);
+      if (key !== undefined) this.#later.delete(key);
       run();
     }
   }

@@ -214,14 +214,15 @@ export class Holder {
       const reply = { agent, epoch, sequence, accepted: true, needsFull: false, sealedEpoch: epoch };
       this.#keep(held, writes, offer, () => answer(reply));
     };
-    this.later(agent, partsIn(offer.parts), () => {
+    const begin = (): void => {
       if (this.#isAnswered(offer, answer)) return;
-      this.#copies.begin(from, offer, held, done, local);
+      this.#copies.begin(from, offer, held, { done, repeat: begin }, local);
       const { sealedEpoch } = held;
       // Hosts of older versions read this as a request for the full state, which their next offer satisfies.
       const full = { agent, epoch, sequence, accepted: false, needsFull: true, sealedEpoch, isFull: true };
       if (this.#copies.isTurnedAway(agent)) answer(full);
-    });
+    };
+    this.later(agent, partsIn(offer.parts), begin);
   }
 
   /** Answers at once if there is nothing to take over: the epoch is refused here, or the step is stored already. */

@@ -36,9 +36,9 @@ class Stage {
   readonly asked: { to: string; fetch: MessageOf<'stateFetch'> }[] = [];
   #effects: Effect[] = [];
 
-  constructor(disk = new Map<string, Uint8Array>()) {
+  constructor(disk = new Map<string, Uint8Array>(), copyingBytesMax = settings.copyingBytesMax) {
     this.disk = new Map(disk);
-    this.context = nodeContext({ self: 'n2', settings });
+    this.context = nodeContext({ self: 'n2', settings: { ...settings, copyingBytesMax } });
     this.holder = new Holder(this.context, restore(disk), () => false);
     this.settle();
   }
@@ -254,5 +254,89 @@ describe('a holder that is offered a large state', () => {
     again.offer(offerOf(changed, 3));
     again.answerAll(changed);
     expect(new Stage(again.disk).kept).toBe(`x2345678${long}12345678`);
+  });
+});
+
+describe('a holder with room for one copy at a time', () => {
+  const stateAt = (agent: string, sequence: number): StateBytes => stateOf(`${agent} ${sequence} ${long}`);
+
+  /** The copy of `a` is under way, and the offers of the other agents came after it. */
+  function crowded(...others: string[]) {
+    const stage = new Stage(undefined, 1);
+    const offer = (agent: string, sequence = 1, epoch = 1): void =>
+      stage.offer({ ...offerOf(stateAt(agent, sequence), sequence, epoch), agent });
+    /** Completes the copy that is under way or begins within two turns. Returns its agent. */
+    const copyNext = (): string | undefined => {
+      stage.later(1);
+      stage.later(1);
+      const { agent, sequence = 0 } = stage.asked[0]?.fetch ?? {};
+      if (agent !== undefined) stage.answerAll(stateAt(agent, sequence));
+      return agent;
+    };
+    for (const agent of ['a', ...others]) offer(agent);
+    return { stage, offer, copyNext };
+  }
+
+  // Found by seed 37400082: a flooded agent offered its next state the moment that its last one was stored.
+  test('copies begin in the order of their first offers, though one agent always has a newer state', () => {
+    const { stage, offer, copyNext } = crowded('b', 'c');
+    offer('c');
+    offer('b');
+    expect(copyNext()).toBe('a');
+    offer('a', 2);
+    expect([copyNext(), copyNext(), copyNext(), copyNext()]).toEqual(['b', 'c', 'a', undefined]);
+    expect(stage.answers.map(({ agent, accepted }) => accepted && agent)).toEqual(['a', 'b', 'c', 'a']);
+  });
+
+  test.each<[string, (stage: Stage) => void]>([
+    ['whose epoch is sealed', (stage) => stage.holder.seal('b', 2, undefined, () => {})],
+    ['whose agent is gone', (stage) => stage.holder.onGone('b', 9)],
+  ])('an offer %s holds up no other', (_name, end) => {
+    const { stage, copyNext } = crowded('b', 'c');
+    end(stage);
+    expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'c', undefined]);
+  });
+
+  test('an offer that its host does not repeat gets no room', () => {
+    const { stage, offer, copyNext } = crowded('b', 'c');
+    stage.later(3 * settings.holderRetryMs);
+    offer('c');
+    stage.asked.splice(1);
+    expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'c', undefined]);
+  });
+
+  test('the copy of a later epoch takes over the room of the copy that it replaces', () => {
+    const { stage, offer, copyNext } = crowded('b');
+    stage.holder.seal('a', 2, undefined, () => {});
+    stage.asked.length = 0;
+    offer('a', 1, 2);
+    expect([copyNext(), copyNext()]).toEqual(['a', 'b']);
+  });
+});
+
+describe('a holder with room for several copies', () => {
+  const offerTo = (stage: Stage, agent: string, state: StateBytes): void =>
+    stage.holder.offer('n1', { ...offerOf(state, 1), agent }, (answer) => stage.answers.push(answer));
+
+  test('a small state passes a large one that waits for the room of a stuck copy', () => {
+    const stage = new Stage(undefined, 1.5 * long.length);
+    for (const agent of ['stuck', 'large']) offerTo(stage, agent, stateOf(long));
+    offerTo(stage, 'small', stateOf('a short state'));
+    stage.later(1);
+    expect(stage.holder.keptBytes).toBe(long.length + 'a short state'.length);
+  });
+
+  test('all states are stored though their repeated offers take longer than a copy may be idle', () => {
+    const state = stateOf(Array.from({ length: 600 }, (_, i) => `part ${i}`.padEnd(8)).join(''));
+    const stage = new Stage(undefined, state.length);
+    const agents = Array.from({ length: 8 }, (_, i) => `a${i}`);
+    const lacking = (): string[] => agents.filter((agent) => stage.holder.kept(agent) === undefined);
+    // Each offer takes a turn of its own, and a copy ends in every third turn.
+    for (let turn = 1; turn <= 10 * agents.length; turn++) {
+      for (const agent of lacking()) offerTo(stage, agent, state);
+      stage.later(settings.copyIdleMs / 4);
+      if (turn % 3 === 0) stage.answerAll(state);
+    }
+    expect(lacking()).toEqual([]);
   });
 });
