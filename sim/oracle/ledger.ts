@@ -1,6 +1,7 @@
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
+import type { TimeoutProfile } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { logWritesIn } from './written.ts';
@@ -70,6 +71,8 @@ export class Ledger implements Observer {
   leader: NodeId | undefined;
   /** The term of that leader; 0 before the first. */
   term = 0;
+  /** The timeout profile by the last `timeoutsChanged` report. */
+  timeoutProfile: TimeoutProfile = 'lan';
   /** For each name, how its last agent was deleted or replaced. */
   readonly deletions = new Map<string, LedgerDeletion>();
   /** The indexes that are skipped in total after each entry that skips some. */
@@ -204,6 +207,9 @@ export class Ledger implements Observer {
     },
     drainBegun: ({ node }) => this.#setMember(node, { draining: true }),
     drainUndone: ({ node }) => this.#setMember(node, { draining: false }),
+    timeoutsChanged: ({ profile }) => {
+      this.timeoutProfile = profile;
+    },
     votersChanged: ({ voters }) => {
       this.#voters = { index: this.raftIndexOf(this.#index), voters };
     },
@@ -297,5 +303,6 @@ export interface LoggedDetails {
   from: NodeId;
   leader: NodeId;
   term: number;
+  profile: TimeoutProfile;
   branch: string;
 }

@@ -438,7 +438,9 @@ export class Simulation {
   }
 
   #slowestFactor(timeouts: 'election' | 'host'): number {
-    return Math.max(...valuesOf(this.plan, 'timeoutProfile').map((name) => timeoutProfiles[name][timeouts]));
+    // An operator's choice of a profile may outlast the faults.
+    const profiles = [...valuesOf(this.plan, 'timeoutProfile'), this.ledger.timeoutProfile];
+    return Math.max(...profiles.map((name) => timeoutProfiles[name][timeouts]));
   }
 
   /** Limits the entry nodes of clients, operators and registrants to these nodes; undefined allows all nodes. */
