@@ -2,6 +2,7 @@ import type { Operation, Outcome } from '../../node/core/interface/operation.ts'
 import { toBytes } from '../../node/core/primitives/text.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Random } from '../engine/random.ts';
+import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 import { ttlMs } from './patient-client.ts';
 
@@ -11,6 +12,16 @@ export interface Majority {
   /** Whether these nodes alone can recover an agent's state and run the agent. */
   canRun(agent: string): boolean;
 }
+
+/** A majority that also tells the agents without room from those without a state. */
+export interface MajorityWithStates extends Majority {
+  /** Whether these nodes alone can recover an agent's state. */
+  hasState(agent: string): boolean;
+}
+
+/** The members outside of a majority that the log has not declared dead: a part of the majority may still hear them. */
+export const livingOutside = ({ members }: Pick<Ledger, 'members'>, nodes: readonly NodeId[]): NodeId[] =>
+  [...members].flatMap(([node, { membership }]) => (membership === 'alive' && !nodes.includes(node) ? [node] : []));
 
 /** Progress that a majority owes to a client. */
 export interface Demand {
@@ -24,6 +35,12 @@ export interface Demand {
 /** Clients whose requests a majority must serve alone. Each call returns demands that only new work can meet. */
 export interface Demanding {
   demands?(majority: Majority): Demand[];
+}
+
+/** Clients whose long operations a majority must finish alone, also those that began during the faults. */
+export interface Finishing {
+  /** These demands may take minutes. They are made last, one after the other. */
+  lastDemands?(majority: MajorityWithStates): Demand[];
 }
 
 /** One try to meet a demand. After `done(false)` another one follows. */
@@ -45,6 +62,16 @@ export function demandOf(what: string, attempt: Attempt, isOwed = (): boolean =>
       }
       return false;
     },
+  };
+}
+
+/** A demand that sends nothing. `whatWaits` names something that has yet to happen, if there is anything. */
+export function noneWaits(whatWaits: () => string | undefined): Demand {
+  return {
+    get what() {
+      return whatWaits() ?? '';
+    },
+    isMet: () => whatWaits() === undefined,
   };
 }
 

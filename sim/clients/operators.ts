@@ -173,6 +173,11 @@ export class Operators {
     this.#rollOut({ ...anyCode(random, ++this.#versions), breaks: 'hangs' }, { maxFailures: 0, settleMs: 2_000 });
   }
 
+  /** Returns the command for a new version whose agents are watched only briefly. */
+  quickUpgrade(random: Random): Operation {
+    return { type: 'upgrade', agentType: 'counter', source: sourceOf(anyCode(random, ++this.#versions)), settleMs: 20 };
+  }
+
   /** Without `code`, the previous version is rolled out. */
   #rollOut(code: CounterCode | undefined, rules: { maxFailures: number; settleMs: number }): void {
     const text = code === undefined ? 'the version before' : JSON.stringify(code);

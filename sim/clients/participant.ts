@@ -1,12 +1,12 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
-import type { Demanding } from './demand.ts';
+import type { Demanding, Finishing } from './demand.ts';
 
 /**
  * Clients or an operator that act while the faults last, and check their own answers. A run calls the methods in the
- * order in which they stand here, and `demands` after `begin`. Unlike a workload, a participant has no agents that must
+ * order in which they stand here, and `demands` and `lastDemands` after `begin`. Unlike a workload, a participant has no agents that must
  * run all the time.
  */
-export interface Participant extends Demanding {
+export interface Participant extends Demanding, Finishing {
   /** The participant's entry nodes; all nodes when undefined. The run sets them while only a majority is healed. */
   entryNodes?: readonly NodeId[] | undefined;
   /** Agents that the participant creates and deletes at any time. The run does not wait for them. */

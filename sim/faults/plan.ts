@@ -14,6 +14,7 @@ import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
 import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
+import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
 import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
@@ -198,6 +199,8 @@ export interface Plan {
   picky?: PickySettings;
   /** Custom strategies, built-in types, interpreters and container engines, and their agents; none when omitted. */
   extensions?: ExtensionSettings;
+  /** What an operator begins while only a bare majority is healed; nothing when omitted. */
+  lateCommands?: LateCommand[];
   /** Largest number of bursts of commands at a leader that was just cut off; none when omitted. */
   noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
@@ -463,14 +466,15 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
 }
 
 /**
- * Draws backups or upgrades, and a disaster. Restores and registrants need a newer log, which a member that is lost with
- * an older program would keep from them.
+ * Draws backups or upgrades, a disaster, and late commands. Restores and registrants need a newer log, which a member that
+ * is lost with an older program would keep from them.
  */
 function drawUpkeep(random: Random, { guests }: Wishes, registrants?: RegistrantSettings): Partial<Plan> {
   const backups = guests === undefined ? drawBackups(random.fork('backups')) : undefined;
   const upgrades = registrants === undefined ? drawUpgrades(random.fork('upgrades')) : undefined;
   const disaster = guests === undefined && drawDisaster(random.fork('disaster'));
-  return { ...(backups ?? (upgrades && { upgrades })), ...disaster };
+  const late = guests === undefined && drawLateCommands(random.fork('late commands'));
+  return { ...(backups ?? (upgrades && { upgrades })), ...disaster, ...late };
 }
 
 /** Draws agents for the end of some runs: more than one for each node, so that a node is chosen again. */

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import {
   type Declared,
+  isToAgents,
   type Offered,
   type Tenant,
   whatIsMissing,
@@ -71,6 +72,19 @@ export class Eligibility {
     // The stricter requirements may leave fewer sites to compare with.
     const counts = this.countsBySite(given, layout);
     return (counts.get(offered.site) ?? 0) + 1 - Math.min(...counts.values()) <= skewMax;
+  }
+
+  /**
+   * Whether `fits` may promise too much for an agent. The layout has waiting agents on their last hosts, where they need
+   * not count toward an affinity or a spread.
+   */
+  isInDoubt(name: string): boolean {
+    const { spread, affinities = [] } = this.tenant(name);
+    if (spread === undefined && !affinities.some(isToAgents)) return false;
+    const living = this.#livingNodes;
+    return [...this.#ledger.agents].some(
+      ([other, { waits, placement }]) => other !== name && waits && living.includes(placement?.host ?? ''),
+    );
   }
 
   /** The number of agents of the agent's type at each site with a node that suits the agent. */

@@ -1,6 +1,7 @@
 import { registrantProtocols } from '../../node/core/model/registrants/registrant.ts';
 import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';
+import { areLateCommands } from '../clients/placement/late-commands.ts';
 import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { areFillers } from '../clients/quotas/quotas.ts';
 import type { RegistrantSettings } from '../clients/registrants/programs.ts';
@@ -90,6 +91,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   for (const flag of ['rareOperations', 'hasNames', 'isTraced', 'isKeyless'] as const)
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
+  if (!areLateCommands(plan.lateCommands ?? [])) return 'plan.lateCommands';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.registrants && !areRegistrants(plan.registrants)) return 'plan.registrants';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';

@@ -156,6 +156,7 @@ const simpler: readonly Candidate[] = [
           : undefined,
   ),
   (plan) => plan.fillers && withoutQuotas(plan),
+  ({ lateCommands, ...plan }) => lateCommands && plan,
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ noteBursts, ...plan }) => (noteBursts === undefined ? undefined : plan),
   ({ register, ...plan }) => register && plan,

@@ -17,6 +17,7 @@ import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
+import { expectFinished } from '../checkers/eventually-finished.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
 import { expectMajorityProgress } from '../checkers/eventually-progress.ts';
@@ -27,7 +28,7 @@ import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
-import type { Demanding } from '../clients/demand.ts';
+import type { Demanding, MajorityWithStates } from '../clients/demand.ts';
 import { Desks } from '../clients/desks.ts';
 import { withCustomStrategies } from '../clients/extensions/custom-strategies.ts';
 import { ExtensionOperator } from '../clients/extensions/extension-operator.ts';
@@ -39,6 +40,7 @@ import { Namesakes, namesake, partner } from '../clients/namesakes.ts';
 import { Notes } from '../clients/notes.ts';
 import { crewName, Operators } from '../clients/operators.ts';
 import type { Participant } from '../clients/participant.ts';
+import { LateCommands } from '../clients/placement/late-commands.ts';
 import { LateOperator, late } from '../clients/placement/late-operator.ts';
 import { PickyOperator } from '../clients/placement/picky-operator.ts';
 import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
@@ -348,8 +350,7 @@ export class Simulation {
    * start, and until then the disk may have received more state.
    */
   #isLost(agent: string): boolean {
-    const record = this.ledger.agents.get(agent);
-    return record !== undefined && !this.losses.isReachable(record, new Set(this.world.nodes));
+    return !this.#hasState(agent, new Set(this.world.nodes));
   }
 
   // ---- a majority makes progress alone ----
@@ -359,6 +360,9 @@ export class Simulation {
     const majority = this.leaveMinority();
     this.awaitMajority(majority);
     this.expectProgress(majority);
+    this.expectFinished(majority);
+    // A drain or a rollout must not leave the agents inactive.
+    if (this.plan.lateCommands !== undefined) this.awaitMajority(majority);
     return majority;
   }
 
@@ -380,8 +384,17 @@ export class Simulation {
 
   /** Whether these nodes alone can recover an agent's state and run the agent. */
   canRun(agent: string, nodes: ReadonlySet<NodeId>): boolean {
+    return this.#hasState(agent, nodes) && this.#isEligible(agent, nodes);
+  }
+
+  #hasState(agent: string, nodes: ReadonlySet<NodeId>): boolean {
     const record = this.ledger.agents.get(agent);
-    return (record === undefined || this.losses.isReachable(record, nodes)) && this.#isEligible(agent, nodes);
+    return record === undefined || this.losses.isReachable(record, nodes);
+  }
+
+  #majorityOf(nodes: readonly NodeId[]): MajorityWithStates {
+    const healed = new Set(nodes);
+    return { nodes, hasState: (agent) => this.#hasState(agent, healed), canRun: (agent) => this.canRun(agent, healed) };
   }
 
   /** Waits until the majority has settled. Adds the nodes to it that have to be healed, too. */
@@ -401,17 +414,32 @@ export class Simulation {
   /** Every client must get on in a majority that has settled, and its leader must stay. `others`: further clients. */
   expectProgress(nodes: readonly NodeId[], others: readonly Demanding[] = []): void {
     const { world, ledger, leaders } = this;
-    const healed = new Set(nodes);
     expectMajorityProgress({
       world,
       ledger,
       leaders,
-      majority: { nodes, canRun: (agent) => this.canRun(agent, healed) },
+      majority: this.#majorityOf(nodes),
       clients: [this.workload, ...this.#invited, ...this.#participants, this.#backups?.operator ?? {}, ...others],
       removed: this.admissions?.removed,
       withinMs: settleWithinMs,
       electionFactor: this.#slowestFactor('election'),
       slowness: slownessOf(this.plan),
+    });
+  }
+
+  /** Rollouts, drains, restores and the placement of waiting agents must get on in a majority that has settled. */
+  expectFinished(nodes: readonly NodeId[]): void {
+    const { world, ledger, eligibility, operators, plan } = this;
+    const commands = plan.lateCommands && new LateCommands(world, ledger, operators, plan.lateCommands);
+    expectFinished({
+      world,
+      ledger,
+      eligibility,
+      majority: this.#majorityOf(nodes),
+      clients: [commands ?? {}, this.#backups?.operator ?? {}, ...this.#participants],
+      isQuorum: () => this.losses.isQuorum(new Set(nodes)) && !nodes.some((node) => this.admissions?.removed.has(node)),
+      canTake: (agent, others) => this.#isEligible(agent, others),
+      patienceMs: this.patienceMs,
     });
   }
 

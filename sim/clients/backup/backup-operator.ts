@@ -11,7 +11,7 @@ import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
-import { type Attempt, type Demand, demandOf, inOrder, type Majority } from '../demand.ts';
+import { type Attempt, type Demand, demandOf, inOrder, livingOutside, type Majority, noneWaits } from '../demand.ts';
 import { PatientClient } from '../patient-client.ts';
 import { retried } from '../retried.ts';
 import type { BackupLog, RestoreLog } from './logs.ts';
@@ -25,6 +25,8 @@ export interface BackupSettings {
   newNodes?: number;
   /** Whether a minority of that cluster fails during the restore, and the others must finish it alone. */
   losesMinority?: boolean;
+  /** Whether one more agent is restored while only a bare majority is healed. */
+  restoresLate?: true;
 }
 
 /** A quarter of the runs take backups. */
@@ -32,11 +34,14 @@ export function drawBackups(random: Random): { backups: BackupSettings } | undef
   if (!random.chance(1 / 4)) return undefined;
   const everyMsMax = random.pick([500, 3_000]);
   const newCluster = random.chance(0.5) && { newNodes: random.pick([1, 3, 3, 5]), losesMinority: random.chance(0.5) };
-  return { backups: { everyMsMax, ...newCluster } };
+  const late = random.fork('late').chance(0.5) && ({ restoresLate: true } as const);
+  return { backups: { everyMsMax, ...newCluster, ...late } };
 }
 
 /** The code that an agent ran may have no room among the versions of its type. */
 const expectedRefusals: ReadonlySet<ErrorCode> = new Set(['versionsTooMany']);
+
+const lateCopy = 'copy-late';
 
 /** What a restore reads from a backup. */
 export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
@@ -62,7 +67,9 @@ export class BackupOperator {
   /** The last backup that has all agents. */
   last: Backup | undefined;
   /** The names that copies may have. */
-  readonly copies: string[] = [];
+  readonly copies = [lateCopy];
+  /** The name of the last copy from the time of the faults. */
+  #lastCopy: string | undefined;
   entryNodes: readonly NodeId[] | undefined;
   readonly #world: World;
   readonly #ledger: Ledger;
@@ -72,6 +79,12 @@ export class BackupOperator {
   readonly #client: PatientClient;
   readonly #restorer: Restorer;
   #isBusy = false;
+  #counters: readonly string[] = [];
+  /** The last backup, which may be partial. */
+  #latest: Backup | undefined;
+  /** The copies whose restore has not ended. */
+  readonly #restoring = new Set<string>();
+  #hasLateCopy = false;
 
   constructor(
     world: World,
@@ -91,13 +104,14 @@ export class BackupOperator {
 
   /** Whether no restore is under way, and all copies are deleted. */
   get isDone(): boolean {
-    return !this.#isBusy;
+    return !this.#isBusy && !this.#hasLateCopy;
   }
 
   /** Takes backups of the counters `agents` until `untilMs`. */
   begin(agents: readonly string[], untilMs: number): void {
     const again = (): void => this.begin(agents, untilMs);
     this.#isBusy = true;
+    this.#counters = agents;
     this.#world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => {
       const { running, nowMs } = this.#world;
       if (nowMs >= untilMs) return this.#deleteCopy(() => (this.#isBusy = false));
@@ -107,6 +121,7 @@ export class BackupOperator {
         if (!taken.ok) return again();
         const backup = backupOf(taken.backup);
         judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
+        this.#latest = backup;
         if (backup.missing.size === 0) this.last = backup;
         if (this.#world.nowMs >= untilMs || this.#random.chance(0.3)) again();
         else this.#restore(backup, this.#random.pick(agents), again);
@@ -117,7 +132,7 @@ export class BackupOperator {
 
   /** A backup must have every agent that can run. It is not promised while a living member is out of reach. */
   demands({ nodes, canRun }: Majority): Demand[] {
-    const { members, agents } = this.#ledger;
+    const { agents } = this.#ledger;
     const mayLack = (agent: string): boolean => !canRun(agent) || this.copies.includes(agent);
     const attempt: Attempt = (done) => {
       const judge = this.#logs.backups.begin();
@@ -125,36 +140,64 @@ export class BackupOperator {
         if (!taken.ok) return done(false);
         const backup = backupOf(taken.backup);
         judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
+        this.#latest = backup;
         done([...backup.missing].every(mayLack));
       };
       takeBackup(this.#world, this.#random.pick(nodes), onTaken, [...agents.keys()].some(mayLack));
     };
-    const isOwed = (): boolean =>
-      [...members].every(([node, { membership }]) => membership !== 'alive' || nodes.includes(node));
+    const isOwed = (): boolean => livingOutside(this.#ledger, nodes).length === 0;
     return [inOrder([demandOf('a backup has every agent that can run', attempt, isOwed)])];
   }
 
-  #restore(backup: Backup, agent: string, done: () => void): void {
+  /** A restore must end, whichever holders it had begun with. Drained nodes take no state. */
+  lastDemands({ nodes }: Majority): Demand[] {
+    const isOwed = (): boolean => nodes.some((node) => this.#ledger.members.get(node)?.draining === false);
+    if (this.#settings.restoresLate && isOwed()) this.#restoreLate();
+    const whatWaits = (): string | undefined => {
+      const [name] = this.#restoring;
+      return name !== undefined && isOwed() ? `the restore of ${name} ends` : undefined;
+    };
+    return [noneWaits(whatWaits)];
+  }
+
+  #restoreLate(): void {
+    const backup = this.#latest;
+    const [agent] = this.#random.shuffle(this.#counters.filter((one) => backup?.checkpoints.has(one)));
+    if (backup === undefined || agent === undefined) return;
+    this.#hasLateCopy = true;
+    this.#create(backup, agent, { name: lateCopy }, () =>
+      this.#client.ask({ type: 'delete', agent: lateCopy }, () => (this.#hasLateCopy = false)),
+    );
+  }
+
+  #create(backup: Backup, agent: string, as: { name: string; replaces?: number | undefined }, done: () => void): void {
+    const { name, replaces } = as;
     const record = backup.state.agents.get(agent);
     const checkpoint = backup.checkpoints.get(agent);
     if (record === undefined || checkpoint === undefined) return done();
-    const create = (name: string, replaces: number | undefined): void => {
-      // Half of the restores treat the backup as that of another cluster.
-      const { source } = backup;
-      const above = this.#random.chance(0.5) ? source.index : indexAfterBackup(source, source.takenMs);
-      const declaration = { ...declarationOf(backup, record, name), above, replaces };
-      const bytes = Checkpoint.encode(withoutMessages(checkpoint));
-      this.#logs.restores.restoring(declaration.id, name, checkpoint, above);
-      this.#restorer.agents(
-        declaration,
-        () => bytes,
-        (error) => {
-          if (error === undefined || expectedRefusals.has(error.code)) return done();
-          throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
-        },
-      );
-    };
-    const name = this.copies.at(-1);
+    // Half of the restores treat the backup as that of another cluster.
+    const { source } = backup;
+    const above = this.#random.chance(0.5) ? source.index : indexAfterBackup(source, source.takenMs);
+    const declaration = { ...declarationOf(backup, record, name), above, replaces };
+    const bytes = Checkpoint.encode(withoutMessages(checkpoint));
+    this.#logs.restores.restoring(declaration.id, name, checkpoint, above);
+    this.#restoring.add(name);
+    this.#restorer.agents(
+      declaration,
+      () => bytes,
+      (error) => {
+        this.#restoring.delete(name);
+        if (error === undefined || expectedRefusals.has(error.code)) return done();
+        throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
+      },
+    );
+  }
+
+  #restore(backup: Backup, agent: string, done: () => void): void {
+    if (!backup.state.agents.has(agent) || !backup.checkpoints.has(agent)) return done();
+    const create = (name: string, replaces: number | undefined): void =>
+      this.#create(backup, agent, { name, replaces }, done);
+    const name = this.#lastCopy;
     if (name === undefined) return create(this.#newName(), undefined);
     this.#client.ask({ type: 'restoreStatus', name, consistency: 'linearizable' }, (outcome) => {
       const replaces = outcome.ok ? (outcome.result as Results['restoreStatus']).agent?.created : undefined;
@@ -163,12 +206,13 @@ export class BackupOperator {
   }
 
   #newName(): string {
-    this.copies.push(`copy-${this.copies.length + 1}`);
-    return `copy-${this.copies.length}`;
+    this.#lastCopy = `copy-${this.copies.length}`;
+    this.copies.push(this.#lastCopy);
+    return this.#lastCopy;
   }
 
   #deleteCopy(done: () => void): void {
-    const agent = this.copies.at(-1);
+    const agent = this.#lastCopy;
     if (agent === undefined) done();
     else this.#client.ask({ type: 'delete', agent }, done);
   }

@@ -7,7 +7,7 @@ import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import { type AskOnce, askingOnce } from '../ask-once.ts';
-import { type Demand, demandOf, type Majority, requestsTo } from '../demand.ts';
+import { type Demand, demandOf, type Majority, type MajorityWithStates, noneWaits, requestsTo } from '../demand.ts';
 import type { Participant } from '../participant.ts';
 import { type PickySet, type PickySettings, setOf } from './picky-sets.ts';
 import { Placed } from './placed.ts';
@@ -73,6 +73,16 @@ export class PickyOperator implements Participant {
       return !waits && majority.nodes.includes(placement?.host ?? '') && majority.canRun(agent);
     };
     return this.agents.map((agent) => demandOf(`${agent} answers`, task(agent), () => isOwed(agent)));
+  }
+
+  /** The agents that fit on a node of the majority must run. */
+  lastDemands(majority: MajorityWithStates): Demand[] {
+    return this.#settings.sets.map((set) =>
+      noneWaits(() => {
+        const wrong = this.#placed.whatWaitsIn(set, majority);
+        return wrong && `the agents of ${set.type} run (${wrong})`;
+      }),
+    );
   }
 
   #next(untilMs: number): void {

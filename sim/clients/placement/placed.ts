@@ -2,9 +2,10 @@ import type { NodeId } from '../../../node/core/wire/message.ts';
 import { isToAgents, meets, type Tenant } from '../../agents/picky.ts';
 import type { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
+import { livingOutside, type MajorityWithStates } from '../demand.ts';
 import { declaredBy, type PickySet } from './picky-sets.ts';
 
-/** Checks the placement of a set in a healthy cluster. Each check describes a violation, or returns undefined. */
+/** Checks the placement of a set in a healthy cluster or a bare majority. Each check describes a violation, or returns undefined. */
 export class Placed {
   readonly #ledger: Ledger;
   readonly #eligibility: Eligibility;
@@ -46,6 +47,24 @@ export class Placed {
     return undefined;
   }
 
+  /**
+   * Agents that fit on a node of a bare majority run there, if it has their state. An unheard member excuses them all,
+   * since its room and its site count in the ledger.
+   */
+  whatWaitsIn(set: PickySet, { nodes, hasState }: Pick<MajorityWithStates, 'nodes' | 'hasState'>): string | undefined {
+    if (livingOutside(this.#ledger, nodes).length > 0) return undefined;
+    const agents = this.agentsOf(set);
+    const gang = set.together ? agents.filter((agent) => this.#isNew(agent)) : [];
+    for (const name of agents) {
+      // A node that is cut off may keep its instance.
+      if (nodes.includes(this.hostOf(name) ?? '') || !hasState(name) || this.#eligibility.isInDoubt(name)) continue;
+      const agent = this.#eligibility.tenant(name);
+      const wrong = gang.includes(name) ? this.#whyGangWaits(agent, gang.length) : this.#whyNoHost(agent);
+      if (wrong !== undefined) return wrong;
+    }
+    return undefined;
+  }
+
   #isNew(agent: string): boolean {
     const { placement, before } = this.#ledger.agents.get(agent) ?? {};
     return placement === undefined && before === undefined;
@@ -63,10 +82,15 @@ export class Placed {
   #whyWaits(agent: Tenant): string | undefined {
     const { name, later } = agent;
     const [host, node] = [this.hostOf(name), this.#nodeFor(agent)];
-    if (host === undefined) return node ? `${name} waits, though ${node} can take it` : this.#whyNoPreemption(agent);
+    if (host === undefined) return this.#whyNoHost(agent);
     if (node === undefined || later === undefined || meets(later, this.#eligibility.offered(host), []))
       return undefined;
     return `${name} stays on ${host}, though only nodes like ${node} meet the new requirements of its group`;
+  }
+
+  #whyNoHost(agent: Tenant): string | undefined {
+    const node = this.#nodeFor(agent);
+    return node ? `${agent.name} waits, though ${node} can take it` : this.#whyNoPreemption(agent);
   }
 
   /** With a spread or an affinity to agents, the room also depends on which agents stay. */

@@ -60,3 +60,41 @@ test.each<[string, Partial<PickySet>, Hosts, Hosts]>([
   expect(judge(set, right)).toBeUndefined();
   expect(judge(set, planted)).toContain(wrong);
 });
+
+/** The majority is n1 and n2. The agent a1 was on n3, and a2 is on n1. */
+function judgeMajority(later: ReturnType<typeof report>[], needs: PickySet['needs'] = port, hasState = true) {
+  const set = { type: 'a', count: 2, strategy: '', holders: 1, priority: 5, needs };
+  const ledger = ledgerOf(
+    ...[1, 2, 3].map((index) => joined(index, `n${index}`)),
+    report(4, 'agentsCreated', { agents: ['a1', 'a2'], type: 'a' }),
+    placed(5, 'a1', 'n3', 5, ['n3']),
+    activated(6, 'a1', 5),
+    placed(7, 'a2', 'n1', 7, ['n1']),
+    activated(8, 'a2', 7),
+    ...later,
+  );
+  const eligibility = eligibilityOf(ledger, { a1: declaredBy(set), a2: declaredBy(set) });
+  return new Placed(ledger, eligibility, () => true).whatWaitsIn(set, {
+    nodes: ['n1', 'n2'],
+    hasState: () => hasState,
+  });
+}
+
+const dead = report(10, 'memberDead', { node: 'n3', boot: 1 });
+
+test('an agent of a dead node must run on a node of the bare majority on which it fits', () => {
+  expect(judgeMajority([dead])).toBe('a1 waits, though n2 can take it');
+  expect(judgeMajority([dead, placed(11, 'a1', 'n2', 11, ['n2']), activated(12, 'a1', 11)])).toBeUndefined();
+});
+
+test('an agent may wait in a bare majority without its state, without room, or while a member is unheard', () => {
+  expect(judgeMajority([dead], port, false)).toBeUndefined();
+  expect(judgeMajority([dead, report(11, 'drainBegun', { node: 'n2' })])).toBeUndefined();
+  expect(judgeMajority([])).toBeUndefined();
+});
+
+test('an agent may wait in a bare majority while the agent that it has to be with waits', () => {
+  const beside = { capabilities: [], affinities: [{ kind: 'type', to: 'a', weight: 1, required: true } as const] };
+  expect(judgeMajority([dead], beside)).toBe('a1 waits, though n1 can take it');
+  expect(judgeMajority([dead, report(11, 'agentPending', { agent: 'a2' })], beside)).toBeUndefined();
+});
