@@ -2,7 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
 import { namedNodes } from '../state-machine/appliers/gone-members-apply.ts';
-import { limitsOf } from '../state-machine/cluster-limits.ts';
+import { membersMaxOf } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 
@@ -46,7 +46,7 @@ export class GoneMembers {
   #toForget(gone: readonly Member[]): Member[] {
     const { state } = this.#decisions;
     const { nowMs, settings } = this.#context;
-    const lacking = state.members.size + limits.membersSpare - limitsOf(state).membersMax;
+    const lacking = state.members.size + limits.membersSpare - membersMaxOf(state);
     const isLongGone = ({ node }: Member): boolean =>
       nowMs - (this.#goneSince.get(node)?.atMs ?? nowMs) >= settings.memberForgetMs;
     // The index rules out most members that have to stay, without a pass over all agents.

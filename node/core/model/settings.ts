@@ -265,7 +265,8 @@ export type Quotas = Readonly<
     | 'hostQueueBytesMax'
     | 'clientsMailboxBytesMax',
     number
-  >
+  > &
+    Partial<Record<'membersMax' | 'mailboxBytesMax' | 'awaitedMax' | 'forwardsPendingMax', number>>
 >;
 
 export const defaultSettings: Settings = {

@@ -8,10 +8,13 @@ import { FairQuota } from '../primitives/fair-quota.ts';
  */
 export class RequestRoom {
   #others = 0;
+  /** Maximum number of operations that are no tasks. */
+  readonly othersMax: number;
   readonly #tasks: FairQuota;
   readonly #taskBytes: FairQuota;
 
   constructor(agentEntryMax: number, quotas: Quotas = limits) {
+    this.othersMax = quotas.forwardsPendingMax ?? limits.forwardsPendingMax;
     this.#tasks = new FairQuota(agentEntryMax, quotas.tasksPendingMax);
     this.#taskBytes = new FairQuota(quotas.agentEntryBytesMax, quotas.tasksPendingBytesMax);
   }
@@ -19,7 +22,7 @@ export class RequestRoom {
   /** The limit that is reached; undefined when there is room. */
   whatIsFull(operation: Operation): { what: string; max: number } | undefined {
     if (operation.type === 'task') return this.#whatIsFullForTask(operation);
-    const { forwardsPendingMax: max } = limits;
+    const max = this.othersMax;
     return this.#others < max ? undefined : { what: 'requests at this node', max };
   }
 

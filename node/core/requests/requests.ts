@@ -500,7 +500,7 @@ export class Requests {
       if (!('consistency' in operation && operation.consistency === 'linearizable')) return carryOut();
       // The other nodes may have elected another leader, whose log is newer.
       this.#decisions.read((leads) => (leads ? carryOut() : done(refusal(errors.notLeader({ leader: '' })))));
-    } else if (leader === this.#context.self && this.#heldOperations.length < limits.forwardsPendingMax) {
+    } else if (leader === this.#context.self && this.#heldOperations.length < this.#room.othersMax) {
       this.#heldOperations.push({ operation, info, done });
     } else done(refusal(errors.notLeader({ leader })));
   }

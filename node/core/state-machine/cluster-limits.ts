@@ -11,6 +11,10 @@ const firstLimits: ClusterLimits = { agentsMax: 50_000, membersMax: 1_000 };
 /** The limits that all members apply. */
 export const limitsOf = ({ logVersion }: ClusterState): ClusterLimits => (logVersion > 1 ? limits : firstLimits);
 
+/** The number of members that the log lists at most, dead ones included. */
+export const membersMaxOf = (state: ClusterState): number =>
+  Math.min(limitsOf(state).membersMax, state.quotas.membersMax ?? limits.membersMax);
+
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>
   limitsOf(state).agentsMax - state.agents.size - state.deletedAgents.size;
@@ -30,7 +34,7 @@ export const isTooOld = (state: ClusterState, profile: Profile): boolean =>
 export function whyNoMember(state: ClusterState, profile: Profile, isNew: boolean): string | undefined {
   if (isTooOld(state, profile))
     return `its program is too old to read a log of version ${state.logVersion}. Start it with the program of the others`;
-  const { membersMax } = limitsOf(state);
+  const membersMax = membersMaxOf(state);
   if (!isNew || state.members.size < membersMax) return undefined;
   return (
     `the cluster has reached its limit of ${membersMax} members. The node is admitted as soon as a member can be removed: ` +

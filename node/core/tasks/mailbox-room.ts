@@ -39,8 +39,8 @@ export function whyNoRoom(
   { left, own, after, isClients }: Outgoing,
   { messagesMax, quotas = limits }: Settings,
 ): string | NoRoom | undefined {
-  const { payloadBytesMax, mailboxBytesMax } = limits;
-  const { clientsMailboxBytesMax } = quotas;
+  const { payloadBytesMax } = limits;
+  const { clientsMailboxBytesMax, mailboxBytesMax = limits.mailboxBytesMax } = quotas;
   const count = own.letters.length;
   if (count > messagesMax) return `it would have ${count} messages to other agents, at most ${messagesMax} at once`;
   const bytes = bytesOf(after);
