@@ -486,7 +486,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    * active. Until then the reply is refused, and its sender repeats it.
    */
   #submitLateAnswer(task: QueuedTask): void {
-    const how = this.isActive ? howToTake(task, this.mailbox, this.#tasks.results) : 'wait';
+    const how = this.isActive ? howToTake(task, this.mailbox, this.#tasks.results, this.#mail.evicted) : 'wait';
     if (how === 'wait') return this.#tasks.refuse(task);
     if (how === 'heard') this.#tasks.endUnrun(task, true, toBytes('null'));
     else if (how === 'unknown') this.#tasks.endUnrun(task, false, reasonBytes('it no longer waits for that answer'));

@@ -18,8 +18,12 @@ import { type QueuedTask } from './task-queue.ts';
  */
 
 /** The awaited answers with `more` added. Only the newest are kept, within the limits on number and bytes. */
-export function withAwaited(awaited: readonly AwaitedAnswer[], more: readonly AwaitedAnswer[]): AwaitedAnswer[] {
-  const all = [...awaited, ...more].slice(-limits.awaitedMax);
+export function withAwaited(
+  awaited: readonly AwaitedAnswer[],
+  more: readonly AwaitedAnswer[],
+  awaitedMax: number = limits.awaitedMax,
+): AwaitedAnswer[] {
+  const all = [...awaited, ...more].slice(-awaitedMax);
   let bytes = 0;
   const firstKept = all.findLastIndex((one) => {
     bytes += toBytes(JSON.stringify(one)).byteLength;
@@ -57,12 +61,13 @@ export const lateAnswer = (
 /**
  * How a sender treats an incoming task. `run`: the task as it is, or a late answer with the payload that the code
  * expects. `wait`: the sender has yet to learn that its message was dead-lettered. `heard`: this answer came before.
- * `unknown`: the sender does not remember the message any more.
+ * `unknown`: the sender does not remember the message any more. `evicted`: see `Mail.evicted`.
  */
 export function howToTake(
   task: QueuedTask,
   { letters, awaited = [] }: Mailbox,
   results: Pick<ResultTable, 'get'>,
+  evicted: readonly string[],
 ): { run: QueuedTask } | 'wait' | 'heard' | 'unknown' {
   const message = answeredLateBy(task.task);
   if (message === undefined || task.retry !== '') return { run: task };
@@ -71,6 +76,8 @@ export function howToTake(
   if (result !== undefined && (isOver(result) || result.aside !== undefined)) return { run: task };
   if (letters.some(({ id }) => id === message)) return 'wait';
   const known = awaited.find(({ id }) => id === message);
+  // An evicted message has a reply's result as well, but that reply said only `taskSetAside`.
+  if (known === undefined && evicted.includes(message)) return 'unknown';
   if (known === undefined) return results.get(replyIdOf(message)) === undefined ? 'unknown' : 'heard';
   const answer = parseExactly(fromBytes(task.payload)) as object;
   return { run: { ...task, payload: toBytes(JSON.stringify({ ...answer, reply: known.reply })) } };

@@ -8,6 +8,7 @@ import { blobOfResult, resultBlobField } from '../model/flows/blob-references.ts
 import type { Delivery } from '../model/inspection.ts';
 import {
   type AgentMessage,
+  type AwaitedAnswer,
   fitted,
   isEmpty,
   type Mailbox,
@@ -102,6 +103,7 @@ export const isOwnTask = (task: string): boolean => isTimerTask(task) || isReply
 /** Most messages in flight, in total and to one agent: a receiver that does not answer does not hold up the others. */
 const inFlightMax = 256;
 const inFlightToMax = 16;
+const noIds: readonly string[] = [];
 const none: ErrorBody = {
   code: 'agentUnknown',
   message: 'No agent has that address. Nothing was changed. Send the message to an existing agent.',
@@ -139,6 +141,7 @@ export class Mail {
   readonly #deliveryState = [this.#inFlight, this.#inFlightTo, this.#tries, this.#dueMs, this.#answers];
   readonly #marks: MessageMarks;
   readonly #drops: MessageDrops;
+  #evicted: readonly string[] = noIds;
 
   /** `sender`: the name from `senderOf`. */
   constructor(
@@ -154,6 +157,14 @@ export class Mail {
     this.#carrier = carrier;
     this.#marks = new MessageMarks(sender);
     this.#drops = new MessageDrops(context, agent);
+  }
+
+  /**
+   * The dead-lettered messages whose answers this instance has stopped awaiting, to make room for newer ones. They are
+   * known for as long as the results of their first answers may be.
+   */
+  get evicted(): readonly string[] {
+    return this.#evicted;
   }
 
   // ---- what a step does to the mailbox ----
@@ -248,10 +259,18 @@ export class Mail {
       const isAside = answer?.ok === false && answer.error.code === 'taskSetAside';
       return isAside && reply !== undefined ? [{ id, reply }] : [];
     });
-    if (deadLettered.length > 0) return withAwaited(awaited ?? [], deadLettered);
+    if (deadLettered.length > 0) return this.#await(awaited ?? [], deadLettered);
     const come = answeredLateBy(task);
     if (come === undefined || awaited === undefined) return awaited;
     return awaited.filter(({ id }) => id !== come);
+  }
+
+  #await(awaited: readonly AwaitedAnswer[], more: readonly AwaitedAnswer[]): AwaitedAnswer[] {
+    const { quotas, resultsMax } = this.#context.settings;
+    const kept = withAwaited(awaited, more, quotas?.awaitedMax);
+    const evicted = [...awaited, ...more].filter((one) => !kept.includes(one)).map(({ id }) => id);
+    if (evicted.length > 0) this.#evicted = [...this.#evicted, ...evicted].slice(-resultsMax);
+    return kept;
   }
 
   /**

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lateAnswerIdOf } from '../../../node/core/model/message-id.ts';
+import { lateAnswerIdOf, replyIdOf } from '../../../node/core/model/message-id.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { howToTake } from '../../../node/core/tasks/late-answers.ts';
 import type { TaskAside, TaskResult } from '../../../node/core/wire/message.ts';
@@ -11,7 +11,7 @@ const mailbox = { letters: [], timers: [], awaited: [{ id: message, reply: 'the 
 /** The payload with which a late answer is run, when the result table has this of it. */
 function payloadAfter(known?: Partial<TaskResult>): unknown {
   const incoming = { task, payload: toBytes('{"ok":true,"result":7}'), retry: '' };
-  const how = howToTake(incoming as never, mailbox, { get: () => known as TaskResult | undefined });
+  const how = howToTake(incoming as never, mailbox, { get: () => known as TaskResult | undefined }, []);
   return typeof how === 'string' ? how : JSON.parse(fromBytes(how.run.payload));
 }
 
@@ -24,4 +24,12 @@ test('a late answer has the value that its receiver remembers, also after an att
 test('a late answer with a result is taken as it is, since it is not run again', () => {
   expect(payloadAfter({ ok: true })).toEqual({ ok: true, result: 7 });
   expect(payloadAfter({ ok: false, aside: {} as TaskAside })).toEqual({ ok: true, result: 7 });
+});
+
+test('a late answer after a reply counts as heard, unless its message was evicted from the awaited ones', () => {
+  const results = { get: (id: string) => (id === replyIdOf(message) ? ({ ok: true } as TaskResult) : undefined) };
+  const howAfter = (evicted: string[]) =>
+    howToTake({ task, retry: '' } as never, { letters: [], timers: [] }, results, evicted);
+  expect(howAfter([])).toBe('heard');
+  expect(howAfter([message])).toBe('unknown');
 });
