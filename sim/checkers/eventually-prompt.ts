@@ -62,6 +62,12 @@ export class Prompt implements Checker {
     this.#isHealthy = true;
   }
 
+  /** The cluster is disturbed again, which may also affect the requests under way. */
+  end(): void {
+    this.#isHealthy = false;
+    this.#askedMs.clear();
+  }
+
   asked(_node: NodeId, request: string, operation: Operation): void {
     if (operation.type === 'task' && !this.#judgesTasks) return;
     // Some clients have no patience, and a move may take longer.

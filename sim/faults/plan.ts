@@ -1,5 +1,5 @@
 import type { RaftOptions } from '../../consensus/options.ts';
-import type { Settings } from '../../node/core/model/settings.ts';
+import { limits as realLimits, type Settings } from '../../node/core/model/settings.ts';
 import { crewNode } from '../agents/crews.ts';
 import { offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
@@ -16,7 +16,7 @@ import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
-import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
+import { drawQuotas, drawSingleQuota, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawRemoteSpec } from '../clients/registrants/variety.ts';
@@ -374,7 +374,7 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
 function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax) return plan;
   const { settings = {}, tallies } = plan;
-  const drawn = drawQuotas(random, {
+  const allowed = {
     // `conclave recover` has no settings, and would apply the log under the real limits. Rare operations leave keys behind.
     keys: !plan.disaster && !plan.rareOperations,
     branches: !plan.disaster && tallies?.forkOperator !== undefined && !tallies.isSplitAtEnd,
@@ -382,8 +382,37 @@ function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Pl
     tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
     // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
     timers: (settings.stateChunkBytes ?? 0) >= 200 && (settings.stateFetchBytesMax ?? 0) >= 500,
-  });
+  };
+  const drawn =
+    drawQuotas(random, allowed) ??
+    drawSingleQuota(random.fork('single quota'), {
+      messages: allowed.tasks,
+      mailbox: allowed.timers,
+      // Desks expect the late answer to each of their dead-lettered messages.
+      awaited: plan.desks === undefined,
+      membersMax: membersMaxFor(plan),
+    });
   return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
+}
+
+/** Kinds of which each strike may bring one new member: a further node, or the successor of a lost disk. */
+const addingMembers: ReadonlySet<FaultKind> = new Set([
+  'scale',
+  'wipe',
+  'bitRot',
+  'lostWrites',
+  'mixedStore',
+  'olderCopy',
+]);
+
+/**
+ * A limit on members that leaves room for every node that the faults may add; undefined if it would take many nodes to
+ * reach it. A successor without room could wait forever, since a dead holder is a member until it is replaced.
+ */
+function membersMaxFor({ nodes, strikes, admissions, disaster }: Plan): number | undefined {
+  const added = strikes.filter(({ kind }) => addingMembers.has(kind)).length;
+  // In a smaller cluster a newcomer would be a holder for good, and could not make room.
+  return admissions || disaster || nodes < realLimits.holdersMax || added > 3 ? undefined : nodes + added + 1;
 }
 
 /** The plan with the real limits on queues and tables, and without the clients that fill them. */

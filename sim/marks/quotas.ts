@@ -1,3 +1,5 @@
+import { fromBytes } from '../../node/core/primitives/text.ts';
+import { mailerName } from '../agents/mailer.ts';
 import type { Observations } from './observations.ts';
 import { MarkTable } from './table.ts';
 
@@ -5,6 +7,11 @@ const refusedWith =
   (why: RegExp) =>
   ({ outcome }: Observations['answered']) =>
     !outcome.ok && why.test(outcome.error.message);
+
+const reportedWith =
+  (text: RegExp) =>
+  ({ report }: Observations['effect report']) =>
+    text.test(report.text);
 
 export const quotaMarks = new MarkTable()
   .mark('kv-keys-full', 'A write was refused because the key-value space had its most keys.')
@@ -21,5 +28,13 @@ export const quotaMarks = new MarkTable()
   .on('answered', refusedWith(/it would have \d+ timers/))
   .mark('mailbox-bytes-full', "A client's task was refused because its agent's mailbox had too few bytes left.")
   .on('answered', refusedWith(/bytes of its messages and timers/))
+  .mark('entry-requests-full', 'An entry node refused a request that is no task because too many were pending there.')
+  .on('answered', refusedWith(/\d requests at this node/))
+  .mark('message-finds-mailbox-full', "A message failed because its receiver's mailbox had too few bytes left.")
+  .on('effect runTask', ({ agent, payload }) => agent === mailerName && /would be \d+ bytes/.test(fromBytes(payload)))
+  .mark('late-answer-not-awaited', 'A late answer was dropped because its receiver awaited too many newer ones.')
+  .on('effect report', reportedWith(/no longer waits for that answer/))
+  .mark('members-full', 'A node was not admitted because the cluster had its most members.')
+  .on('effect report', reportedWith(/its limit of \d+ members/))
   .mark('branch-waits-for-room', 'A branch waited at its keeper because its agent had too many branches and forks.')
   .on('branchWaits');

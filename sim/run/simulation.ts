@@ -44,6 +44,7 @@ import { LateCommands } from '../clients/placement/late-commands.ts';
 import { LateOperator, late } from '../clients/placement/late-operator.ts';
 import { PickyOperator } from '../clients/placement/picky-operator.ts';
 import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
+import { fillMembers } from '../clients/quotas/member-filler.ts';
 import { fillersOf } from '../clients/quotas/quotas.ts';
 import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
@@ -712,6 +713,8 @@ export class Simulation {
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
+    this.#prompt.end();
+    if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.disaster) new Disaster(this, this.plan.disaster, settleWithinMs).run();
     world.act('phase', 'world', 'every promise held');
   }

@@ -4,16 +4,23 @@ import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import type { Participant } from '../participant.ts';
 import { KeyFiller } from './key-filler.ts';
+import { MessageFiller, type MessageFillerSettings, messageLimits } from './message-filler.ts';
+import { RequestFiller } from './request-filler.ts';
 import { queueLimits, TaskFiller, type TaskFillerSettings, timerLimits } from './task-filler.ts';
 
 export interface FillerSettings {
   /** Whether a client fills the key-value space. */
   keys?: true;
   tasks?: TaskFillerSettings;
+  /** Whether a client fills the entry nodes with requests that are no tasks. */
+  requests?: true;
+  messages?: MessageFillerSettings;
+  /** Whether more nodes try to join in the end than the cluster admits. */
+  members?: true;
 }
 
 /** The low value of each limit. The other clients leave much of it free, so they get on once the fillers have stopped. */
-const low: Quotas = {
+const low = {
   kvKeysMax: 128,
   kvBytesMax: 8_192,
   branchesMax: 1,
@@ -23,8 +30,8 @@ const low: Quotas = {
   agentQueueBytesMax: 16_384,
   hostQueueBytesMax: 32_768,
   clientsMailboxBytesMax: 16_384,
-};
-const names = Object.keys(low) as (keyof Quotas)[];
+} satisfies Quotas;
+const names = Object.keys(low) as (keyof typeof low)[];
 
 /** Draws which limits are lowered, among those that the rest of the plan allows; undefined if there is nothing to fill. */
 export function drawQuotas(
@@ -48,10 +55,50 @@ export function drawQuotas(
   };
 }
 
+/** What the rest of a plan allows. `membersMax`: a limit that its faults cannot exceed; undefined if none is known. */
+export interface Allowed {
+  messages: boolean;
+  mailbox: boolean;
+  awaited: boolean;
+  membersMax: number | undefined;
+}
+
+/** Draws one of the limits that are lowered alone, since their fillers need all the room that the others would take. */
+export function drawSingleQuota(random: Random, allowed: Allowed): ReturnType<typeof drawQuotas> {
+  const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
+  const lowering = (lowered: Partial<Quotas>, fillers: FillerSettings) => ({
+    quotas: { ...real, ...lowered },
+    fillers,
+  });
+  const holders = random.fork('holders').pick([1, 2, 3, 3]);
+  const { membersMax } = allowed;
+  if (membersMax !== undefined && random.fork('members').chance(0.15))
+    return lowering({ membersMax }, { members: true });
+  if (allowed.messages && allowed.mailbox && random.fork('mailbox').chance(0.35)) {
+    // Clients get half of the room, as they do under the real limits.
+    const { clientsMailboxBytesMax } = low;
+    const lowered = { clientsMailboxBytesMax, mailboxBytesMax: 2 * clientsMailboxBytesMax };
+    return lowering(lowered, { messages: { limit: 'mailboxBytesMax', holders } });
+  }
+  if (allowed.awaited && allowed.messages && random.fork('awaited').chance(0.35))
+    return lowering({ awaitedMax: random.pick([1, 2]) }, { messages: { limit: 'awaitedMax', holders } });
+  // The other clients have far fewer requests under way at a node that has a leader.
+  return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
+}
+
 /** Checks the fillers and their limits in a replay file. */
 export function areFillers(fillers: FillerSettings | null, quotas: Quotas | undefined): boolean {
   const { limit = 'timersMax', holders = 1 } = fillers?.tasks ?? {};
-  const areCounts = [holders, ...names.map((name) => quotas?.[name] ?? 0)].every((n) => Number.isInteger(n) && n > 0);
+  const { requests, messages, members } = fillers ?? {};
+  if (messages !== undefined && !messageLimits.includes(messages?.limit)) return false;
+  const filled = [
+    ...names,
+    ...(requests ? ['forwardsPendingMax' as const] : []),
+    ...(messages ? [messages.limit] : []),
+    ...(members ? ['membersMax' as const] : []),
+  ];
+  const counts = [holders, messages ? messages.holders : 1, ...filled.map((name) => quotas?.[name] ?? 0)];
+  const areCounts = counts.every((n) => Number.isInteger(n) && n > 0);
   return fillers !== null && areCounts && [...queueLimits, ...timerLimits].includes(limit);
 }
 
@@ -63,4 +110,6 @@ export const fillersOf = (
 ): Participant[] => [
   ...(fillers?.keys ? [new KeyFiller(world, quotas)] : []),
   ...(fillers?.tasks ? [new TaskFiller(world, ledger, fillers.tasks, quotas)] : []),
+  ...(fillers?.requests ? [new RequestFiller(world, ledger, quotas)] : []),
+  ...(fillers?.messages ? [new MessageFiller(world, fillers.messages, quotas)] : []),
 ];

@@ -45,3 +45,14 @@ test('requests from before the cluster was healthy, or with a short deadline, ma
   const operation: Operation = { type: 'state', agent: 'a', ttlMs: 500 };
   ask(600, refusal(errors.agentNotReady({ agent: 'a' })), { operation });
 });
+
+// Found by seed 37403083: an operator asked a node that a full cluster did not admit.
+test('nothing is demanded once the cluster is disturbed again', () => {
+  const checker = new Prompt(() => 0);
+  checker.begin();
+  checker.asked('n1', 'q1', status);
+  checker.end();
+  checker.asked('n1', 'q2', status);
+  for (const request of ['q1', 'q2'])
+    expect(() => checker.answered('n1', request, status, refusal(errors.leaderUnknown({})))).not.toThrow();
+});

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { limits, type Quotas } from '../../../../node/core/model/settings.ts';
 import { Node } from '../../../../node/core/node.ts';
+import { type MessageFillerSettings, messageLimits } from '../../../../sim/clients/quotas/message-filler.ts';
 import { areFillers, type FillerSettings } from '../../../../sim/clients/quotas/quotas.ts';
 import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/clients/quotas/task-filler.ts';
 import { calmPlan, drawPlan, withoutQuotas } from '../../../../sim/faults/plan.ts';
@@ -9,10 +10,10 @@ import { quotaMarks } from '../../../../sim/marks/quotas.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';
 
 /** Runs the fillers without faults, and returns the marks. The nodes have `actual` in place of the plan's limit. */
-function run(fillers: FillerSettings, limit: string, planned: number, actual = planned): string[] {
+function run(fillers: FillerSettings, limit: string, planned: number, actual = planned, seed = 'fillers'): string[] {
   const quotasWith = (value: number): Quotas => ({ ...limits, [limit]: value });
   const parts = { nodes: 3, faultsMs: 4_000, workload: { agents: 1, clients: 1 }, fillers };
-  const simulation = new Simulation(calmPlan('fillers', { ...parts, settings: { quotas: quotasWith(planned) } }));
+  const simulation = new Simulation(calmPlan(seed, { ...parts, settings: { quotas: quotasWith(planned) } }));
   simulation.aroundNode = (init) => new Node({ ...init, settings: { ...init.settings, quotas: quotasWith(actual) } });
   const marks = new Marks(simulation.world, quotaMarks);
   simulation.world.watch(marks);
@@ -21,6 +22,7 @@ function run(fillers: FillerSettings, limit: string, planned: number, actual = p
 }
 
 const tasks = (limit: TaskFillerSettings['limit']): FillerSettings => ({ tasks: { limit, holders: 2 } });
+const messages = (limit: MessageFillerSettings['limit']): FillerSettings => ({ messages: { limit, holders: 2 } });
 
 test.each([
   ['kvKeysMax', 64, 'kv-keys-full', { keys: true }],
@@ -30,8 +32,15 @@ test.each([
   ['hostQueueBytesMax', 4_096, 'queue-bytes-full', tasks('hostQueueBytesMax')],
   ['clientsMailboxBytesMax', 4_096, 'mailbox-bytes-full', tasks('clientsMailboxBytesMax')],
   ['timersMax', limits.timersMax, 'timers-full', tasks('timersMax')],
+  ['forwardsPendingMax', 32, 'entry-requests-full', { requests: true }],
+  ['mailboxBytesMax', 8_192, 'message-finds-mailbox-full', messages('mailboxBytesMax')],
+  ['membersMax', 4, 'members-full', { members: true }],
 ] as const)('a filler reaches %s', (limit, value, mark, fillers) => {
   expect(run(fillers, limit, value)).toEqual([mark]);
+});
+
+test('a filler reaches awaitedMax, which is reported with a seed that does not move its agent', () => {
+  expect(run(messages('awaitedMax'), 'awaitedMax', 1, 1, 'late answer')).toEqual(['late-answer-not-awaited']);
 });
 
 test.each([
@@ -41,6 +50,14 @@ test.each([
   ['hostQueueBytesMax', 4_096, 4_095, /refuses 2 of 2 tasks/, tasks('hostQueueBytesMax')],
   ['clientsMailboxBytesMax', 4_096, 2_048, /its timers had room/, tasks('clientsMailboxBytesMax')],
   ['clientsMailboxBytesMax', 4_096, 8_192, /acknowledged, though it exceeds/, tasks('clientsMailboxBytesMax')],
+  ['forwardsPendingMax', 32, 31, /refuses 2 of 33 requests/, { requests: true }],
+  ['forwardsPendingMax', 32, 33, /refuses 0 of 33 requests/, { requests: true }],
+  ['mailboxBytesMax', 8_192, 4_096, /not at the limit/, messages('mailboxBytesMax')],
+  ['mailboxBytesMax', 8_192, 65_536, /exceeds mailboxBytesMax/, messages('mailboxBytesMax')],
+  ['awaitedMax', 2, 1, /late answer to message \d never came/, messages('awaitedMax')],
+  ['awaitedMax', 1, 2, /may await only/, messages('awaitedMax')],
+  ['membersMax', 4, 5, /has 5 members, at most 4/, { members: true }],
+  ['membersMax', 4, 3, /that the cluster is full/, { members: true }],
 ] as const)('%s of %d is violated by nodes that have room for %d', (limit, planned, actual, what, fillers) => {
   expect(() => run(fillers, limit, planned, actual)).toThrow(what);
 });
@@ -49,14 +66,17 @@ test('plans draw every limit, and keep those of the state machine in runs with a
   const plans = Array.from({ length: 300 }, (_, i) => drawPlan(`quotas ${i}`)).filter(({ fillers }) => fillers);
   const drawn = new Set(plans.flatMap(({ fillers }) => fillers?.tasks?.limit ?? []));
   expect(drawn).toEqual(new Set([...queueLimits, ...timerLimits]));
-  for (const limit of ['kvKeysMax', 'kvBytesMax', 'branchesMax'] as const) {
-    const lowered = plans.filter(({ settings }) => settings?.quotas?.[limit] !== limits[limit]);
+  for (const limit of ['kvKeysMax', 'kvBytesMax', 'branchesMax', 'membersMax'] as const) {
+    const lowered = plans.filter(({ settings }) => (settings?.quotas?.[limit] ?? limits[limit]) < limits[limit]);
     expect(lowered.length).toBeGreaterThan(0);
     expect(lowered.filter(({ disaster }) => disaster)).toEqual([]);
   }
+  expect(new Set(plans.flatMap(({ fillers }) => fillers?.messages?.limit ?? []))).toEqual(new Set(messageLimits));
+  expect(plans.some(({ fillers }) => fillers?.requests)).toBe(true);
   for (const plan of plans) {
     expect(areFillers(plan.fillers ?? null, plan.settings?.quotas)).toBe(true);
     expect(JSON.stringify(withoutQuotas(plan))).not.toMatch(/"quotas"|"fillers"/);
   }
   expect(areFillers({ keys: true }, undefined)).toBe(false);
+  expect(areFillers({ members: true }, { ...limits, membersMax: 0 })).toBe(false);
 });
