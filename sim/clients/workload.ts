@@ -157,6 +157,11 @@ export class Workload {
     return [...this.#openTasks.values()].filter((agent) => agents.has(agent)).length;
   }
 
+  /** The registrant that the next try of the deployment prefers, in place of the one in the settings. */
+  protected preference(): Pick<RemoteSpec, 'preferredContainer'> {
+    return {};
+  }
+
   /** Deploys the counters, with retries under the same request id as a user would do, and then starts the clients. */
   begin(): void {
     const { agents: count, holders, strategy, isolation, remote, remoteSpec } = this.#settings;
@@ -173,7 +178,7 @@ export class Workload {
       const again = (): void => this.#world.timeline.after(this.#random.between(100, 300), attempt);
       if (node === undefined) return again();
       let over = false;
-      this.#world.request(node, operation, ({ outcome }) => {
+      this.#world.request(node, { ...operation, ...this.preference() }, ({ outcome }) => {
         if (over) return;
         over = true;
         if (outcome?.ok === true) this.#start();

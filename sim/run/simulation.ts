@@ -290,6 +290,7 @@ export class Simulation {
     if (plan.registrants?.remoteAgents) {
       const settings = { ...plan.workload, agents: plan.registrants.remoteAgents };
       this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients, this.limits);
+      if (plan.registrants.prefersById) this.remoteCounters.preferById(this.registrants?.programs ?? []);
       this.remoteCounters.begin();
       this.remoteCounters.moveUntil(untilMs);
     }

@@ -27,6 +27,8 @@ export interface RegistrantSettings {
   offers?: Offer[];
   /** Only with `offers`. */
   rival?: Rival;
+  /** Whether the remote counters name their preferred program, if they have one, by its id. */
+  prefersById?: true;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -54,6 +56,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     ...(hub && { hub }),
     ...(foundBy && { foundBy }),
     ...(variety.chance(0.6) && drawOffers(variety, programs)),
+    ...(remoteAgents > 0 && random.fork('preference by id').chance(0.3) && { prefersById: true }),
   };
 }
 
@@ -73,7 +76,7 @@ export class RegistrantPrograms {
     this.programs = Array.from({ length: settings.programs }, (_, i) => {
       const own = { name: `program-${i + 1}`, url: `http://10.99.0.${i + 1}:8001`, leaseMs: settings.leaseMs };
       const source = (i === 0 && settings.foundBy) || 'registered';
-      return new RegistrantProgram(world, { ...(settings.offers?.[i] ?? plainOffer), ...own, source, metadata: {} });
+      return new RegistrantProgram(world, { metadata: {}, ...(settings.offers?.[i] ?? plainOffer), ...own, source });
     });
     const last = this.programs.at(-1)?.registration;
     // A registration would replace a program that was found, whose lease the simulator keeps under one id.

@@ -1,11 +1,15 @@
+import type { RemoteSpec } from '../../../node/core/model/registrants/remote-spec.ts';
 import type { AcknowledgedTasks } from '../../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { type ClientLog, Workload, type WorkloadSettings } from '../workload.ts';
+import type { RegistrantProgram } from './program.ts';
 
 /** Counters that run in registrants. Their clients and their checks are those of all counters. */
 export class RemoteCounters extends Workload {
   readonly #world: World;
+  readonly #preferredName: string | undefined;
+  #preferred: RegistrantProgram | undefined;
 
   constructor(
     world: World,
@@ -17,6 +21,17 @@ export class RemoteCounters extends Workload {
     const { isolation: _, ...common } = settings;
     super(world, oracle, { ...common, clients: 2, remote: true }, log, limits);
     this.#world = world;
+    this.#preferredName = settings.remoteSpec?.preferredContainer;
+  }
+
+  /** Makes each try of the deployment name the preferred program by the id that it has then. */
+  preferById(programs: readonly RegistrantProgram[]): void {
+    this.#preferred = programs.find(({ registration }) => registration.name === this.#preferredName);
+  }
+
+  protected override preference(): Pick<RemoteSpec, 'preferredContainer'> {
+    // A program that is not registered has no id. The try is refused, as it would be with the name.
+    return this.#preferred ? { preferredContainer: this.#preferred.id ?? `${this.#preferredName}-0` } : {};
   }
 
   /** Now and then an operator moves an agent to any other registrant, whether that is possible or not. */

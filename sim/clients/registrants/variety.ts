@@ -1,9 +1,11 @@
 import { type Registration, registrantProtocols } from '../../../node/core/model/registrants/registrant.ts';
 import type { RemoteSpec } from '../../../node/core/model/registrants/remote-spec.ts';
+import type { Affinity } from '../../../strategies/need.ts';
 import type { Random } from '../../engine/random.ts';
 
 /** What a program registers beside its name and address. */
-export type Offer = Pick<Registration, 'protocol' | 'capabilities' | 'resources'>;
+export type Offer = Pick<Registration, 'protocol' | 'capabilities' | 'resources'> &
+  Partial<Pick<Registration, 'metadata'>>;
 
 /** A further program that claims the address of the last one while faults strike. */
 export interface Rival {
@@ -35,11 +37,48 @@ export function drawOffers(random: Random, programs: number): { offers: Offer[];
     protocol: random.pick(['earlier', ...registrantProtocols] as const),
     hasSameOwner: random.chance(0.7),
   };
-  return { offers, ...(random.chance(0.5) && { rival }) };
+  const details = random.fork('memory and metadata');
+  const detailed = details.chance(0.4) ? offers.map((offer, i) => withDetails(details, offer, i, first)) : offers;
+  return { offers: detailed, ...(random.chance(0.5) && { rival }) };
 }
 
+/** The memory that a remote counter asks for, MB. */
+const memory = 100;
+
+/** Adds `memory_limit` and `metadata`. The first program has just enough memory for the most counters, which are four. */
+function withDetails(random: Random, offer: Offer, i: number, first: Offer['protocol']): Offer {
+  const enough = 4 * memory * 1e6;
+  // Only a program of the first protocol may be small, as above. One byte is lacking for one agent, or for two.
+  const small = offer.protocol === first ? [memory * 1e6 - 1, memory * 1e6, 2 * memory * 1e6 - 1] : [];
+  const bytes = i === 0 ? enough : random.pick([enough, undefined, ...small]);
+  // Values that are no texts are no labels.
+  const tier = i === 0 ? '1' : random.pick(['1', '1', '2', 1]);
+  const site = i === 0 ? 'east' : random.pick(['east', 'west']);
+  const resources = { ...offer.resources, ...(bytes && { memory_limit: bytes }) };
+  return { ...offer, resources, metadata: { site, tier, build: { number: i } } };
+}
+
+/** The first program meets each of these. */
+const affinities: readonly Affinity[] = [
+  { kind: 'label', to: 'tier=1', weight: 100, required: true },
+  { kind: 'label', to: 'tier=2', weight: -100, required: true },
+  { kind: 'site', to: 'east', weight: 100, required: true },
+  { kind: 'site', to: 'west', weight: -100, required: true },
+];
+
 /** Draws what the remote counters ask for. The preferred program need not be able to take them. */
-export const drawRemoteSpec = (random: Random, offers: readonly Offer[]): RemoteSpec => ({
+export function drawRemoteSpec(random: Random, offers: readonly Offer[]): RemoteSpec {
+  const spec = drawPlainSpec(random, offers);
+  if (offers[0]?.metadata === undefined) return spec;
+  const details = random.fork('memory and metadata');
+  const resources = { ...spec.constraints?.resources, ...(details.chance(0.7) && { memory }) };
+  return {
+    ...spec,
+    constraints: { resources, ...(details.chance(0.7) && { affinities: [details.pick(affinities)] }) },
+  };
+}
+
+const drawPlainSpec = (random: Random, offers: readonly Offer[]): RemoteSpec => ({
   capabilities: random.pick([[], ['gpu']]),
   ...(random.chance(0.5) && { constraints: { resources: { cpu: 500 } } }),
   ...(random.chance(0.7) && { preferredContainer: `program-${1 + random.below(offers.length)}` }),

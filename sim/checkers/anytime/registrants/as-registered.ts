@@ -30,7 +30,8 @@ const mayShare = (a: Claim, b: Claim): boolean =>
 /**
  * A remote agent gets a registrant that offers what it requires and has room, its preferred one if possible, and its
  * `config` there. Its tasks run under one protocol. Two active registrants share an address only if one owner has
- * registered both with the earlier protocol. The checker is for runs in which a name always registers the same offer.
+ * registered both with the earlier protocol. The checker is for runs in which a name always registers the same offer,
+ * and all affinities are required ones to a site or to a label with a value.
  */
 export class AsRegistered implements Checker {
   readonly name = 'anytime-as-registered';
@@ -42,21 +43,34 @@ export class AsRegistered implements Checker {
   /** The protocol of each instance, by agent and epoch, and that of each agent's first task, by agent. */
   readonly #protocols = new Map<string, string>();
 
+  /** For each id that a deployment has preferred, the number of its tries that may have taken effect. */
+  readonly #triesById = new Map<string, number>();
+
   /** `wanted`: what all remote agents ask for. */
   constructor(wanted: RemoteSpec = { capabilities: [] }) {
     this.#wanted = wanted;
   }
 
   asked(_node: NodeId, _request: string, operation: Operation): void {
+    this.#countTry(operation, 1);
     if (operation.type === 'register')
       this.#claims.set(operation.registration.name, { ...operation.registration, owner: operation.owner });
   }
 
   answered(_node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
+    if (!outcome.ok && outcome.error.code === 'registrantUnknown') this.#countTry(operation, -1);
     if (operation.type !== 'register' || outcome.ok || outcome.error.code !== 'addressTaken') return;
     const claim = this.#claims.get(operation.registration.name) as Claim;
     if (!this.#claims.values().some((other) => other !== claim && other.url === claim.url && !mayShare(claim, other)))
       throw new Violation(this.name, `${claim.name} is refused ${claim.url}, which it may share`);
+  }
+
+  #countTry(operation: Operation, change: 1 | -1): void {
+    const id = operation.type === 'deploy' ? operation.preferredContainer : undefined;
+    if (id === undefined || id === this.#wanted.preferredContainer) return;
+    const tries = (this.#triesById.get(id) ?? 0) + change;
+    if (tries > 0) this.#triesById.set(id, tries);
+    else this.#triesById.delete(id);
   }
 
   reported(_node: NodeId, report: Report): void {
@@ -133,6 +147,8 @@ export class AsRegistered implements Checker {
   }
 
   #isPreferred(id: string | undefined): boolean {
+    // After tries with several ids it is unknown which one the agents prefer.
+    if (this.#triesById.size > 0) return this.#triesById.size === 1 && this.#triesById.has(id ?? '');
     return id !== undefined && this.#claimOf(id).name === this.#wanted.preferredContainer;
   }
 
@@ -146,13 +162,19 @@ export class AsRegistered implements Checker {
 
   /** What a registrant lacks for `count` agents; undefined when it can take them. */
   #lackOf(id: string, count: number): string | undefined {
-    const { protocol, capabilities, resources } = this.#claimOf(id);
+    const { protocol, capabilities, resources, metadata } = this.#claimOf(id);
     const wanted = this.#wanted;
     if (protocol !== (wanted.protocol ?? protocol)) return `the protocol ${wanted.protocol}`;
     if (capabilities.includes('type:other')) return 'its type';
     if (count > (resources['agents'] ?? count)) return `room for ${count} agents`;
     const cpu = count * (wanted.constraints?.resources?.['cpu'] ?? 0);
     if (cpu > 1_000 * (resources['cpu_count'] ?? 0)) return `${cpu} of cpu`;
+    const memory = count * (wanted.constraints?.resources?.['memory'] ?? 0);
+    if (memory * 1e6 > (resources['memory_limit'] ?? 0)) return `${memory} MB of memory`;
+    for (const { kind, to, weight } of wanted.constraints?.affinities ?? []) {
+      const [key = '', value] = kind === 'site' ? ['site', to] : to.split('=');
+      if ((metadata[key] === value) !== weight > 0) return `${weight > 0 ? 'the' : 'the absence of the'} ${kind} ${to}`;
+    }
     return wanted.capabilities.find((each) => !capabilities.includes(each));
   }
 }

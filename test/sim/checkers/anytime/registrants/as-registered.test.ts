@@ -29,12 +29,19 @@ function watching(wanted: Partial<RemoteSpec>, p: object = {}, q: object = {}, o
   return { checker, log, place, refuse };
 }
 
+const requiring = (kind: 'label' | 'site', to: string, weight: number) => ({
+  constraints: { affinities: [{ kind, to, weight, required: true }] },
+});
+
 test.each([
   [{ protocol: 'earlier' as const }, {}, 'the protocol earlier'],
   [{ capabilities: ['gpu'] }, {}, 'gpu'],
   [{}, { capabilities: ['type:other'] }, 'its type'],
   [{}, { resources: { agents: 1 } }, 'room for 2 agents'],
   [{ constraints: { resources: { cpu: 500 } } }, { resources: { cpu_count: 0.5 } }, '1000 of cpu'],
+  [{ constraints: { resources: { memory: 100 } } }, { resources: { memory_limit: 2e8 - 1 } }, '200 MB of memory'],
+  [requiring('label', 'tier=1', 100), { metadata: { tier: 1 } }, 'the label tier=1'],
+  [requiring('site', 'west', -100), { metadata: { site: 'west' } }, 'the absence of the site west'],
 ])('agents that want %j are found in a registrant with %j', (wanted, offer, lack) => {
   const { place } = watching(wanted, offer);
   expect(() => {
@@ -48,6 +55,16 @@ test('an agent gets its preferred registrant, unless it only changes its host', 
   log('registrantViaChanged', { registrant: 'p-1', via: ['n2'], agents: ['a'] });
   place('a', 'p-1', 'p-1', 'q-2');
   expect(() => place('b', 'p-1', 'p-1', 'q-2')).toThrow('its preferred container q-2 can take it');
+});
+
+test('a preference by id is for that registration only, and is judged if only one id can have been deployed', () => {
+  const { checker, place } = watching({ preferredContainer: 'q' });
+  const deploy = (preferredContainer: string) => ({ type: 'deploy', preferredContainer }) as Operation;
+  for (const id of ['q-0', 'q-2']) checker.asked('n1', id, deploy(id));
+  place('a', 'p-1', 'p-1', 'q-3');
+  place('b', 'p-1', 'p-1', 'q-2');
+  checker.answered('n1', 'q-0', deploy('q-0'), { ok: false, error: { code: 'registrantUnknown' } } as Outcome);
+  expect(() => checker.finish()).toThrow('places b in p-1, though its preferred container q-2');
 });
 
 test('an operator may move an agent out of its preferred registrant, and a rebalance may not', () => {
