@@ -254,7 +254,10 @@ export class Desks {
     const isPassedOver = (booth: string): boolean => {
       const { placement, active, waits } = this.#ledger.agents.get(booth) ?? {};
       const host = this.#ledger.members.get(placement?.host ?? '');
-      return waits === true || host?.membership !== 'alive' || placement?.epoch !== active?.epoch;
+      // An agent that waited goes on without a new placement if its host returns with the instance.
+      const isThere = ({ node, agent }: { node: NodeId; agent: string }) => agent === booth && node === placement?.host;
+      const hasLeft = waits === true && !this.#world.instances().some(isThere);
+      return hasLeft || host?.membership !== 'alive' || placement?.epoch !== active?.epoch;
     };
     const isAnswered = (): boolean =>
       this.#booths.some(canRun) && this.#booths.every((booth) => canRun(booth) || isPassedOver(booth));
