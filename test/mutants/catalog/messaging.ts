@@ -10,7 +10,7 @@ export const messaging: readonly Mutant[] = [
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
     file: 'node/core/tasks/message-marks.ts',
     edits: [{ from: 'Math.min(step, lowest.get(key) ?? step)', to: 'Math.max(step, lowest.get(key) ?? step)' }],
-    foundAfter: 42,
+    foundAfter: 22,
   },
   {
     name: 'repeated-message-answered-before-durable',

@@ -57,7 +57,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 19,
+    foundAfter: 34,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
@@ -113,7 +113,7 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    foundAfter: 28,
+    foundAfter: 75,
   },
   {
     name: 'move-trusts-prepared-copy',
