@@ -48,7 +48,7 @@ export class CopyQueue {
     this.#waiting.delete(agent);
   }
 
-  /** The work that begins the offers which have room now, and its size in parts. */
+  /** Returns a job for each queued offer that fits now. `run` begins its copy; `parts` is the size of its state. */
   due(copying: () => number): { run: () => void; parts: number }[] {
     if (this.#waiting.size === 0) return [];
     const { nowMs, settings } = this.#context;

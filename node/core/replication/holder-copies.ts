@@ -255,7 +255,7 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
-  /** Offers that have room come first: the repetitions of all other offers may take many turns. */
+  /** Queued offers that fit run first. Behind the retries of all other offers they could expire while room is free. */
   #runLater(): void {
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
     const offers = this.#queue.due(() => this.bytes).map((work) => [undefined, work] as const);

@@ -12,7 +12,8 @@ export const waitingMax = 1_000;
 
 /**
  * Proposes the commands that can define an agent type. Built-in code is used only if the cluster has no type of that
- * name, and the command cannot say so. So a request with built-in code waits while other code is on its way to the log.
+ * name, but the log's commands have no such condition. So the leader holds a request with built-in code back while
+ * another command with code for that type is proposed and not yet applied.
  */
 export class CodeProposals {
   readonly #log: Pick<Decisions, 'propose' | 'state'>;

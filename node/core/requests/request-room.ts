@@ -8,7 +8,7 @@ import { FairQuota } from '../primitives/fair-quota.ts';
  */
 export class RequestRoom {
   #others = 0;
-  /** Maximum number of operations that are no tasks. */
+  /** Maximum number of pending operations other than tasks. */
   readonly othersMax: number;
   readonly #tasks: FairQuota;
   readonly #taskBytes: FairQuota;

@@ -51,7 +51,7 @@ function withDetails(random: Random, offer: Offer, i: number, first: Offer['prot
   // Only a program of the first protocol may be small, as above. One byte is lacking for one agent, or for two.
   const small = offer.protocol === first ? [memory * 1e6 - 1, memory * 1e6, 2 * memory * 1e6 - 1] : [];
   const bytes = i === 0 ? enough : random.pick([enough, undefined, ...small]);
-  // Values that are no texts are no labels.
+  // Only string values become labels.
   const tier = i === 0 ? '1' : random.pick(['1', '1', '2', 1]);
   const site = i === 0 ? 'east' : random.pick(['east', 'west']);
   const resources = { ...offer.resources, ...(bytes && { memory_limit: bytes }) };

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { emptyMailbox } from '../../../node/core/model/mailbox.ts';
 import { lateAnswerIdOf, replyIdOf } from '../../../node/core/model/message-id.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { howToTake } from '../../../node/core/tasks/late-answers.ts';
@@ -28,8 +29,7 @@ test('a late answer with a result is taken as it is, since it is not run again',
 
 test('a late answer after a reply counts as heard, unless its message was evicted from the awaited ones', () => {
   const results = { get: (id: string) => (id === replyIdOf(message) ? ({ ok: true } as TaskResult) : undefined) };
-  const howAfter = (evicted: string[]) =>
-    howToTake({ task, retry: '' } as never, { letters: [], timers: [] }, results, evicted);
+  const howAfter = (evicted: string[]) => howToTake({ task, retry: '' } as never, emptyMailbox, results, evicted);
   expect(howAfter([])).toBe('heard');
   expect(howAfter([message])).toBe('unknown');
 });
