@@ -80,6 +80,7 @@ export class VoterChanges {
     if (this.#changeLearners()) return;
     const change = nextVoterChange(this.#picture(), this.#context.settings);
     if (change !== undefined) this.#make(change);
+    else this.#replaceStaleNote();
   }
 
   /**
@@ -157,6 +158,22 @@ export class VoterChanges {
           : { voters: voters.filter((voter) => voter !== node), learners: [...others, node] },
       );
     } else this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node, votes, reason });
+  }
+
+  /**
+   * The log keeps the member that its last note names, so a node that died between its note and its vote would stay until
+   * the next change of voters. No command deletes a note, and older nodes must apply every entry alike: the leader
+   * replaces the note with one about its own vote.
+   */
+  #replaceStaleNote(): void {
+    const { raft, state } = this.#decisions;
+    const { self } = this.#context;
+    const { node } = state.voterNote ?? {};
+    if (node === undefined || state.isAlive(node) || state.voters.has(node) || !state.isAlive(self)) return;
+    // A vote that is on its way to the log ends the note when it is applied.
+    if (raft.configuration().voters.includes(node)) return;
+    const reason = `${nameOf(state, node)} is gone and gets no vote`;
+    this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node: self, votes: true, reason });
   }
 
   #picture(): VoterPicture {

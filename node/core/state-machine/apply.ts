@@ -145,7 +145,8 @@ const appliers: Appliers = {
     if (votes && !state.members.has(node)) return refuse('there is no such member');
     state.voterNote = { node, votes, reason };
     const name = nameOf(state, node);
-    const text = `${name} ${votes ? 'becomes a voter' : 'stops being a voter'}: ${reason}`;
+    const verb = state.voters.has(node) ? 'stays' : 'becomes';
+    const text = `${name} ${votes ? verb : 'stops being'} a voter: ${reason}`;
     return accepted('voterChosen', text, { node, votes, reason, name });
   },
 
