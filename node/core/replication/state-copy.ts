@@ -26,7 +26,7 @@ export class FetchWindow {
   #slowAnswers = 0;
   readonly #bytesMax: number;
   /** Copies that found no room, the one that has waited longest first. */
-  readonly #waitingCopies = new Set<Pick<StateCopy, 'pump'>>();
+  #waitingCopies = new Set<Pick<StateCopy, 'pump'>>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -59,8 +59,12 @@ export class FetchWindow {
   serve(): void {
     for (const copy of [...this.#waitingCopies]) {
       this.#waitingCopies.delete(copy);
+      const before = this.#bytes;
       copy.pump();
-      if (this.#waitingCopies.has(copy)) return;
+      if (!this.#waitingCopies.has(copy)) continue;
+      // A copy that got nothing stays first. Under a steady load it could otherwise find the room taken in every round.
+      if (this.#bytes === before) this.#waitingCopies = new Set([copy, ...this.#waitingCopies]);
+      return;
     }
   }
 
