@@ -66,7 +66,7 @@ export class HolderCopies {
     this.#context = context;
     this.#window = window;
     this.#sweep = sweep;
-    this.#queue = new CopyQueue(context);
+    this.#queue = new CopyQueue(context, this.#incomingCopies);
     this.#heldBytes = heldBytes;
   }
 
@@ -76,6 +76,14 @@ export class HolderCopies {
    */
   later(key: string, parts: number, run: () => void): void {
     this.#later.set(key, { run, parts, sinceMs: this.#context.nowMs });
+  }
+
+  /**
+   * Handles an offer by calling `begin` in a later turn. The repetition of a queued offer takes no turn: hundreds of them
+   * would delay every new offer, and would expire in the queue while they wait for their own turns.
+   */
+  onOffer(offer: Offer, begin: () => void): void {
+    if (!this.#queue.renew(offer, begin)) this.later(offer.agent, partsIn(offer.parts), begin);
   }
 
   /**
@@ -106,10 +114,9 @@ export class HolderCopies {
     const known = [stored.state.parts, stored.stagedParts(), local?.parts ?? []];
     const init = { context: this.#context, window: this.#window, manifest, known, sources: [from] };
     const copy = new StateCopy({ ...init, version: offer });
-    const waiting = { bytes: copy.bytes, parts: partsIn(offer.parts), repeat };
+    const waiting = { version: offer, bytes: copy.bytes, parts: partsIn(offer.parts), repeat };
     const mayBegin =
-      !this.#isFull(agent, copy.bytes, stored.state.length) &&
-      this.#queue.admit(agent, waiting, this.bytes, before !== undefined);
+      !this.#isFull(agent, copy.bytes, stored.state.length) && this.#queue.admit(waiting, before !== undefined);
     if (!mayBegin) return this.#take(agent, stored.unstage());
     const kept = new Set(stored.stagedParts().length === 0 ? [] : copy.here());
     this.#take(
@@ -255,10 +262,10 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
-  /** Queued offers that fit run first. Behind the retries of all other offers they could expire while room is free. */
+  /** Queued offers that fit run first. Behind many new offers they would leave free room unused. */
   #runLater(): void {
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
-    const offers = this.#queue.due(() => this.bytes).map((work) => [undefined, work] as const);
+    const offers = this.#queue.due().map((work) => [undefined, work] as const);
     let gone = 0;
     for (const [key, { run, parts }] of [...offers, ...due]) {
       if (gone > 0 && gone + parts > turnPartsMax) return;

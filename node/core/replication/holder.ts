@@ -10,7 +10,7 @@ import { HolderCopies } from './holder-copies.ts';
 import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
 import { StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
-import { encodeManifest, partsIn } from './state-manifest.ts';
+import { encodeManifest } from './state-manifest.ts';
 import { type ResultsAhead, StoredResults } from './stored-results.ts';
 import { StoredState } from './stored-state.ts';
 import { Sweep } from './sweep.ts';
@@ -222,7 +222,7 @@ export class Holder {
       const full = { agent, epoch, sequence, accepted: false, needsFull: true, sealedEpoch, isFull: true };
       if (this.#copies.isTurnedAway(agent)) answer(full);
     };
-    this.later(agent, partsIn(offer.parts), begin);
+    this.#copies.onOffer(offer, begin);
   }
 
   /** Answers at once if there is nothing to take over: the epoch is refused here, or the step is stored already. */

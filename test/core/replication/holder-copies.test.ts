@@ -326,6 +326,33 @@ describe('a holder with room for several copies', () => {
     expect(stage.holder.keptBytes).toBe(long.length + 'a short state'.length);
   });
 
+  test('a large state is not kept waiting by small ones whose copies overlap', () => {
+    const stage = new Stage(undefined, long.length + settings.statePartBytes);
+    const small = stateOf('one part');
+    for (const agent of ['small-0', 'small-1']) offerTo(stage, agent, small);
+    offerTo(stage, 'large', stateOf(long));
+    // The room holds the large state beside one small one, but two small ones are offered at any time.
+    for (let at = 2; at <= 20; at++) {
+      offerTo(stage, `small-${at}`, small);
+      stage.later(1);
+      const { agent } = stage.asked[0]?.fetch ?? {};
+      while (agent && stage.asked[0]?.fetch.agent === agent) stage.answer(agent === 'large' ? stateOf(long) : small);
+    }
+    expect(stage.holder.kept('large')).toBeDefined();
+  });
+
+  test('the repeated offers of waiting states do not delay a new offer', () => {
+    const large = stateOf(Array.from({ length: 600 }, (_, i) => `part ${i}`.padEnd(8)).join(''));
+    const stage = new Stage(undefined, 1.5 * large.length);
+    const agents = ['stuck', 'b', 'c', 'd', 'e'];
+    for (const agent of agents) offerTo(stage, agent, large);
+    for (const _ of agents) stage.later(1);
+    for (const agent of agents.slice(1)) offerTo(stage, agent, large);
+    offerTo(stage, 'small', stateOf('a short state'));
+    stage.later(1);
+    expect(stage.holder.keptBytes).toBe(large.length + 'a short state'.length);
+  });
+
   test('all states are stored though their repeated offers take longer than a copy may be idle', () => {
     const state = stateOf(Array.from({ length: 600 }, (_, i) => `part ${i}`.padEnd(8)).join(''));
     const stage = new Stage(undefined, state.length);
