@@ -14,6 +14,9 @@ export const waitingMax = 1_000;
  * Proposes the commands that can define an agent type. Built-in code is used only if the cluster has no type of that
  * name, but the log's commands have no such condition. So the leader holds a request with built-in code back while
  * another command with code for that type is proposed and not yet applied.
+ *
+ * Moves and the intents of home need no such wait. An agent moves home only with code that home has already, and at a
+ * site the owner's built-in code follows the code of home whether that is applied or not.
  */
 export class CodeProposals {
   readonly #log: Pick<Decisions, 'propose' | 'state'>;
