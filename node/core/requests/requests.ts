@@ -619,7 +619,8 @@ export class Requests {
     // The task was sent before, by this node or by the one that forwarded it.
     const mayBeDone = pending.tries > 1 || (pending.firstSentMs ?? 0) < pending.sentMs;
     if (code === 'backlogFull') {
-      // A host that has no room now says nothing about the earlier attempt. The task is sent again later.
+      // A host that has no room now says nothing about the earlier attempt. The task is sent again later. The refusal of
+      // the only attempt is final: the host keeps no record of it, but the transport delivers no frame twice.
       if (mayBeDone) return this.#awaitRoom(pending, answer.retryAfterMs);
       const { agentQueueMax } = this.#context.settings;
       const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = agentQueueMax } = answer;

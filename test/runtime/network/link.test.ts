@@ -23,14 +23,15 @@ async function open() {
     },
   } as unknown as Stream;
   const link = new Link({ up: () => {}, failed: () => {} }, new SendTurns());
-  await link.open({ newStream: async () => stream } as unknown as Connection);
+  const connection = { newStream: async () => stream } as unknown as Connection;
+  await link.open(connection);
   const turns = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) {
       await new Promise(setImmediate);
       now.turn += 1;
     }
   };
-  return { link, writes, turns, full, drain: () => listeners.get('drain')?.() };
+  return { link, connection, writes, turns, full, drain: () => listeners.get('drain')?.() };
 }
 
 const frameOf = (bytes: number, from: number): Uint8Array =>
@@ -91,6 +92,20 @@ test('frames wait for the first stream through a failed attempt and a change of 
   link.close();
   await link.open(connectionWith(Promise.resolve(stream)));
   expect(framesIn(writes).map(([first]) => first)).toEqual([1, 2, 3]);
+});
+
+// A refusal for lack of room is final only because a task that was sent once arrives at most once.
+test('the next stream repeats no frame that was given to the last one', async () => {
+  const { link, writes, turns, full, connection } = await open();
+  full.is = true;
+  link.send(frameOf(100, 1));
+  await turns(1);
+  link.close();
+  full.is = false;
+  await link.open(connection);
+  link.send(frameOf(100, 2));
+  await turns(2);
+  expect(isSame(framesIn(writes), [frameOf(100, 1), frameOf(100, 2)])).toBe(true);
 });
 
 test('a link waits longer for an answer while its time limits are stretched', async () => {
