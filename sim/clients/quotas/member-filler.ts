@@ -19,12 +19,9 @@ export function fillMembers(world: World, ledger: Ledger, quotas: Quotas, within
     throw world.failure(what, new Violation(name, what));
   };
   const refused = new Set<unknown>();
-  /** The log keeps the node that was chosen last as a voter, even if the node died before it got its vote. */
-  let chosen: unknown;
   world.watch({
     reported: (_node, { kind, text, details }) => {
       if (kind === 'joinRefused' && text.includes(`its limit of ${membersMax} members`)) refused.add(details['node']);
-      if (kind === 'voterChosen') chosen = details['votes'] && details['node'];
       if (members.size > membersMax) fail(`the cluster has ${members.size} members, at most ${membersMax}`);
     },
   });
@@ -43,7 +40,7 @@ export function fillMembers(world: World, ledger: Ledger, quotas: Quotas, within
   world.crash(dying, random.pick(['noticed', 'silent'] as const));
   const startMs = world.nowMs;
   for (let neededMs = startMs; !members.has(surplus); world.runFor(lookMs)) {
-    if (chosen === dying || isNeeded(ledger, dying)) neededMs = world.nowMs;
+    if (isNeeded(ledger, dying)) neededMs = world.nowMs;
     // An agent whose only replica was on the newcomer keeps it a member for good.
     if (neededMs - startMs > withinMs / 2) return;
     if (world.nowMs - neededMs > withinMs)
