@@ -99,13 +99,15 @@ export class HolderCopies {
   ): void {
     const { agent } = offer;
     const before = this.#incomingCopies.get(agent);
-    if (before !== undefined && isSameVersion(before.offer, offer)) {
+    const isSame = before !== undefined && isSameVersion(before.offer, offer);
+    // A node cannot fetch from itself. A new leader may offer itself the checkpoint that it was fetching from the old one.
+    if (isSame && (local === undefined || before.copy.isComplete)) {
       before.done = done;
       before.copy.addSource(from);
       this.#advance(before);
       return;
     }
-    if (before !== undefined && !isLater(offer, before.offer)) return;
+    if (before !== undefined && !isSame && !isLater(offer, before.offer)) return;
     const manifest = decodeManifest(offer.parts, offer.checksum);
     if (manifest === undefined) return;
     before?.copy.end();

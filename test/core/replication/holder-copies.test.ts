@@ -121,6 +121,16 @@ describe('a holder that is offered a large state', () => {
     expect(new Stage(stage.disk).kept).toBe(long);
   });
 
+  // Found by seed 37410338: the holder had become the leader during a restore.
+  test('a holder takes a state from its own memory that it was fetching from a lost node', () => {
+    const stage = new Stage();
+    stage.offer(offerOf(state, 4));
+    stage.holder.offer('n2', offerOf(state, 4), (answer) => stage.answers.push(answer), state);
+    stage.later(1);
+    expect(stage.answers).toMatchObject([{ accepted: true, sequence: 4 }]);
+    expect(new Stage(stage.disk).kept).toBe(long);
+  });
+
   test('a holder requests lost parts again, takes none twice, and verifies each', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
