@@ -300,13 +300,7 @@ export class Simulation {
     const { world, oracle, plan } = this;
     const { agents } = this.workload;
     const backups = new SoundBackup((agent) => agents.includes(agent) && !oracle.wentBack(agent));
-    const operator = new BackupOperator(
-      world,
-      this.ledger,
-      settings,
-      { backups, restores: this.restored },
-      plan.settings,
-    );
+    const operator = new BackupOperator(world, this.ledger, settings, { backups, restores: this.restored });
     this.#backups = { operator, consequences: new Consequences(agents) };
     world.watch(backups);
     world.watch(this.#backups.consequences);

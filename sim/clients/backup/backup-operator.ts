@@ -1,8 +1,6 @@
-import { cutTimes } from '../../../node/core/backup/cut-times.ts';
 import type { Results } from '../../../node/core/interface/operation.ts';
 import { indexAfterBackup } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
-import { defaultSettings, type Settings } from '../../../node/core/model/settings.ts';
 import { joined } from '../../../node/core/primitives/bytes.ts';
 import { declarationOf, savedStepOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -80,8 +78,6 @@ export class BackupOperator {
   readonly #random: Random;
   readonly #client: PatientClient;
   readonly #restorer: Restorer;
-  /** False if a plan's short timeout of operations ends a backup while a host still waits for a slow agent. */
-  readonly #hasTimeToCapture: boolean;
   #isBusy = false;
   #counters: readonly string[] = [];
   /** The last backup, which may be partial. */
@@ -95,10 +91,7 @@ export class BackupOperator {
     ledger: Ledger,
     settings: BackupSettings,
     logs: { backups: BackupLog; restores: RestoreLog },
-    ofNodes: Partial<Settings> = {},
   ) {
-    const { stepMs, readMs } = cutTimes({ ...defaultSettings, ...ofNodes });
-    this.#hasTimeToCapture = stepMs > readMs;
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;
@@ -152,7 +145,7 @@ export class BackupOperator {
       };
       takeBackup(this.#world, this.#random.pick(nodes), onTaken, [...agents.keys()].some(mayLack));
     };
-    const isOwed = (): boolean => this.#hasTimeToCapture && livingOutside(this.#ledger, nodes).length === 0;
+    const isOwed = (): boolean => livingOutside(this.#ledger, nodes).length === 0;
     return [inOrder([demandOf('a backup has every agent that can run', attempt, isOwed)])];
   }
 

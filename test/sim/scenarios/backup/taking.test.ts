@@ -108,6 +108,26 @@ describe('a backup of a running cluster', () => {
     expect(wasAcknowledged).toBe(true);
   });
 
+  // The second case was found by seed 37410338.
+  test.each([
+    ['the profile wan and a round trip of 400 ms', { timeoutProfile: 'wan' }, 100],
+    ['a short timeout of operations', { operationTimeoutMs: 2_000 }, 1],
+  ] as const)('gets the answer of a host whose agent has an unconfirmed step, with %s', (_, settings, slowness) => {
+    const network = { latencyMsMin: 2, latencyMsMax: 2, tailChance: 0 };
+    const relays = new Relays('backup-unconfirmed', { settings, network });
+    const { cluster } = relays;
+    const { world } = cluster;
+    const host = cluster.leader;
+    if (cluster.hostOf('a') !== host) cluster.ask(host, { type: 'migrate', agent: 'a', target: host });
+    world.runFor(2_000);
+    const { holders } = viewOf(relays, 'a');
+    const entry = world.nodes.find((node) => !holders.includes(node)) ?? '';
+    world.network.slow(entry, host, slowness);
+    for (const node of holders) if (node !== host) world.network.slow(host, node, 5_000);
+    relays.send({ route: ['a'] }, host);
+    expect(backupOf(relays.take(entry, { partial: true })).cut.backup, 'the first attempt').toMatch(/-1$/);
+  });
+
   test('reads an agent that waits for a node from its holders, and names one whose holders are gone', () => {
     const relays = new Relays('backup-waiting', { agentsMax: 2, nodes: 5 });
     const { cluster } = relays;
