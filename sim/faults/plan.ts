@@ -16,7 +16,7 @@ import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
-import { drawQuotas, drawSingleQuota, type FillerSettings } from '../clients/quotas/quotas.ts';
+import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawRemoteSpec } from '../clients/registrants/variety.ts';
@@ -382,16 +382,11 @@ function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Pl
     tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
     // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
     timers: (settings.stateChunkBytes ?? 0) >= 200 && (settings.stateFetchBytesMax ?? 0) >= 500,
+    // Desks expect the late answer to each of their dead-lettered messages.
+    awaited: plan.desks === undefined,
+    membersMax: membersMaxFor(plan),
   };
-  const drawn =
-    drawQuotas(random, allowed) ??
-    drawSingleQuota(random.fork('single quota'), {
-      messages: allowed.tasks,
-      mailbox: allowed.timers,
-      // Desks expect the late answer to each of their dead-lettered messages.
-      awaited: plan.desks === undefined,
-      membersMax: membersMaxFor(plan),
-    });
+  const drawn = drawQuotas(random, allowed);
   return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
 }
 

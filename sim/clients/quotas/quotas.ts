@@ -33,54 +33,58 @@ const low = {
 } satisfies Quotas;
 const names = Object.keys(low) as (keyof typeof low)[];
 
+/** The limits that the rest of a plan allows to lower. */
+export interface Allowed extends Record<'keys' | 'branches' | 'tasks' | 'timers' | 'awaited', boolean> {
+  /** A limit that the plan's faults cannot exceed; undefined if none is known. */
+  membersMax: number | undefined;
+}
+
+/** Limits with their low values, and the clients that fill them. */
+interface Lowering {
+  lowered: Partial<Quotas>;
+  fillers: FillerSettings;
+}
+
 /** Draws which limits are lowered, among those that the rest of the plan allows; undefined if there is nothing to fill. */
-export function drawQuotas(
-  random: Random,
-  allowed: Record<'keys' | 'branches' | 'tasks' | 'timers', boolean>,
-): { quotas: Quotas; fillers: FillerSettings } | undefined {
+export function drawQuotas(random: Random, allowed: Allowed): { quotas: Quotas; fillers: FillerSettings } | undefined {
+  const drawn = drawCombined(random, allowed) ?? drawAlone(random.fork('single quota'), allowed);
+  const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
+  return drawn && { quotas: { ...real, ...drawn.lowered }, fillers: drawn.fillers };
+}
+
+/** Draws among the limits that can be lowered together. */
+function drawCombined(random: Random, allowed: Allowed): Lowering | undefined {
   const keys = allowed.keys && random.fork('keys').chance(0.12);
   const branches = allowed.branches && random.fork('branches').chance(0.4);
   // One limit on tasks at a time: the lowest one would hide the others.
   const limit = random.pick(allowed.timers && random.chance(0.5) ? timerLimits : queueLimits);
   const tasks = allowed.tasks && random.fork('tasks').chance(0.45);
   if (!keys && !branches && !tasks) return undefined;
-  const lowered = [
+  const chosen = [
     keys && random.fork('space').pick(['kvKeysMax', 'kvBytesMax']),
     branches && 'branchesMax',
     tasks && limit,
   ];
   return {
-    quotas: Object.fromEntries(names.map((name) => [name, (lowered.includes(name) ? low : limits)[name]])) as Quotas,
+    lowered: Object.fromEntries(Object.entries(low).filter(([name]) => chosen.includes(name))),
     fillers: { ...(keys && { keys }), ...(tasks && { tasks: { limit, holders: random.pick([1, 2, 3, 3]) } }) },
   };
 }
 
-/** What the rest of a plan allows. `membersMax`: a limit that its faults cannot exceed; undefined if none is known. */
-export interface Allowed {
-  messages: boolean;
-  mailbox: boolean;
-  awaited: boolean;
-  membersMax: number | undefined;
-}
-
 /** Draws one of the limits that are lowered alone, since their fillers need all the room that the others would take. */
-export function drawSingleQuota(random: Random, allowed: Allowed): ReturnType<typeof drawQuotas> {
-  const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
-  const lowering = (lowered: Partial<Quotas>, fillers: FillerSettings) => ({
-    quotas: { ...real, ...lowered },
-    fillers,
-  });
+function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
+  const lowering = (lowered: Partial<Quotas>, fillers: FillerSettings): Lowering => ({ lowered, fillers });
   const holders = random.fork('holders').pick([1, 2, 3, 3]);
   const { membersMax } = allowed;
   if (membersMax !== undefined && random.fork('members').chance(0.15))
     return lowering({ membersMax }, { members: true });
-  if (allowed.messages && allowed.mailbox && random.fork('mailbox').chance(0.35)) {
+  if (allowed.tasks && allowed.timers && random.fork('mailbox').chance(0.35)) {
     // Clients get half of the room, as they do under the real limits.
     const { clientsMailboxBytesMax } = low;
     const lowered = { clientsMailboxBytesMax, mailboxBytesMax: 2 * clientsMailboxBytesMax };
     return lowering(lowered, { messages: { limit: 'mailboxBytesMax', holders } });
   }
-  if (allowed.awaited && allowed.messages && random.fork('awaited').chance(0.35))
+  if (allowed.awaited && allowed.tasks && random.fork('awaited').chance(0.35))
     return lowering({ awaitedMax: random.pick([1, 2]) }, { messages: { limit: 'awaitedMax', holders } });
   // The other clients have far fewer requests under way at a node that has a leader.
   return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
