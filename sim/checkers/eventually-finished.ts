@@ -83,8 +83,8 @@ export function undrainedAgent({
   if (livingOutside(ledger, nodes).length > 0) return undefined;
   const drained = nodes.filter((node) => ledger.members.get(node)?.draining === true);
   const open = new Set(nodes.filter((node) => !drained.includes(node)));
-  for (const [agent, { placement, waits }] of ledger.agents) {
-    if (placement === undefined || waits || !drained.includes(placement.host)) continue;
+  for (const [agent, { placement }] of ledger.agents) {
+    if (placement === undefined || ledger.waits(agent) || !drained.includes(placement.host)) continue;
     if (canRun(agent) && canTake(agent, open) && !eligibility.isInDoubt(agent))
       return `${agent} leaves the drained ${placement.host}`;
   }

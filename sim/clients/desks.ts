@@ -252,12 +252,9 @@ export class Desks {
     const hasRoom = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
     // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its holders.
     const isPassedOver = (booth: string): boolean => {
-      const { placement, active, waits } = this.#ledger.agents.get(booth) ?? {};
+      const { placement, active } = this.#ledger.agents.get(booth) ?? {};
       const host = this.#ledger.members.get(placement?.host ?? '');
-      // An agent that waited goes on without a new placement if its host returns with the instance.
-      const isThere = ({ node, agent }: { node: NodeId; agent: string }) => agent === booth && node === placement?.host;
-      const hasLeft = waits === true && !this.#world.instances().some(isThere);
-      return hasLeft || host?.membership !== 'alive' || placement?.epoch !== active?.epoch;
+      return this.#ledger.waits(booth) || host?.membership !== 'alive' || placement?.epoch !== active?.epoch;
     };
     const isAnswered = (): boolean =>
       this.#booths.some(canRun) && this.#booths.every((booth) => canRun(booth) || isPassedOver(booth));

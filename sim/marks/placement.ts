@@ -23,7 +23,7 @@ export const placementMarks = new MarkTable()
     return operation.type === 'migrate' && isPicky(operation.agent) && refused('migrate', 'nodeNotEligible')(it);
   })
   .mark('placed-after-constraints-held-it-up', 'An agent with constraints was placed after no node could take it.')
-  .on('agentPlaced', ({ agent }, { ledger }) => isPicky(agent) && ledger.agents.get(agent)?.waits)
+  .on('agentPlaced', ({ agent }, { ledger }) => isPicky(agent) && ledger.agents.get(agent)?.wasPending)
   .mark('gang-had-no-room', 'Agents that are placed together waited, as there was no room for all of them.')
   .on('agentPending', because(/^there is no room for all/))
   .mark('preempted-for-a-constraint', 'An agent with constraints preempted another one.')

@@ -83,7 +83,7 @@ export class Eligibility {
     if (spread === undefined && !affinities.some(isToAgents)) return false;
     const living = this.#livingNodes;
     return [...this.#ledger.agents].some(
-      ([other, { waits, placement }]) => other !== name && waits && living.includes(placement?.host ?? ''),
+      ([other, { wasPending, placement }]) => other !== name && wasPending && living.includes(placement?.host ?? ''),
     );
   }
 

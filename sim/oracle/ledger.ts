@@ -8,6 +8,11 @@ import { logWritesIn } from './written.ts';
 
 type Report = EffectOf<'report'>['report'];
 
+interface Instance {
+  node: NodeId;
+  agent: string;
+}
+
 export interface LedgerPlacement {
   epoch: number;
   host: NodeId;
@@ -28,8 +33,11 @@ export interface LedgerAgent {
   holdersBefore?: readonly NodeId[];
   /** The latest placement; undefined before the first one, and after the agent was preempted. */
   placement: LedgerPlacement | undefined;
-  /** Since the latest placement the log reported that no node can take the agent: its host gave it up, or is gone. */
-  waits?: boolean | undefined;
+  /**
+   * Since the latest placement the log reported that no node can take the agent: its host gave it up, or was gone.
+   * `Ledger.waits` says whether that still holds.
+   */
+  wasPending?: boolean | undefined;
   /**
    * Placement of the last epoch that the log reported as active. After an accepted loss its only holder is the one from
    * which the agent continued.
@@ -79,6 +87,20 @@ export class Ledger implements Observer {
   readonly #skipped = new Map<number, number>();
   #index = 0;
   #reporter: NodeId | undefined;
+  readonly #instances: () => readonly Instance[];
+
+  /** `instances`: those on all machines. Without them an agent waits until its next placement. */
+  constructor(instances = (): readonly Instance[] => []) {
+    this.#instances = instances;
+  }
+
+  /** Whether an agent waits for a node. The log has no entry when it goes on because its host returns with the instance. */
+  waits(agent: string): boolean {
+    const { wasPending = false, placement } = this.agents.get(agent) ?? {};
+    if (!wasPending || placement === undefined || this.members.get(placement.host)?.membership !== 'alive')
+      return wasPending;
+    return !this.#instances().some((one) => one.agent === agent && one.node === placement.host);
+  }
 
   /** Raft's index of the entry that reports name by this index, which is higher once some are skipped. */
   raftIndexOf(index: number): number {
@@ -188,7 +210,7 @@ export class Ledger implements Observer {
     if (record === undefined) return;
     record.before = record.placement;
     record.placement = undefined;
-    record.waits = true;
+    record.wasPending = true;
   }
 
   readonly #enter: { [kind: string]: (details: LoggedDetails, index: number) => void } = {
@@ -243,11 +265,11 @@ export class Ledger implements Observer {
       record.holdersBefore = (record.placement ?? record.before)?.holders ?? [];
       record.before = record.placement;
       record.placement = placement;
-      record.waits = undefined;
+      record.wasPending = undefined;
     },
     agentPending: ({ agent }) => {
       const record = this.agents.get(agent);
-      if (record !== undefined) record.waits = true;
+      if (record !== undefined) record.wasPending = true;
     },
     agentActive: ({ agent, epoch }) => {
       const record = this.agents.get(agent);

@@ -95,7 +95,7 @@ const thinkFactorAfterFaults = 5;
 export class Simulation {
   readonly plan: Plan;
   readonly world: World;
-  readonly ledger = new Ledger();
+  readonly ledger: Ledger = new Ledger(() => this.world.instances());
   readonly losses: Losses;
   readonly limits: LoweredLimits;
   readonly leaders = new OneLeaderPerTerm();
@@ -487,8 +487,9 @@ export class Simulation {
       if (isRemote && !this.registrants?.serves(node)) return false;
       // A draining node keeps an agent that no other node can take, as long as the agent runs there, but accepts no new
       // ones.
-      const record = this.ledger.agents.get(agent);
-      if (this.ledger.members.get(node)?.draining && (record?.placement?.host !== node || record.waits)) return false;
+      const runsThere = (): boolean =>
+        this.ledger.agents.get(agent)?.placement?.host === node && !this.ledger.waits(agent);
+      if (this.ledger.members.get(node)?.draining && !runsThere()) return false;
       return this.eligibility.fits(this.eligibility.tenant(agent), node);
     });
   }

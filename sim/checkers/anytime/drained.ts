@@ -73,9 +73,9 @@ export class Drained implements Checker {
   }
 
   #judge(node: NodeId, agent: string): void {
-    const { placement, active, waits } = this.#ledger.agents.get(agent) ?? {};
+    const { placement, active, wasPending } = this.#ledger.agents.get(agent) ?? {};
     // An agent that no node can take has no known location for its state, and a drain does not wait for it.
-    if (placement === undefined || waits === true) return;
+    if (placement === undefined || wasPending === true) return;
     if (placement.epoch !== active?.epoch || !active.holders.includes(node)) return;
     const { epoch, holders } = active;
     // The leader cannot know yet that such a holder has lost the state.

@@ -69,8 +69,8 @@ export class PickyOperator implements Participant {
   demands(majority: Majority): Demand[] {
     const { task } = requestsTo(this.#world, this.#random, majority);
     const isOwed = (agent: string): boolean => {
-      const { placement, waits } = this.#ledger.agents.get(agent) ?? {};
-      return !waits && majority.nodes.includes(placement?.host ?? '') && majority.canRun(agent);
+      const { placement } = this.#ledger.agents.get(agent) ?? {};
+      return !this.#ledger.waits(agent) && majority.nodes.includes(placement?.host ?? '') && majority.canRun(agent);
     };
     return this.agents.map((agent) => demandOf(`${agent} answers`, task(agent), () => isOwed(agent)));
   }

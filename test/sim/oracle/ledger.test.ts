@@ -26,6 +26,19 @@ describe('the ledger of decisions in the log', () => {
     expect(ledger.othersOn('n1', 'b')).toEqual([]);
   });
 
+  test('an agent waits only while it has no instance on a living host', () => {
+    const instances = [{ node: 'n1', agent: 'a' }];
+    const ledger = new Ledger(() => instances);
+    const died = [report(4, 'memberDead', { node: 'n1', boot: 1 }), report(5, 'agentPending', { agent: 'a' })];
+    for (const one of [joined(1, 'n1'), created(2, 'a'), placed(3, 'a', 'n1', 3, ['n1']), ...died])
+      ledger.reported('n2', one);
+    expect(ledger.waits('a')).toBe(true);
+    ledger.reported('n2', joined(6, 'n1'));
+    expect(ledger.waits('a')).toBe(false);
+    instances.pop();
+    expect(ledger.waits('a')).toBe(true);
+  });
+
   test('the ledger knows members, agents, every placement, and which one was active last', () => {
     const ledger = ledgerOf(
       joined(1, 'n1'),
