@@ -40,7 +40,8 @@ export class Line implements LinkTransport {
   /** The ends whose dial has no result yet. */
   readonly #dials = new Set<End>();
   readonly #troubles = new Set<Trouble>();
-  #acceptedCount = 0;
+  /** For each link that home has accepted, the node of the site that dialled. */
+  readonly #dialers: NodeId[] = [];
   /** What follows the address of a node of home, as the site has to dial it. */
   #addressSuffix = '';
 
@@ -134,9 +135,9 @@ export class Line implements LinkTransport {
     return this.#links.findLast(({ home }) => home.isOpen)?.home.node;
   }
 
-  /** Number of links that home has accepted so far. */
-  get acceptedCount(): number {
-    return this.#acceptedCount;
+  /** Number of links that home has accepted so far from these nodes of the site. */
+  acceptedFrom(nodes: readonly NodeId[]): number {
+    return this.#dialers.filter((node) => nodes.includes(node)).length;
   }
 
   dial(node: NodeId, { link, attempt, siteId, addresses }: EffectOf<'dialHome'>): void {
@@ -157,7 +158,8 @@ export class Line implements LinkTransport {
       return this.#fail(end, 'the connection was refused');
     if (!hasKeys) return this.#readKeys(end, node, siteId, () => this.#arrive(end, siteId, address, true));
     this.#dials.delete(end);
-    const home: End = { world, node, link: `${this.name}/${++this.#acceptedCount}`, isOpen: true };
+    this.#dialers.push(end.node);
+    const home: End = { world, node, link: `${this.name}/${this.#dialers.length}`, isOpen: true };
     this.#links = [...this.#links.filter(({ isOver }) => !isOver), new Link(end, home, this)];
     world.host(node).receive({ type: 'linkAccepted', link: home.link, siteId });
     this.#site.host(end.node).receive({ type: 'linkOpened', link: end.link });

@@ -6,17 +6,20 @@ import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /**
  * Returns a check that these sites have opened no further link since this call. A site has a reason for one only if a
- * leader has changed, or its link ends at a broken node of home.
+ * leader has changed, or its link ends at a broken node of home. A dial of one of its broken nodes may arrive late.
  */
 export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => void {
   const { home } = all;
-  const checks = sites.map(({ name, ledger }) => {
+  const checks = sites.map((site) => {
+    const { name, ledger } = site;
     const { line } = all.site(name);
-    const { acceptedCount, homeNode = '' } = line;
+    const { homeNode = '' } = line;
+    const healed = all.nodesOf(site);
+    const accepted = line.acceptedFrom(healed);
     const terms = (): number => home.ledger.term + ledger.term;
     const before = terms();
     return (): void => {
-      if (line.acceptedCount === acceptedCount || terms() > before || !all.nodesOf(home).includes(homeNode)) return;
+      if (line.acceptedFrom(healed) === accepted || terms() > before || !all.nodesOf(home).includes(homeNode)) return;
       const text = `${name} has opened a new link, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
     };
