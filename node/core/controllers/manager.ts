@@ -637,9 +637,11 @@ export function movesUnderWay(state: ClusterState, migrations: MigrationControll
   for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {
     const { id, placement, active, migration, gaveWay, crashLoop } = agent;
     if (active === undefined || gaveWay !== undefined || crashLoop !== undefined) continue;
+    // A restored agent has its first holder as `active.host`, and may wait for a node for ever.
+    if (placement === undefined) continue;
     if (!(state.isDraining(active.host) || migration?.rebalances)) continue;
     if (holders.isHeldUp(agent) || isStranded(state, agent)) continue;
-    if (placement?.epoch !== active.epoch || migration !== undefined || migrations.isProposed(id)) count += 1;
+    if (placement.epoch !== active.epoch || migration !== undefined || migrations.isProposed(id)) count += 1;
   }
   return count;
 }

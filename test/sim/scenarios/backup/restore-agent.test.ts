@@ -134,6 +134,24 @@ describe('an agent that is created from a checkpoint', () => {
     scene.cluster.settle();
   });
 
+  test('gets fewer holders if most of the chosen ones die and no other node is left', () => {
+    const scene = new Scene('restore-fewer-holders', { nodes: 5, settings: { votersMax: 3 } });
+    const { world, leader, simulation } = scene.cluster;
+    const left = [leader, simulation.ledger.voters.find((node) => node !== leader) ?? ''];
+    const declared = declaration({ agents: declaration().agents.map((one) => ({ ...one, holders: 5 })) });
+    for (const node of world.nodes) if (!left.includes(node)) world.pause(node);
+    const ends: (ErrorBody | undefined)[] = [];
+    const restorer = new Restorer(world, world.random.fork('restorer'), () => left);
+    restorer.agents(
+      declared,
+      () => checkpointOf(),
+      (error) => ends.push(error),
+    );
+    world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
+    expect(ends).toEqual([undefined]);
+    expect(simulation.ledger.agents.get(agent)?.active?.holders.toSorted()).toEqual(left.toSorted());
+  });
+
   test('replaces the agent that the request names, once, and takes its place in its group', () => {
     const scene = new Scene('restore-4');
     const { type: _, name: __, count: ___, ...spec } = deployment('any');
@@ -187,6 +205,20 @@ describe('an agent that is created from a checkpoint', () => {
     scene.result({ type: 'delete', agent });
     world.runFor(2_000);
     expect(drainOf(first)?.done).toBe(true);
+  });
+
+  test('does not count as a move of a drain while no node can run it', () => {
+    const scene = new Scene('restore-no-move', { settings: { drainMovesMax: 1 } });
+    const { cluster } = scene;
+    scene.restore(declaration({ agents: declaration().agents.map((one) => ({ ...one, capabilities: ['none'] })) }));
+    const node = cluster.simulation.ledger.agents.get(agent)?.active?.host ?? '';
+    const [other = ''] = cluster.agents;
+    if (cluster.hostOf(other) !== node) scene.result({ type: 'migrate', agent: other, target: node });
+    cluster.world.runFor(2_000);
+    expect(cluster.hostOf(other)).toBe(node);
+    scene.result({ type: 'drain', node });
+    cluster.world.runFor(10_000);
+    expect(cluster.hostOf(other)).not.toBe(node);
   });
 
   test('keeps its own code where the type has other code under the same number', () => {
