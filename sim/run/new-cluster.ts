@@ -11,6 +11,7 @@ import { awaitSettled } from '../checkers/eventually-settled.ts';
 import type { RestoreLog } from '../clients/backup/logs.ts';
 import { type Backup, Restorer } from '../clients/backup/restorer.ts';
 import type { Demanding } from '../clients/demand.ts';
+import { drawLateCommands } from '../clients/placement/late-commands.ts';
 import { type Observer, Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
@@ -40,7 +41,9 @@ export function newClusterPlan(old: Plan, nodes: number, { random }: World): Pla
     lastsMs: Math.round(drawn.between(100, 3_000)),
     draw: drawn.below(2 ** 31),
   }));
-  return calmPlan(`${seed} restored`, { nodes, faultsMs, strikes, ...(settings && { settings }) });
+  // Few runs have a new cluster that loses a minority, so the commands are more likely here.
+  const late = drawLateCommands(drawn.fork('late commands'), 0.5);
+  return calmPlan(`${seed} restored`, { nodes, faultsMs, strikes, ...(settings && { settings }), ...late });
 }
 
 /** Notes which further tasks each task of a client makes its counter send, by the task's serial. */
@@ -70,6 +73,7 @@ interface NewCluster {
   leaveMinority(): NodeId[];
   awaitMajority(majority: NodeId[]): void;
   expectProgress(majority: readonly NodeId[], others: readonly Demanding[]): void;
+  expectFinished(majority: readonly NodeId[], plain: readonly string[]): void;
 }
 
 /** What is known of the cluster that the backup is from. */
@@ -115,6 +119,7 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
     cluster.awaitMajority(majority);
     awaitEnd();
     cluster.expectProgress(majority, [new Load(world, wanted).demanding(wanted)]);
+    cluster.expectFinished(majority, wanted);
   } else {
     world.runFor(plan.faultsMs);
     director.end();

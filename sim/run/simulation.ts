@@ -17,6 +17,7 @@ import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
+import { expectDrainDone } from '../checkers/eventually-drained.ts';
 import { expectFinished } from '../checkers/eventually-finished.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
@@ -429,8 +430,11 @@ export class Simulation {
     });
   }
 
-  /** Rollouts, drains, restores and the placement of waiting agents must get on in a majority that has settled. */
-  expectFinished(nodes: readonly NodeId[]): void {
+  /**
+   * Rollouts, drains, restores and the placement of waiting agents must get on in a majority that has settled. `plain`:
+   * the foreign agents that have no requirements. Those of the others are unknown, so they may stay on a drained node.
+   */
+  expectFinished(nodes: readonly NodeId[], plain: readonly string[] = []): void {
     const { world, ledger, eligibility, operators, plan } = this;
     const commands = plan.lateCommands && new LateCommands(world, ledger, operators, plan.lateCommands);
     expectFinished({
@@ -440,7 +444,8 @@ export class Simulation {
       majority: this.#majorityOf(nodes),
       clients: [commands ?? {}, this.#backups?.operator ?? {}, ...this.#participants],
       isQuorum: () => this.losses.isQuorum(new Set(nodes)) && !nodes.some((node) => this.admissions?.removed.has(node)),
-      canTake: (agent, others) => this.#isEligible(agent, others),
+      canTake: (agent, others) =>
+        (plain.includes(agent) || !this.foreignAgents().includes(agent)) && this.#isEligible(agent, others),
       patienceMs: this.patienceMs,
     });
   }
@@ -654,7 +659,7 @@ export class Simulation {
 
   /**
    * Drains one node of the healthy cluster. After a while, the node must have no agents that others can take, and
-   * must not be the leader.
+   * must not be the leader. Then its drain must end.
    */
   #drainOne(): void {
     const { world, ledger, plan } = this;
@@ -671,6 +676,8 @@ export class Simulation {
       !stuck() && (others.size < 2 || plan.nodes < 3 || this.leaders.leader?.node !== node);
     world.runUntil(hasGone, settleWithinMs, `that ${node} has no agent and does not lead`, 'eventually-drained');
     this.#settleAll();
+    const isLost = (agent: string): boolean => this.#isLost(agent);
+    expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs);
     this.#undoDrains();
     this.#settleAll();
   }

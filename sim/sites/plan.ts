@@ -45,7 +45,6 @@ export const leftOutWithSites = [
   'keyChanges',
   'spreadAgents',
   'fillers',
-  'lateCommands',
   // The clusters would have to be given other addresses, keys or a newer log before they could be linked again.
   'admissions',
   'upgrades',

@@ -12,8 +12,8 @@ export const areLateCommands = (value: unknown): boolean =>
   Array.isArray(value) && value.every((kind) => lateCommandKinds.includes(kind));
 
 /** Each command is in few runs, since a rollout may wait half a minute for an agent that cannot be recovered. */
-export function drawLateCommands(random: Random): { lateCommands: LateCommand[] } | undefined {
-  const lateCommands = lateCommandKinds.filter((kind) => random.fork(kind).chance(0.15));
+export function drawLateCommands(random: Random, chance = 0.15): { lateCommands: LateCommand[] } | undefined {
+  const lateCommands = lateCommandKinds.filter((kind) => random.fork(kind).chance(chance));
   return lateCommands.length > 0 ? { lateCommands } : undefined;
 }
 

@@ -210,6 +210,10 @@ export class SitesSimulation {
     );
     checkAutonomy?.();
     checkLinks();
+    // These demands come last, since a drain may change the leader and the link.
+    const plain = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
+    for (const { cluster, majority } of majorities) cluster.expectFinished(majority, plain);
+    if (this.plan.lateCommands !== undefined) this.#reconcile(all.home.patienceMs);
     this.#broken?.heal();
     this.#broken = undefined;
     all.majorities.clear();
