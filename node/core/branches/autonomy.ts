@@ -7,7 +7,7 @@ import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Peers } from '../membership/peers.ts';
 import { instanceName, isBranch } from '../model/branch.ts';
-import { limits } from '../model/settings.ts';
+import { quotaOf } from '../model/settings.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Restored } from '../replication/restored.ts';
 import { findBranch } from '../state-machine/appliers/branch-apply.ts';
@@ -96,6 +96,10 @@ export class Autonomy {
     return this.#since !== undefined;
   }
 
+  get #keptMax(): number {
+    return quotaOf(this.#context.settings, 'branchesKeptMax');
+  }
+
   // ---- time ----
 
   /** Called when this node hears a majority again, or no longer. */
@@ -175,7 +179,13 @@ export class Autonomy {
     const isWanted = this.#since !== undefined || this.#hasOpen();
     if (!isWanted || nowMs - this.#reportedMs < this.board.reportEveryMs) return;
     this.#reportedMs = nowMs;
-    const body = this.#own();
+    const own = this.#own();
+    // A branch that runs here is listed beside its copy, so a full node has more entries than one list may have.
+    const body = {
+      ...own,
+      branches: own.branches.slice(0, this.#keptMax),
+      moreBranches: own.branches.slice(this.#keptMax),
+    };
     const { peers } = this.#init;
     const { leader } = this.#decisions;
     const isLeaderFar = leader !== '' && leader !== self && !peers.isConnected(leader);
@@ -209,8 +219,9 @@ export class Autonomy {
       autonomous: this.#since !== undefined,
       forMs: this.#since === undefined ? 0 : Math.max(0, Math.round(nowMs - this.#since.nowMs)),
       index: state.index,
-      branches: [...this.runs.here(), ...this.store.here()].slice(0, limits.branchesKeptMax),
-      states: states.slice(0, limits.branchesKeptMax),
+      branches: [...this.runs.here(), ...this.store.here()],
+      moreBranches: [],
+      states: states.slice(0, this.#keptMax),
       everyMs: Math.ceil(this.board.reportEveryMs),
     };
   }
@@ -219,8 +230,9 @@ export class Autonomy {
 
   /** A node that hears a majority has closed the branches that it keeps, and so does every node that hears of that. */
   onReport(from: NodeId, body: MessageOf<'autonomy'>): void {
-    this.board.note(from, body);
-    for (const { agent, branch, closed } of body.branches) {
+    const branches = [...body.branches, ...body.moreBranches];
+    this.board.note(from, { ...body, branches, moreBranches: [] });
+    for (const { agent, branch, closed } of branches) {
       const here = closed ? this.store.get(agent, branch) : undefined;
       if (here !== undefined && !here.closed) this.runs.close(here.key);
     }

@@ -4,7 +4,7 @@ import { Instance } from '../hosting/instance.ts';
 import type { InstanceEvents } from '../hosting/instance-events.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import { branchPattern, instanceName } from '../model/branch.ts';
-import { limits } from '../model/settings.ts';
+import { quotaOf } from '../model/settings.ts';
 import type { Holder } from '../replication/holder.ts';
 import { all } from '../replication/replication.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
@@ -105,7 +105,7 @@ export class BranchRuns {
 
   #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {
     for (const [other, { order: before }] of this.#runs) if (before.agent === order.agent) this.#end(other);
-    if (this.#runs.size >= limits.branchesKeptMax) return;
+    if (this.#runs.size >= quotaOf(this.#parts.context.settings, 'branchesKeptMax')) return;
     const run: BranchRun = {
       order,
       created,

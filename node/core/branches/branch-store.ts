@@ -1,8 +1,8 @@
-import type { Context } from '../interface/context.ts';
+import { type Context, reportLocally } from '../interface/context.ts';
 import { idPattern } from '../interface/operation-check.ts';
 import { keys } from '../log/records.ts';
 import { branchPattern, closedNumber, instanceName, isApart, isBranch } from '../model/branch.ts';
-import { limits, replicatedBytesMax } from '../model/settings.ts';
+import { quotaOf, replicatedBytesMax } from '../model/settings.ts';
 import type { Holder, Kept } from '../replication/holder.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
@@ -91,14 +91,24 @@ export class BranchStore {
     const key = instanceName({ agent, branch });
     const answer = (accepted: boolean): void =>
       this.#send(from, { type: 'branchKept', body: { agent, branch, number, accepted } });
-    const isWanted = from === record.host && this.#isSound(key, record) && !this.#isApart(key, record);
-    if (!this.#mayKeep() || !isWanted) return answer(false);
+    const isWanted = from === record.host && this.#isSound(record) && !this.#isApart(key, record);
+    if (!this.#mayKeep() || !isWanted || !this.#findsRoom(key, record)) return answer(false);
     this.#holder.seal(key, number, knowsAll, ({ granted }) => {
-      if (!granted || !this.#mayKeep()) return answer(false);
+      // Another branch may have taken the last room while the seal was written.
+      if (!granted || !this.#mayKeep() || !this.#findsRoom(key, record)) return answer(false);
       this.#records.set(key, { ...record, baseState: record.baseState.slice() });
       const write = { key: keys.branch(key), value: BranchCodec.encode(record) };
       this.#context.out.persist([write], () => answer(true), true);
     });
+  }
+
+  /** Whether there is room for a branch. A host reports that it has none: other keepers can be left out, but it cannot. */
+  #findsRoom(key: string, { agent, branch, host }: BranchRecord): boolean {
+    const keptMax = quotaOf(this.#context.settings, 'branchesKeptMax');
+    if (this.#records.has(key) || this.#records.size < keptMax) return true;
+    const text = `the branch of ${agent} cannot run here: the node keeps its limit of ${keptMax} branches and forks`;
+    if (host === this.#context.self) reportLocally(this.#context, 'branchStopped', text, { agent, branch, keptMax });
+    return false;
   }
 
   #isApart(key: string, { number, numbers }: BranchRecord): boolean {
@@ -106,14 +116,13 @@ export class BranchStore {
     return kept !== undefined && kept.number !== number && isApart(kept, numbers);
   }
 
-  #isSound(key: string, record: BranchRecord): boolean {
+  #isSound(record: BranchRecord): boolean {
     const { agent, created, baseState, baseChecksum, number, keepers } = record;
     if (!idPattern.test(agent) || !branchPattern.test(record.branch)) return false;
     const known = this.#state.agents.get(agent);
     // A node that has just started may not know the agent yet: it can keep branches all the same.
     const isKnown = known?.created === created && known.partition === 'autonomous';
     if (!isKnown && this.#state.index >= created) return false;
-    if (!this.#records.has(key) && this.#records.size >= limits.branchesKeptMax) return false;
     if (number <= 0 || number >= closedNumber || !keepers.includes(this.#context.self)) return false;
     if (baseState.byteLength > replicatedBytesMax) return false;
     return StateBytes.of(baseState, this.#context.settings.statePartBytes).checksum === baseChecksum;

@@ -266,8 +266,16 @@ export type Quotas = Readonly<
     | 'clientsMailboxBytesMax',
     number
   > &
-    Partial<Record<'membersMax' | 'mailboxBytesMax' | 'awaitedMax' | 'forwardsPendingMax', number>>
+    Partial<
+      Record<
+        'membersMax' | 'mailboxBytesMax' | 'awaitedMax' | 'forwardsPendingMax' | 'branchesKeptMax' | 'heldBytesMax',
+        number
+      >
+    >
 >;
+
+/** A limit that a plan of the simulator may have lowered. */
+export const quotaOf = ({ quotas }: Settings, name: keyof Quotas): number => quotas?.[name] ?? limits[name];
 
 export const defaultSettings: Settings = {
   ...taskLimits,

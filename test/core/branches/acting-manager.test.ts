@@ -17,6 +17,7 @@ const told = (more: Partial<Told> = {}): Told => ({
   forMs: 1_000,
   index: 50,
   branches: [],
+  moreBranches: [],
   states: [],
   ...more,
 });
