@@ -2,7 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { FailuresView, KnownStep, LackingHolder, StateSize, StuckView } from '../model/holder-views.ts';
 import { recoveryQuorumOf } from '../model/quorum.ts';
-import { limits } from '../model/settings.ts';
+import { limits, quotaOf } from '../model/settings.ts';
 import { isStranded } from '../placement/placement.ts';
 import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -105,8 +105,9 @@ export class HolderBoard {
     const { stateBytes = 0 } = this.#reports.get(agent.id)?.holders ?? {};
     if (stateBytes <= this.#context.settings.stateChunkBytes) return full;
     const { holders = none } = agent.placement ?? {};
+    const heldBytesMax = quotaOf(this.#context.settings, 'heldBytesMax');
     for (const { node } of this.#state.alive()) {
-      if (!holders.includes(node) && this.#nodes.keptBytes(node) + stateBytes > limits.heldBytesMax) full.add(node);
+      if (!holders.includes(node) && this.#nodes.keptBytes(node) + stateBytes > heldBytesMax) full.add(node);
     }
     return full;
   }

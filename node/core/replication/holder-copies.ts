@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Write } from '../interface/effect.ts';
-import { limits } from '../model/settings.ts';
+import { quotaOf } from '../model/settings.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { CopyQueue } from './copy-queue.ts';
 import type { StateBytes, StatePart } from './state-bytes.ts';
@@ -145,14 +145,15 @@ export class HolderCopies {
   /** Whether this node cannot keep the state. The host offers it again later, when there may be room. */
   #isFull(agent: string, bytes: number, instead: number): boolean {
     const held = this.#heldBytes() + this.bytes + bytes - instead;
-    if (held <= limits.heldBytesMax) {
+    const heldBytesMax = quotaOf(this.#context.settings, 'heldBytesMax');
+    if (held <= heldBytesMax) {
       this.#turnedAway.delete(agent);
       return false;
     }
     this.#queue.remove(agent);
     if (!this.#turnedAway.has(agent)) {
       this.#turnedAway.add(agent);
-      const text = `${this.#context.profile.name} has no room for the state of ${agent}: with it ${held} bytes would be kept, at most ${limits.heldBytesMax} are`;
+      const text = `${this.#context.profile.name} has no room for the state of ${agent}: with it ${held} bytes would be kept, at most ${heldBytesMax} are`;
       reportLocally(this.#context, 'holderFull', text, { agent, bytes });
     }
     return true;
