@@ -710,7 +710,7 @@ export function worldOf(plan: Plan) {
     profile: (index: number) => ({
       ...(plan.hasNames && { name: `node-${index + 1}` }),
       agentsMax: plan.agentsMax,
-      ...offersOf(index, forCrews?.traits ?? plan.picky?.nodes[index], [
+      ...offersOf(index, plan.picky?.nodes[index] ?? forCrews?.traits, [
         ...(extensions ? installedAt(extensions, index).capabilities : []),
         ...(forCrews?.capabilities ?? []),
       ]),

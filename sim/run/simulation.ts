@@ -270,7 +270,13 @@ export class Simulation {
 
   /** Founds the cluster, deploys the agents, and starts the clients and the faults. */
   begin(): void {
-    const { world, workload, director, plan } = this;
+    this.deploy();
+    this.disturb();
+  }
+
+  /** Founds the cluster, deploys the agents, and starts their clients. */
+  deploy(): void {
+    const { world, workload, plan } = this;
     world.act('phase', 'world', `${plan.nodes} nodes start, seed ${plan.seed}`);
     if (!plan.faultsFromStart) this.#settle({ wanted: [] });
     for (const each of [workload, ...this.#invited]) each.begin();
@@ -278,6 +284,11 @@ export class Simulation {
       world.runUntil(() => this.#isDeployed, settleWithinMs, 'the deployment of the agents', 'eventually-progress');
       this.#settle({ wanted: this.wanted() });
     }
+  }
+
+  /** Starts the faults, and the operators who act as long as these last. */
+  disturb(): void {
+    const { world, director, plan } = this;
     world.act('phase', 'world', 'faults begin');
     const untilMs = world.nowMs + plan.faultsMs;
     director.begin(plan.strikes);
@@ -328,6 +339,11 @@ export class Simulation {
       losesMinority: plan.backups?.losesMinority === true,
       mayRepeat: (agent, serial) => oracle.mayRepeat(agent, serial),
     });
+  }
+
+  /** The names that the restored copies of counters may have. */
+  get restoredCopies(): readonly string[] {
+    return this.#backups?.operator.copies ?? [];
   }
 
   get #isDeployed(): boolean {
@@ -452,7 +468,6 @@ export class Simulation {
 
   /** Waits until the cluster has settled. Agents may keep failing if clients repeatedly send them poison tasks. */
   #settle(settled: Settled): void {
-    const copies = this.#backups?.operator.copies ?? [];
     const mayFail = (this.plan.workload.poisonChance ?? 0) > 0;
     const lost = (): string[] => [...this.ledger.agents.keys()].filter((agent) => this.#isLost(agent));
     // The number of agents in the group is checked only at the end.
@@ -460,7 +475,7 @@ export class Simulation {
       ...(settled.excused?.() ?? []),
       ...lost(),
       ...this.#crew(),
-      ...copies,
+      ...this.restoredCopies,
       ...this.#participants.flatMap(({ agents = [] }) => agents),
       ...this.foreignAgents(),
     ];
@@ -629,6 +644,20 @@ export class Simulation {
     const { ledger, world } = this;
     const isOpen = (node: NodeId): boolean => ledger.members.get(node)?.draining === true && world.nodes.includes(node);
     return [...ledger.members.keys()].filter(isOpen);
+  }
+
+  /** Undoes the drains that the end of the faults has left of a rolling upgrade, and lets the majority settle again. */
+  abandonUpgrade(majority: NodeId[]): void {
+    const { upgrades } = this;
+    if (upgrades === undefined) return;
+    this.world.runUntil(
+      () => !upgrades.waitsFor(majority),
+      settleWithinMs,
+      'an answer to every drain',
+      'eventually-answered',
+    );
+    this.#undoDrains();
+    this.awaitMajority(majority);
   }
 
   #undoDrains(): void {

@@ -1,4 +1,6 @@
+import { logVersionFor } from '../../node/core/model/settings.ts';
 import type { TaskLimits } from '../../node/core/model/task-limits.ts';
+import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/kinds/fault.ts';
@@ -26,13 +28,15 @@ export const faultsWithSites: readonly (FaultKind | AmbientKind)[] = [
 /** Long enough for a line to be cut, noticed and back several times. */
 const minutesDefault = 0.4;
 
+/** Probability that home has autonomous agents. */
+const talliesChance = 0.15;
+
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
 const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 
 /** The parts of an ordinary plan that a run with sites leaves out. It has all others, also those that are added later. */
 export const leftOutWithSites = [
   // Further agents and clients of a single cluster. They never use a line, and three clusters would pay for them.
-  'tallies',
   'desks',
   'registrants',
   'namesakes',
@@ -45,13 +49,10 @@ export const leftOutWithSites = [
   'keyChanges',
   'spreadAgents',
   'fillers',
-  // The clusters would have to be given other addresses, keys or a newer log before they could be linked again.
+  // The clusters would have to be given other addresses or keys before they could be linked again.
   'admissions',
-  'upgrades',
-  'backups',
   'disaster',
-  // The demands on moves and orders assume that every node can take an agent.
-  'picky',
+  // The demands on moves and orders assume that every majority has room for another agent.
   'agentsMax',
   'isTight',
   // The sites join before the first fault.
@@ -68,7 +69,16 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.
   const ordinary = wishes.faults === undefined ? withoutQuotas(drawPlan(seed, size)) : withFaults;
-  const taken: Partial<Plan> = { ...ordinary };
+  const { tallies, upgrades, ...others } = ordinary;
+  const taken: Partial<Plan> = {
+    ...others,
+    // Every ordinary plan has tallies, and a flood would take longer than the rest of the run.
+    ...(tallies &&
+      wishes.faults === undefined &&
+      random.fork('tallies').chance(talliesChance) && { tallies: withoutFlood(tallies) }),
+    // An older program could not join.
+    ...(upgrades && { upgrades: { ...upgrades, from: Math.max(upgrades.from, logVersionFor.sites) } }),
+  };
   for (const part of leftOutWithSites) delete taken[part];
   const remoteSites: RemoteSites = {
     nodes: [1, 2].map(() => wishes.nodes ?? random.pick([1, 3, 3])),
@@ -95,6 +105,11 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     workload: { ...ordinary.workload, agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 },
     remoteSites,
   });
+}
+
+function withoutFlood(tallies: TallySettings): TallySettings {
+  const { flood: _, ...others } = tallies;
+  return others;
 }
 
 /** `--faults` selects each way to break a line as it selects the strike of the same kind. */

@@ -145,6 +145,17 @@ function drawProbes(random: Random, places: readonly Target[]): PickySet[] {
   ];
 }
 
+/** The same settings for a cluster whose node ids begin with another letter. */
+export function withNodeLetter(picky: PickySettings, letter: string): PickySettings {
+  const renamed = (one: Affinity): Affinity => (one.kind === 'node' ? { ...one, to: letter + one.to.slice(1) } : one);
+  const inSet = ({ needs, later, ...set }: PickySet): PickySet => ({
+    ...set,
+    needs: { ...needs, ...(needs.affinities && { affinities: needs.affinities.map(renamed) }) },
+    ...(later && { later: renamed(later) }),
+  });
+  return { ...picky, sets: picky.sets.map(inSet), probes: picky.probes.map(inSet) };
+}
+
 /** The set of an agent; undefined for the agents of other clients. */
 export const setOf = ({ sets, probes }: PickySettings, agent: string): PickySet | undefined =>
   [...sets, ...probes].find(({ type }) => agent.startsWith(type));

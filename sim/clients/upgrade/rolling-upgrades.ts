@@ -48,6 +48,8 @@ export class RollingUpgrades implements Observer {
   readonly #running = new Map<NodeId, number>();
   /** The last event about each node's drain or membership, with the log index up to which they are known. */
   readonly #lastEvents = new Map<NodeId, string>();
+  /** The requests for drains, with their entry nodes. */
+  readonly #drains: { node: NodeId; request: ReturnType<World['request']> }[] = [];
   #index = 0;
   #logVersion = 1;
   #target = logVersion;
@@ -85,6 +87,11 @@ export class RollingUpgrades implements Observer {
   finish(): void {
     this.#isFinished = true;
     this.#endBelow(logVersion);
+  }
+
+  /** Whether one of these nodes has not yet answered a request for a drain. */
+  waitsFor(nodes: readonly NodeId[]): boolean {
+    return this.#drains.some(({ node, request }) => request.state === 'waiting' && nodes.includes(node));
   }
 
   reported(_node: NodeId, { index, kind, details }: Report): void {
@@ -180,6 +187,9 @@ export class RollingUpgrades implements Observer {
 
   #ask(operation: Operation): void {
     const { running } = this.#world;
-    if (running.length > 0) this.#world.request(this.#random.pick(running), operation);
+    if (running.length === 0) return;
+    const node = this.#random.pick(running);
+    const request = this.#world.request(node, operation);
+    if (operation.type === 'drain') this.#drains.push({ node, request });
   }
 }

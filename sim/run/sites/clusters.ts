@@ -1,6 +1,7 @@
 import { counter } from '../../agents/counter.ts';
 import { crews } from '../../agents/crews.ts';
 import { builtinCodeOf, builtinType, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
+import { withNodeLetter } from '../../clients/placement/picky-sets.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
 import { Trace } from '../../engine/trace.ts';
@@ -28,10 +29,12 @@ export class NamedSimulation extends Simulation {
 
 /**
  * A site has its own number of nodes, so it drops home's settings for bootstrapping. Only home deploys agents with
- * extensions, since the checkers take agents of the same name in two clusters for one agent.
+ * extensions or constraints, tallies and restored copies, since the checkers take agents of the same name in two
+ * clusters for one agent.
  */
 function planOfSite(ofHome: Plan, nodes: number): Plan {
-  const { expect: _, growsTo: __, extensions, ...plan } = ofHome;
+  const { extensions, ...plan } = ofHome;
+  for (const part of ['expect', 'growsTo', 'picky', 'tallies', 'backups'] as const) delete plan[part];
   return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
 }
 
@@ -49,11 +52,12 @@ export function createClusters(
   const trace = new Trace();
   const types = ['envoy', 'roamer', ...Object.keys(crews), builtinType];
   const known = { ...Object.fromEntries(types.map((type) => [type, counter])), ...programs };
+  const ofHome = { ...plan, ...(plan.picky && { picky: withNodeLetter(plan.picky, idPrefixes.home) }) };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {
       const nodes = sizes[at] as number;
-      return new NamedSimulation(name, at === 0 ? { ...plan, nodes } : planOfSite(plan, nodes), known, {
+      return new NamedSimulation(name, at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes), known, {
         timeline,
         trace,
         letter,

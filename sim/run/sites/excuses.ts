@@ -1,4 +1,6 @@
 import type { Parted } from '../../checkers/anytime/sites/parted.ts';
+import { deploymentFor } from '../../clients/extensions/extensions.ts';
+import { setOf } from '../../clients/placement/picky-sets.ts';
 import type { LoggedMoves, MoveEvent } from '../../sites/logged-moves.ts';
 import { envoyAt } from '../../sites/operators.ts';
 import type { Parting } from '../../sites/parting.ts';
@@ -20,6 +22,14 @@ export class Excuses {
 
   constructor(init: ExcusesInit) {
     this.#init = init;
+  }
+
+  /** Whether an agent never leaves home, and home's own checkers decide if it has to run. */
+  isJudgedAtHome(agent: string): boolean {
+    const { plan, tallies, restoredCopies } = this.#init.all.home;
+    if (plan.extensions && deploymentFor(plan.extensions, agent)) return true;
+    if (plan.picky && setOf(plan.picky, agent)) return true;
+    return restoredCopies.includes(agent) || tallies?.agents.includes(agent) === true;
   }
 
   /** Whether the last move that home has committed took a roamer to the site whose line is broken. */

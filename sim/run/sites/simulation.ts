@@ -9,7 +9,6 @@ import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
 import { onEntry, type SitesChecker, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
-import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { Violation } from '../../engine/checker.ts';
 import { guarded } from '../../engine/guard.ts';
 import { faults } from '../../faults/catalog.ts';
@@ -122,12 +121,18 @@ export class SitesSimulation {
 
   #begin(): void {
     const { all, world, plan } = this;
-    for (const cluster of all.clusters) cluster.begin();
+    // These operators stop nodes, or have to meet the moves, so they wait until the sites have joined.
+    const waiting = all.clusters.filter(({ plan: own }) => own.upgrades ?? own.backups ?? own.picky ?? own.tallies);
+    for (const cluster of all.clusters) {
+      cluster.deploy();
+      if (!waiting.includes(cluster)) cluster.disturb();
+    }
     world.act('phase', 'world', 'the sites join');
     for (const { cluster } of all.sites) all.join(cluster.name, generous);
     this.#operators.deploy();
     this.#reconcile();
     world.act('phase', 'world', 'faults begin');
+    for (const cluster of waiting) cluster.disturb();
     this.#operators.begin();
     this.callers.begin(this.#settings.taskEveryMs);
     for (const [at, cluster] of all.clusters.entries()) {
@@ -191,6 +196,8 @@ export class SitesSimulation {
       return { cluster, majority };
     });
     for (const { cluster, majority } of majorities) cluster.awaitMajority(majority);
+    // A site whose nodes are all drained could take no agent.
+    for (const { cluster, majority } of majorities) cluster.abandonUpgrade(majority);
     this.#expectCut();
     this.#completeRequests(all.home.patienceMs);
     this.#deployLate(all.home.patienceMs);
@@ -328,10 +335,6 @@ export class SitesSimulation {
   #reconcile(withinMs = settleWithinMs, ordered: readonly string[] = []): void {
     const { all } = this;
     const cutOff = this.#broken?.site.name;
-    const { extensions } = this.plan;
-    // `eventually-extended` judges the agents with extensions.
-    const isExtended = (agent: string): boolean =>
-      extensions !== undefined && deploymentFor(extensions, agent) !== undefined;
     const look = () => ({
       clusters: all.clusters
         .filter(({ name }) => name !== cutOff)
@@ -344,7 +347,7 @@ export class SitesSimulation {
         })),
       wanted: [...this.callers.agents, ...ordered],
       excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
-        (agent) => this.#excuses.isUnreachable(agent) || isExtended(agent),
+        (agent) => this.#excuses.isUnreachable(agent) || this.#excuses.isJudgedAtHome(agent),
       ),
       parted: this.#parted.atHome,
       underWay: [
