@@ -51,6 +51,7 @@ import { DeployedCode } from './anytime/placement/deployed-code.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
 import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { BranchQuota } from './anytime/quotas/branch-quota.ts';
+import { KeptBranchQuota } from './anytime/quotas/kept-branches.ts';
 import { KvQuota } from './anytime/quotas/kv-quota.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { AsRegistered } from './anytime/registrants/as-registered.ts';
@@ -147,7 +148,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.registrants ? [new Leased(times)] : []),
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     ...(plan.registrants?.offers ? [new AsRegistered(plan.workload.remoteSpec)] : []),
-    ...quotaCheckers(plan),
+    ...quotaCheckers(world, plan),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
@@ -191,11 +192,13 @@ const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
   ...(plan.desks?.optionsChance ? [messageInTime(world)] : []),
 ];
 
-function quotaCheckers({ settings: { quotas = limits } = {}, fillers }: Plan): Checker[] {
+function quotaCheckers(world: World, { settings: { quotas = limits } = {}, fillers }: Plan): Checker[] {
+  const { branchesKeptMax: keptMax = limits.branchesKeptMax } = quotas;
   const hasFewBranches = quotas.branchesMax < limits.branchesMax;
   return [
     ...(fillers?.keys ? [new KvQuota(quotas)] : []),
     ...(hasFewBranches ? [new BranchQuota(quotas.branchesMax)] : []),
+    ...(keptMax < limits.branchesKeptMax ? [new KeptBranchQuota(keptMax, () => world.nowMs)] : []),
   ];
 }
 

@@ -16,7 +16,7 @@ import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
-import { drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
+import { drawKeptQuota, drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawRemoteSpec } from '../clients/registrants/variety.ts';
@@ -367,7 +367,27 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 /** Adds the parts that depend on the rest of the plan. */
 function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
-  return withQuotas(random.fork('quotas'), wishes, placed);
+  return withKeptQuotas(random.fork('kept quotas'), wishes, withQuotas(random.fork('quotas'), wishes, placed));
+}
+
+/** Lowers a limit on the states or branches that a node keeps, or has a fork fill a lowered `branchesMax`. */
+function withKeptQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const { settings = {}, tallies, fillers } = plan;
+  if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax || plan.disaster || !tallies) return plan;
+  // A branch sends no messages, so a small mailbox may be full and refuse every task.
+  const canBranch = !new LoweredLimits(settings).isLowered('messagesMax') && !tallies.isSplitAtEnd;
+  if (fillers !== undefined) {
+    const canFork = canBranch && tallies.plain > 0 && settings.quotas?.branchesMax === 1;
+    return canFork && random.fork('forks').chance(0.6) ? { ...plan, fillers: { ...fillers, forks: true } } : plan;
+  }
+  const { statePartBytes = 0, stateChunkBytes = 0, stateFetchBytesMax = 0 } = settings;
+  // A large state would take minutes in small pieces. Its agents are pinned to nodes, which must be able to take them.
+  const copiesFast = statePartBytes >= 100 && stateChunkBytes > 200 && stateFetchBytesMax > 500;
+  const drawn = drawKeptQuota(random, {
+    states: copiesFast && plan.agentsMax >= 100 && !plan.picky,
+    tallies: canBranch && !plan.picky ? tallies.merging + tallies.plain : 0,
+  });
+  return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
 }
 
 /** Lowers limits on queues and tables in some of the ordinary runs, and adds the clients that fill them. */

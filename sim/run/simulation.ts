@@ -47,6 +47,7 @@ import { PickyOperator } from '../clients/placement/picky-operator.ts';
 import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { fillMembers } from '../clients/quotas/member-filler.ts';
 import { fillersOf } from '../clients/quotas/quotas.ts';
+import { StateFiller } from '../clients/quotas/state-filler.ts';
 import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
@@ -574,15 +575,27 @@ export class Simulation {
     world.network.calm();
     const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
     this.#connected.await(world, this.ledger.members.size <= fullMeshMax, settleWithinMs);
-    if (this.tallies !== undefined && this.plan.tallies?.isCutOffAtEnd) {
-      expectAutonomy(world, losses, this.tallies, settleWithinMs);
-      this.#settleAll();
-    }
-    if (this.tallies !== undefined && this.plan.tallies?.isSplitAtEnd) {
-      staggerReturn(world, losses, this.tallies, this.limits.values.resultsMax);
-      this.#settleAll();
-    }
+    if (this.tallies !== undefined) this.#cutOffTallies(this.tallies);
     this.#prompt.begin();
+  }
+
+  /** Cuts nodes off from the recovered cluster, so that branches begin in the ways that the plan asks for. */
+  #cutOffTallies(tallies: Tallies): void {
+    const { world, losses, plan } = this;
+    const { branchesKeptMax: keptMax } = plan.settings?.quotas ?? {};
+    if (plan.tallies?.isCutOffAtEnd || keptMax !== undefined) {
+      expectAutonomy(world, losses, tallies, settleWithinMs, { keptMax });
+      this.#settleAll();
+    }
+    if (plan.tallies?.isSplitAtEnd) {
+      staggerReturn(world, losses, tallies, this.limits.values.resultsMax);
+      this.#settleAll();
+    }
+    if (plan.fillers?.forks)
+      tallies.withFullList((diverging) => {
+        expectAutonomy(world, losses, tallies, settleWithinMs, { diverging });
+        this.#settleAll();
+      });
   }
 
   #strikeLast(): void {
@@ -656,15 +669,14 @@ export class Simulation {
       'an answer to every drain',
       'eventually-answered',
     );
-    this.#undoDrains();
+    this.#undoDrains(majority);
     this.awaitMajority(majority);
   }
 
-  #undoDrains(): void {
-    this.#askUntil(
-      () => this.#draining().map((node): Operation => ({ type: 'undrain', node })),
-      'the end of every drain',
-    );
+  /** `among`: only these nodes count; all when omitted. */
+  #undoDrains(among?: readonly NodeId[]): void {
+    const draining = (): NodeId[] => this.#draining().filter((node) => among?.includes(node) ?? true);
+    this.#askUntil(() => draining().map((node): Operation => ({ type: 'undrain', node })), 'the end of every drain');
   }
 
   /** Repeats operations, as operators do, until none is left. */
@@ -753,6 +765,7 @@ export class Simulation {
     this.#restoreElsewhere();
     this.#prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
+    if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();
     if (this.plan.disaster) new Disaster(this, this.plan.disaster, settleWithinMs).run();
     world.act('phase', 'world', 'every promise held');
   }

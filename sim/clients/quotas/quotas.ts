@@ -17,6 +17,10 @@ export interface FillerSettings {
   messages?: MessageFillerSettings;
   /** Whether more nodes try to join in the end than the cluster admits. */
   members?: true;
+  /** Whether a fork fills an agent's list of branches in the end, while a further branch has to begin. */
+  forks?: true;
+  /** Whether large states fill some nodes in the end. */
+  states?: true;
 }
 
 /** The low value of each limit. The other clients leave much of it free, so they get on once the fillers have stopped. */
@@ -32,6 +36,7 @@ const low = {
   clientsMailboxBytesMax: 16_384,
 } satisfies Quotas;
 const names = Object.keys(low) as (keyof typeof low)[];
+const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
 
 /** The limits that the rest of a plan allows to lower. */
 export interface Allowed extends Record<'keys' | 'branches' | 'tasks' | 'timers' | 'awaited', boolean> {
@@ -48,7 +53,6 @@ interface Lowering {
 /** Draws which limits are lowered, among those that the rest of the plan allows; undefined if there is nothing to fill. */
 export function drawQuotas(random: Random, allowed: Allowed): { quotas: Quotas; fillers: FillerSettings } | undefined {
   const drawn = drawCombined(random, allowed) ?? drawAlone(random.fork('single quota'), allowed);
-  const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
   return drawn && { quotas: { ...real, ...drawn.lowered }, fillers: drawn.fillers };
 }
 
@@ -90,16 +94,31 @@ function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
   return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
 }
 
+/** Draws a limit on what a node keeps, for a plan without another filler. `tallies`: 0 if branches need the real limit. */
+export function drawKeptQuota(
+  random: Random,
+  allowed: { states: boolean; tallies: number },
+): ReturnType<typeof drawQuotas> {
+  // The state of the filler's smaller agent must exceed a chunk, or the leader takes it to fit everywhere.
+  if (allowed.states && random.fork('states').chance(0.7))
+    return { quotas: { ...real, heldBytesMax: 1_000_000 }, fillers: { states: true } };
+  if (allowed.tallies === 0 || !random.fork('branches').chance(0.15)) return undefined;
+  return { quotas: { ...real, branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
+}
+
 /** Checks the fillers and their limits in a replay file. */
 export function areFillers(fillers: FillerSettings | null, quotas: Quotas | undefined): boolean {
   const { limit = 'timersMax', holders = 1 } = fillers?.tasks ?? {};
   const { requests, messages, members } = fillers ?? {};
+  if ((fillers?.forks ?? true) !== true) return false;
   if (messages !== undefined && !messageLimits.includes(messages?.limit)) return false;
   const filled = [
     ...names,
     ...(requests ? ['forwardsPendingMax' as const] : []),
     ...(messages ? [messages.limit] : []),
     ...(members ? ['membersMax' as const] : []),
+    ...(fillers?.states ? ['heldBytesMax' as const] : []),
+    ...(quotas?.branchesKeptMax === undefined ? [] : ['branchesKeptMax' as const]),
   ];
   const counts = [holders, messages ? messages.holders : 1, ...filled.map((name) => quotas?.[name] ?? 0)];
   const areCounts = counts.every((n) => Number.isInteger(n) && n > 0);

@@ -42,6 +42,8 @@ export class ForkOperator {
   /** Whether an agent may have so few branches that others wait at their keepers until forks are deleted. */
   readonly #isRoomScarce: boolean;
   #isStopped = false;
+  /** Whether the operator puts off all requests. */
+  isAway = false;
 
   constructor(
     world: World,
@@ -125,7 +127,7 @@ export class ForkOperator {
       // Even a healthy cluster cannot answer for a fork whose disk is lost.
       const mayBeLost = this.#mayBeLost(operation.agent, operation.fork);
       // A disk also counts as lost while its node is being removed, which may be taken back.
-      if (mayBeLost && this.#isRoomScarce) return this.#ask(operation, done, retryMs);
+      if (this.isAway || (mayBeLost && this.#isRoomScarce)) return this.#ask(operation, done, retryMs);
       if (this.#isStopped || mayBeLost) return;
       world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => {
         if (outcome !== undefined && (outcome.ok || outcome.error.code === 'forkUnknown')) done(outcome);

@@ -1,9 +1,8 @@
 import type { AgentView, Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { keys } from '../../../node/core/log/records.ts';
-import { instanceName } from '../../../node/core/model/branch.ts';
+import { type BranchEntry, instanceName, isFork, isOpen } from '../../../node/core/model/branch.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
 import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
-import { limits as realLimits } from '../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { HolderRecord } from '../../../node/core/wire/messages.ts';
 import { readTally, type TallyTask } from '../../agents/tally.ts';
@@ -69,6 +68,8 @@ type Done = (branch: string | undefined) => void;
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable', 'forkOutOfReach'] as const);
 
 const name = 'eventually-reconciled';
+/** Time in which a healthy cluster usually reconciles a branch, ms. */
+const reconcileMs = 1_500;
 const encoder = new TextEncoder();
 
 /**
@@ -181,6 +182,22 @@ export class Tallies {
     this.#flood?.stop();
   }
 
+  /**
+   * Has `branch` make two branches of an agent that cannot merge, while the operator deletes no fork. Under a lowered
+   * `branchesMax` the first one fills the agent's list, and the second one has to run all the same.
+   */
+  withFullList(branch: (agent: string) => void): void {
+    const [agent] = namesOf('plain-tally', this.#settings.plain);
+    const operator = this.#forkOperator;
+    if (agent === undefined || operator === undefined) return;
+    operator.isAway = true;
+    for (let count = 0; count < 2; count++) {
+      branch(agent);
+      this.#world.runFor(reconcileMs);
+    }
+    operator.isAway = false;
+  }
+
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
   poke(agent: string, entryNode: NodeId, done: Done = () => {}): void {
     if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, done, entryNode);
@@ -204,10 +221,15 @@ export class Tallies {
       majority.nodes.some((node) => this.#keepsOpen(node, agent, listed));
     const { ask } = requestsTo(this.#world, this.#random, majority);
     const read = { type: 'agent', agent, consistency: 'linearizable' } as const;
-    const attempt = ask(read, (outcome) => outcome.ok && !isKept((outcome.result as AgentView).branches));
-    const hasRoom = this.#limits.quotas.branchesMax === realLimits.branchesMax;
+    // Forks stay listed, and so do the branches that only the broken nodes have.
+    const stays = (entry: BranchEntry): boolean =>
+      isFork(entry) ||
+      (isOpen(entry) && !majority.nodes.some((node) => this.#numberAt(node, agent, entry.id) === entry.number));
+    const isMet = ({ branches = [] }: AgentView): boolean =>
+      !isKept(branches) || branches.filter(stays).length >= this.#limits.quotas.branchesMax;
+    const attempt = ask(read, (outcome) => outcome.ok && isMet(outcome.result as AgentView));
     const what = `the branches of ${agent} in the majority end`;
-    return inOrder([demandOf(what, attempt, () => hasRoom && isOwed() && isKept())]);
+    return inOrder([demandOf(what, attempt, () => isOwed() && isKept())]);
   }
 
   #next(random: Random): void {
@@ -278,10 +300,10 @@ export class Tallies {
       const { branches = [] } = outcome.result as AgentView;
       // A branch stays listed when all its keepers have lost their disks.
       const isLost = (keepers: readonly NodeId[]): boolean => keepers.every((node) => this.#world.gone.has(node));
-      const isOpen = branches.some(({ end, keepers }) => end === undefined && !isLost(keepers));
+      const hasOpen = branches.some(({ end, keepers }) => end === undefined && !isLost(keepers));
       const isKept = this.#world.nodes.some((node) => this.#keepsOpen(node, agent, branches));
       const isCleared = this.#forkOperator?.clear(agent, branches) ?? true;
-      if (isOpen || isKept || !isCleared)
+      if (hasOpen || isKept || !isCleared)
         return void this.#world.timeline.after(300, () => this.#awaitReconciled(agent, done));
       const forks = branches.filter(({ end }) => end?.outcome === 'forked');
       this.#client.ask({ type: 'state', agent, ttlMs }, (read) => {
@@ -335,10 +357,15 @@ export class Tallies {
     const { disk } = this.#world.host(node);
     return disk.keys(prefix).some((key) => {
       const id = key.slice(prefix.length);
-      const copy = disk.read(keys.holder(instanceName({ agent, branch: id })));
-      const number = copy && HolderRecord.decode(copy).epoch;
+      const number = this.#numberAt(node, agent, id);
       return !branches.some((entry) => entry.id === id && entry.number === number && entry.end?.outcome === 'forked');
     });
+  }
+
+  /** The number of a node's copy of a branch; undefined if it has none. */
+  #numberAt(node: NodeId, agent: string, branch: string): number | undefined {
+    const copy = this.#world.host(node).disk.read(keys.holder(instanceName({ agent, branch })));
+    return copy && HolderRecord.decode(copy).epoch;
   }
 
   #readForks(

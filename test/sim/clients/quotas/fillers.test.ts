@@ -35,6 +35,7 @@ test.each([
   ['forwardsPendingMax', 32, 'entry-requests-full', { requests: true }],
   ['mailboxBytesMax', 8_192, 'message-finds-mailbox-full', messages('mailboxBytesMax')],
   ['membersMax', 4, 'members-full', { members: true }],
+  ['heldBytesMax', 1_000_000, 'holder-full', { states: true }],
 ] as const)('a filler reaches %s', (limit, value, mark, fillers) => {
   expect(run(fillers, limit, value)).toEqual([mark]);
 });
@@ -58,6 +59,7 @@ test.each([
   ['awaitedMax', 1, 2, /may await only/, messages('awaitedMax')],
   ['membersMax', 4, 5, /has 5 members, at most 4/, { members: true }],
   ['membersMax', 4, 3, /that the cluster is full/, { members: true }],
+  ['heldBytesMax', 1_000_000, 2_000_000, /though that exceeds heldBytesMax/, { states: true }],
 ] as const)('%s of %d is violated by nodes that have room for %d', (limit, planned, actual, what, fillers) => {
   expect(() => run(fillers, limit, planned, actual)).toThrow(what);
 });
@@ -66,13 +68,21 @@ test('plans draw every limit, and keep those of the state machine in runs with a
   const plans = Array.from({ length: 300 }, (_, i) => drawPlan(`quotas ${i}`)).filter(({ fillers }) => fillers);
   const drawn = new Set(plans.flatMap(({ fillers }) => fillers?.tasks?.limit ?? []));
   expect(drawn).toEqual(new Set([...queueLimits, ...timerLimits]));
-  for (const limit of ['kvKeysMax', 'kvBytesMax', 'branchesMax', 'membersMax'] as const) {
+  for (const limit of [
+    'kvKeysMax',
+    'kvBytesMax',
+    'branchesMax',
+    'membersMax',
+    'branchesKeptMax',
+    'heldBytesMax',
+  ] as const) {
     const lowered = plans.filter(({ settings }) => (settings?.quotas?.[limit] ?? limits[limit]) < limits[limit]);
     expect(lowered.length).toBeGreaterThan(0);
     expect(lowered.filter(({ disaster }) => disaster)).toEqual([]);
   }
   expect(new Set(plans.flatMap(({ fillers }) => fillers?.messages?.limit ?? []))).toEqual(new Set(messageLimits));
   expect(plans.some(({ fillers }) => fillers?.requests)).toBe(true);
+  expect(plans.some(({ fillers }) => fillers?.forks)).toBe(true);
   for (const plan of plans) {
     expect(areFillers(plan.fillers ?? null, plan.settings?.quotas)).toBe(true);
     expect(JSON.stringify(withoutQuotas(plan))).not.toMatch(/"quotas"|"fillers"/);
