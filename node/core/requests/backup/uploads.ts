@@ -116,7 +116,7 @@ export class Uploads {
     if (copy !== undefined && nowMs < copy.retryMs) return;
     const unfit = copy && this.#unfitHolders(copy);
     const holders = copy && unfit?.size === 0 ? copy.holders : this.#chooseHolders(agent, unfit ?? new Set());
-    if (copy !== undefined && !this.#areBetter(holders, copy.holders)) {
+    if (copy !== undefined && !areBetter(holders, copy.holders)) {
       copy.retryMs = this.#retryMsSince(copy.sinceMs);
       return copy.replication.pump();
     }
@@ -134,13 +134,6 @@ export class Uploads {
     });
     upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs) };
     replication.pump();
-  }
-
-  /** Whether a copy begins again with other holders. Fewer of the same ones help if the living are no majority. */
-  #areBetter(chosen: readonly NodeId[], present: readonly NodeId[]): boolean {
-    if (chosen.some((node) => !present.includes(node))) return true;
-    const living = present.filter((node) => this.#decisions.state.isAlive(node));
-    return chosen.length < present.length && living.length < majorityOf(present.length);
   }
 
   /** The pauses grow with the wait: whole states that are sent again would slow an overloaded holder down further. */
@@ -194,3 +187,7 @@ export class Uploads {
     }
   }
 }
+
+/** Whether to restart a copy with the chosen holders. A subset helps only if it is no majority of the present ones. */
+const areBetter = (chosen: readonly NodeId[], present: readonly NodeId[]): boolean =>
+  chosen.some((node) => !present.includes(node)) || chosen.length < majorityOf(present.length);

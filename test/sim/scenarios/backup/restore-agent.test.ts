@@ -134,12 +134,15 @@ describe('an agent that is created from a checkpoint', () => {
     scene.cluster.settle();
   });
 
-  test('gets fewer holders if most of the chosen ones die and no other node is left', () => {
+  test.each(['dead', 'silent'])('gets fewer holders if most of them are %s and no other node is left', (fate) => {
     const scene = new Scene('restore-fewer-holders', { nodes: 5, settings: { votersMax: 3 } });
     const { world, leader, simulation } = scene.cluster;
     const left = [leader, simulation.ledger.voters.find((node) => node !== leader) ?? ''];
     const declared = declaration({ agents: declaration().agents.map((one) => ({ ...one, holders: 5 })) });
-    for (const node of world.nodes) if (!left.includes(node)) world.pause(node);
+    for (const node of world.nodes.filter((one) => !left.includes(one))) {
+      if (fate === 'dead') world.pause(node);
+      else world.network.slow(leader, node, 1e6);
+    }
     const ends: (ErrorBody | undefined)[] = [];
     const restorer = new Restorer(world, world.random.fork('restorer'), () => left);
     restorer.agents(
