@@ -15,8 +15,8 @@ export function cutTimes({ operationTimeoutMs, retryIntervalMs }: Settings) {
      * step is for a tick and the round trip.
      */
     readMs: Math.min(3 * retryIntervalMs, stepMs / 2),
-    /** For agents that are between two hosts. The hold has to last for this and for a step before and after it. */
-    movesMs: Math.min(6 * retryIntervalMs, holdMs / 3),
+    /** For agents that are between two hosts. The hold has to last for this, and for `readMs` before and after it. */
+    movesMs: Math.min(6 * retryIntervalMs, holdMs / 2),
     /** A node ends a hold by itself after this long. */
     holdMs,
     /** Between two attempts, so that the messages that waited get through. */
