@@ -184,7 +184,7 @@ export class Autonomy {
     const body = {
       ...own,
       branches: own.branches.slice(0, this.#keptMax),
-      moreBranches: own.branches.slice(this.#keptMax),
+      moreBranches: own.branches.slice(this.#keptMax, 2 * this.#keptMax),
     };
     const { peers } = this.#init;
     const { leader } = this.#decisions;

@@ -93,6 +93,9 @@ export class BranchStore {
       this.#send(from, { type: 'branchKept', body: { agent, branch, number, accepted } });
     const isWanted = from === record.host && this.#isSound(record) && !this.#isApart(key, record);
     if (!this.#mayKeep() || !isWanted || !this.#findsRoom(key, record)) return answer(false);
+    // The checksum comes last, since the state may be large.
+    const { checksum } = StateBytes.of(record.baseState, this.#context.settings.statePartBytes);
+    if (checksum !== record.baseChecksum) return answer(false);
     this.#holder.seal(key, number, knowsAll, ({ granted }) => {
       // Another branch may have taken the last room while the seal was written.
       if (!granted || !this.#mayKeep() || !this.#findsRoom(key, record)) return answer(false);
@@ -102,7 +105,7 @@ export class BranchStore {
     });
   }
 
-  /** Whether there is room for a branch. A host reports that it has none: other keepers can be left out, but it cannot. */
+  /** Whether there is room for a branch. Only its host reports a lack, since any other keeper can be left out. */
   #findsRoom(key: string, { agent, branch, host }: BranchRecord): boolean {
     const keptMax = quotaOf(this.#context.settings, 'branchesKeptMax');
     if (this.#records.has(key) || this.#records.size < keptMax) return true;
@@ -117,15 +120,14 @@ export class BranchStore {
   }
 
   #isSound(record: BranchRecord): boolean {
-    const { agent, created, baseState, baseChecksum, number, keepers } = record;
+    const { agent, created, baseState, number, keepers } = record;
     if (!idPattern.test(agent) || !branchPattern.test(record.branch)) return false;
     const known = this.#state.agents.get(agent);
     // A node that has just started may not know the agent yet: it can keep branches all the same.
     const isKnown = known?.created === created && known.partition === 'autonomous';
     if (!isKnown && this.#state.index >= created) return false;
     if (number <= 0 || number >= closedNumber || !keepers.includes(this.#context.self)) return false;
-    if (baseState.byteLength > replicatedBytesMax) return false;
-    return StateBytes.of(baseState, this.#context.settings.statePartBytes).checksum === baseChecksum;
+    return baseState.byteLength <= replicatedBytesMax;
   }
 
   /** Removes copies whose record did not reach the disk: nothing was acknowledged with them. */
@@ -151,8 +153,8 @@ export class BranchStore {
     this.#context.out.persist([{ key: keys.branch(key), value: undefined }]);
   }
 
-  /** The kept branches, as this node reports them to others. */
+  /** The kept branches, as this node reports them to others. Only running branches list keepers, so the report fits a frame. */
   here(): BranchHere[] {
-    return this.all().map((kept) => ({ ...kept, runs: false, active: false, tasks: 0 }));
+    return this.all().map((kept) => ({ ...kept, keepers: [], runs: false, active: false, tasks: 0 }));
   }
 }
