@@ -89,7 +89,7 @@ export class CopyQueue {
     const { nowMs, settings } = this.#context;
     const forgetMs = this.#freshMs + settings.copyIdleMs;
     for (const [agent, { offeredMs }] of this.#waiting) if (nowMs - offeredMs >= forgetMs) this.#waiting.delete(agent);
-    return this.#fitting().map(({ offer }) => ({
+    return [...this.#fitting()].map(({ offer }) => ({
       parts: offer.parts,
       run: () => {
         offer.repeat();
@@ -101,9 +101,8 @@ export class CopyQueue {
   }
 
   /** The fresh offers that fit beside the copies under way and each other, the oldest first. */
-  #fitting(): Fitting[] {
+  *#fitting(): Generator<Fitting> {
     const oldestMs = this.#context.nowMs - this.#freshMs;
-    const fitting: Fitting[] = [];
     let taken = this.#bytesOf(this.#copies.keys());
     let blocked: QueuedOffer | undefined;
     /** The size of the blocked offer's state, and of the copies that pass it. */
@@ -111,7 +110,7 @@ export class CopyQueue {
     for (const offer of this.#waiting.values()) {
       if (offer.offeredMs <= oldestMs) continue;
       if (this.#fits(offer.bytes, Math.max(taken, reserved))) {
-        fitting.push({ offer, passes: blocked });
+        yield { offer, passes: blocked };
         taken += offer.bytes;
         reserved += offer.bytes;
       } else if (blocked === undefined) {
@@ -119,7 +118,6 @@ export class CopyQueue {
         reserved = offer.bytes + this.#bytesOf(offer.passedBy);
       }
     }
-    return fitting;
   }
 
   /** Total size of the copies of these agents that are under way. */
