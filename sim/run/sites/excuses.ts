@@ -1,3 +1,4 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { setOf } from '../../clients/placement/picky-sets.ts';
@@ -53,6 +54,15 @@ export class Excuses {
     const lacks = (cluster: NamedSimulation): boolean =>
       cluster.ledger.agents.has(agent) && !cluster.canRun(agent, new Set(all.nodesOf(cluster)));
     return all.majorities.size > 0 && all.clusters.some(lacks);
+  }
+
+  /** Whether too few holders of an agent live. Its tasks wait until the leader replaces the dead after `holderGraceMs`. */
+  lacksHolders(agent: string): boolean {
+    return this.#init.all.clusters.some(({ ledger }) => {
+      const holders = ledger.agents.get(agent)?.placement?.holders;
+      const isAlive = (node: string): boolean => ledger.members.get(node)?.membership === 'alive';
+      return holders !== undefined && holders.filter(isAlive).length < majorityOf(holders.length);
+    });
   }
 
   /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
