@@ -145,9 +145,9 @@ function drawProbes(random: Random, places: readonly Target[]): PickySet[] {
   ];
 }
 
-/** The same settings for a cluster whose node ids begin with another letter. */
-export function withNodeLetter(picky: PickySettings, letter: string): PickySettings {
-  const renamed = (one: Affinity): Affinity => (one.kind === 'node' ? { ...one, to: letter + one.to.slice(1) } : one);
+/** The same settings for a cluster whose node ids have another prefix. */
+export function withIdPrefix(picky: PickySettings, prefix: string): PickySettings {
+  const renamed = (one: Affinity): Affinity => (one.kind === 'node' ? { ...one, to: prefix + one.to.slice(1) } : one);
   const inSet = ({ needs, later, ...set }: PickySet): PickySet => ({
     ...set,
     needs: { ...needs, ...(needs.affinities && { affinities: needs.affinities.map(renamed) }) },

@@ -1,7 +1,7 @@
 import { counter } from '../../agents/counter.ts';
 import { crews } from '../../agents/crews.ts';
 import { builtinCodeOf, builtinType, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
-import { withNodeLetter } from '../../clients/placement/picky-sets.ts';
+import { withIdPrefix } from '../../clients/placement/picky-sets.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
 import { Trace } from '../../engine/trace.ts';
@@ -52,7 +52,7 @@ export function createClusters(
   const trace = new Trace();
   const types = ['envoy', 'roamer', ...Object.keys(crews), builtinType];
   const known = { ...Object.fromEntries(types.map((type) => [type, counter])), ...programs };
-  const ofHome = { ...plan, ...(plan.picky && { picky: withNodeLetter(plan.picky, idPrefixes.home) }) };
+  const ofHome = { ...plan, ...(plan.picky && { picky: withIdPrefix(plan.picky, idPrefixes.home) }) };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
     .map(([name, letter], at) => {
