@@ -161,7 +161,7 @@ export class VoterChanges {
   }
 
   /**
-   * The log keeps the member that its last note names, so a node that died between its note and its vote would stay until
+   * The cluster does not forget the member that the last note names, so a node that died before its vote would stay until
    * the next change of voters. No command deletes a note, and older nodes must apply every entry alike: the leader
    * replaces the note with one about its own vote.
    */
