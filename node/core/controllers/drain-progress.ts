@@ -147,7 +147,7 @@ const staying = (state: ClusterState, holders: readonly NodeId[]): number =>
 function isKept(state: ClusterState, agent: AgentRecord, { holders }: Placement): boolean {
   const rest = staying(state, holders);
   const draining = holders.filter((node) => state.isDraining(node)).length;
-  if (spareFor(state, holders) && rest < agent.holdersWanted) return false;
+  if (hasOpenNode(state, (node) => !holders.includes(node)) && rest < agent.holdersWanted) return false;
   return rest >= majorityOf(holders.length) && drainingKept(rest, draining, agent.holdersWanted) >= draining;
 }
 
@@ -157,8 +157,9 @@ function isOnOthers(state: ClusterState, { holders }: Placement, lacking: readon
   return lacking.length === 0 || staying(state, having) >= majorityOf(holders.length);
 }
 
-const spareFor = (state: ClusterState, taken: readonly NodeId[]): boolean =>
-  state.alive().some(({ node, drain }) => drain === undefined && !taken.includes(node));
+/** Whether a living member that is not drained meets a condition. */
+const hasOpenNode = (state: ClusterState, suits: (node: NodeId) => boolean): boolean =>
+  state.alive().some(({ node, drain }) => drain === undefined && suits(node));
 
 function viewOf(
   state: ClusterState,
@@ -239,7 +240,8 @@ function voteOf(
   node: NodeId,
 ): { isKept: boolean; text: string } | undefined {
   if (!voters.includes(node)) return undefined;
-  if (spareFor(state, voters)) return { isKept: false, text: 'its vote: another node has to become a voter' };
+  const isSuccessor = (other: NodeId): boolean => !voters.includes(other) && state.admissions.mayVote(other);
+  if (hasOpenNode(state, isSuccessor)) return { isKept: false, text: 'its vote: another node has to become a voter' };
   const staying = voters.filter((voter) => state.isAlive(voter) && !state.isDraining(voter)).length;
   const needed = majorityOf(voters.length);
   if (staying < needed)

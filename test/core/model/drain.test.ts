@@ -256,6 +256,14 @@ describe('what a drain waits for', () => {
     expect([states, waitsFor.join()]).toEqual([1, expect.stringMatching(/the state of a: .*its vote: another node/)]);
   });
 
+  test('a drained voter keeps its vote if the only other member may not vote', () => {
+    const log = new Log(4);
+    const grant = { name: 'n4', invitation: 'one', invitedBy: 'operator', redeemedMs: 0, mayVote: false };
+    log.state.admissions.grants.set('n4', grant);
+    log.drain('n3');
+    expect(log.progress('n3')).toMatchObject({ waitsFor: [], kept: [expect.stringMatching(/^its vote, because no/)] });
+  });
+
   test('a drain waits until a majority of the remaining nodes has each state, also after a later loss', () => {
     const log = new Log(3);
     log.deploy('a', ['n2', 'n1', 'n3']);
