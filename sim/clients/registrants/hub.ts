@@ -13,7 +13,7 @@ import { copyIdOf, type HubMessage, HubMessages, hubChecker } from '../../oracle
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
-import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../demand.ts';
+import { type Attempt, type Demand, demandOf, inOrder, inTurn, type Majority } from '../demand.ts';
 import { deploymentOf } from '../deployment.ts';
 import type { Participant } from '../participant.ts';
 import { PatientClient, ttlMs } from '../patient-client.ts';
@@ -121,7 +121,9 @@ export class Hub implements Participant {
       const read: Attempt = (done) => this.#read(inbox, () => this.#read(from, () => done(message.replies.length > 0)));
       const works = (agent: string): boolean => canRun(agent) && !this.#messages.hasDeadLetter(agent);
       const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox);
-      return demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
+      const demand = demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
+      // Message and reply wait in two queues. With slow steps that takes longer than the second round.
+      return this.#isSlow ? inOrder([demand]) : demand;
     });
   }
 
