@@ -292,6 +292,10 @@ export class Ledger implements Observer {
     },
     rolloutEnded: ({ type }) => void this.rollouts.delete(type),
     agentDeleted: ({ agent }, index) => this.#delete(agent, index),
+    agentGone: ({ agent }) => {
+      const deletion = this.deletions.get(agent);
+      if (deletion !== undefined) deletion.isGone = true;
+    },
   };
 }
 
@@ -301,6 +305,8 @@ export interface LedgerDeletion {
   holders: readonly NodeId[];
   /** The indexes of earlier deletions since that epoch. */
   earlier: readonly number[];
+  /** Whether the log has freed the name. */
+  isGone?: true;
 }
 
 /** Fields of the reports about log entries; each kind of report has some of them. */

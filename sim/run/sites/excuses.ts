@@ -1,4 +1,5 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
+import { recoveryQuorumOf } from '../../../node/core/model/quorum.ts';
 import type { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { setOf } from '../../clients/placement/picky-sets.ts';
@@ -62,6 +63,16 @@ export class Excuses {
       const holders = ledger.agents.get(agent)?.placement?.holders;
       const isAlive = (node: string): boolean => ledger.members.get(node)?.membership === 'alive';
       return holders !== undefined && holders.filter(isAlive).length < majorityOf(holders.length);
+    });
+  }
+
+  /** Whether a cluster that an agent has left keeps its name taken, since the holders there stay broken and unsealed. */
+  isNameHeld(agent: string): boolean {
+    const { all } = this.#init;
+    return all.clusters.some((cluster) => {
+      const { holders = [], isGone } = cluster.ledger.deletions.get(agent) ?? {};
+      const healed = holders.filter((node) => all.nodesOf(cluster).includes(node));
+      return !isGone && holders.length > 0 && healed.length < recoveryQuorumOf(holders.length);
     });
   }
 

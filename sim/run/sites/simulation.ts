@@ -283,9 +283,11 @@ export class SitesSimulation {
   /** Moves the roamers over the lines, with a task under way. Nothing may abort these moves. */
   #moveRoamers(): void {
     const { world, all } = this;
-    const isFree = (agent: string): boolean => !this.#excuses.isUnreachable(agent) && !this.#excuses.isMoving(agent);
+    const excuses = this.#excuses;
+    const isFree = (agent: string): boolean =>
+      !excuses.isUnreachable(agent) && !excuses.isMoving(agent) && !excuses.isNameHeld(agent);
     // A move waits for the running task, and its time limit may be shorter than the grace period of a dead holder.
-    const haveHolders = (): boolean => !roamers.filter(isFree).some((agent) => this.#excuses.lacksHolders(agent));
+    const haveHolders = (): boolean => !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
     world.runUntil(haveHolders, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
     this.callers.poke();
     const moves = roamers
