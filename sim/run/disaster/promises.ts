@@ -82,6 +82,8 @@ export class Promises implements Checker, LoadEvents {
   /** The serials in each survivor's replicas; none if the agent is no counter. */
   readonly #replicas = new Map<NodeId, Map<string, number[]>>();
   readonly #held = new Set<string>();
+  /** Lost agents that may continue from an older state all the same, if they are placed on a former holder with a replica. */
+  readonly #mayReturn = new Set<string>();
   /** The highest epoch of each agent's replicas on the survivors. */
   readonly #newest = new Map<string, number>();
   /** No epoch of the lost cluster is higher, whether a survivor knows of it or not. */
@@ -106,6 +108,7 @@ export class Promises implements Checker, LoadEvents {
       if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
       const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState, this.#held.has(id));
       this.fates.set(id, fate);
+      if (fate === 'is lost' && acceptsOlderState && left.length > 0 && newest > 0) this.#mayReturn.add(id);
       if (isRedeployed) {
         // A recovery asks only a part of the holders, so it may miss what some of them lack.
         const [first = [], ...others] = left.map((node) => this.#replicas.get(node)?.get(id) ?? []);
@@ -170,7 +173,7 @@ export class Promises implements Checker, LoadEvents {
     if (index <= (fate === 'was redeployed' ? this.#epoch : this.#recoveredAt)) return;
     if (kind === 'agentPlaced' && fate === 'was redeployed')
       throw new Violation(checker, `${node} reports ${agent} as placed, though a survivor has its successor's state`);
-    if (kind === 'agentActive' && (fate === 'waits' || fate === 'is lost'))
+    if (kind === 'agentActive' && (fate === 'waits' || fate === 'is lost') && !this.#mayReturn.has(agent))
       throw new Violation(checker, `${node} reports ${agent} as active, which ${fate}: most of its holders are gone`);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
     if (kind !== 'agentRecovered' || fate !== 'waits') return;
