@@ -383,9 +383,12 @@ function withKeptQuotas(random: Random, { faults: chosen, guests }: Wishes, plan
   const { statePartBytes = 0, stateChunkBytes = 0, stateFetchBytesMax = 0 } = settings;
   // A large state would take minutes in small pieces. Its agents are pinned to nodes, which must be able to take them.
   const copiesFast = statePartBytes >= 100 && stateChunkBytes > 200 && stateFetchBytesMax > 500;
+  // Other autonomous agents would take the room of the tallies' branches.
+  const hasOthers =
+    plan.picky || plan.namesakes?.isAutonomous || plan.extensions?.deployments.some(({ isAutonomous }) => isAutonomous);
   const drawn = drawKeptQuota(random, {
     states: copiesFast && plan.agentsMax >= 100 && !plan.picky,
-    tallies: canBranch && !plan.picky ? tallies.merging + tallies.plain : 0,
+    tallies: canBranch && !hasOthers ? tallies.merging + tallies.plain : 0,
   });
   return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
 }
