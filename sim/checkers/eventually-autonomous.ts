@@ -7,8 +7,8 @@ import type { World } from '../world/world.ts';
 export interface AutonomousClients {
   readonly agents: readonly string[];
   entryNodes: readonly NodeId[] | undefined;
-  /** Sends a task, and calls `done` with the branch that answered it, if one did. */
-  poke(agent: string, entryNode: NodeId, done: (branch: string | undefined) => void): void;
+  /** Sends a task that needs no room in the mailbox, and calls `done` with the branch that answered it, if one did. */
+  probe(agent: string, entryNode: NodeId, done: (branch: string | undefined) => void): void;
 }
 
 interface CutOptions {
@@ -48,7 +48,7 @@ export function expectAutonomy(
   clients.entryNodes = [node];
   let isOver = false;
   const ask = (): void =>
-    clients.poke(agent, node, (branch) => {
+    clients.probe(agent, node, (branch) => {
       isOver ||= branch !== undefined;
       if (!isOver) ask();
     });
@@ -76,7 +76,7 @@ function diverge(world: World, clients: AutonomousClients, agent: string, cutOff
   const others = world.running.filter((node) => node !== cutOff);
   let isDone = false;
   clients.entryNodes = others;
-  clients.poke(agent, others[0] ?? cutOff, () => (isDone = true));
+  clients.probe(agent, others[0] ?? cutOff, () => (isDone = true));
   const endMs = world.nowMs + divergeMsMax;
   world.runUntil(() => isDone || world.nowMs >= endMs, 2 * divergeMsMax, `a task of ${agent} in the majority`);
 }

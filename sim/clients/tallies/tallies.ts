@@ -198,6 +198,11 @@ export class Tallies {
     operator.isAway = false;
   }
 
+  /** Like `poke`, with a task that only counts: a branch delivers no messages, so its mailbox may stay full. */
+  probe(agent: string, entryNode: NodeId, done: Done): void {
+    if (this.#deployedAgents.has(agent)) this.#ask(agent, { id: `tally-${++this.#count}` }, done, entryNode);
+  }
+
   /** Sends one more task to an agent, first through this entry node. Does nothing for other agents. */
   poke(agent: string, entryNode: NodeId, done: Done = () => {}): void {
     if (this.#deployedAgents.has(agent)) this.#send(this.#random, agent, done, entryNode);
