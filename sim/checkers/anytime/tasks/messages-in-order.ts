@@ -63,12 +63,14 @@ export class MessagesInOrder implements Checker {
   decided(node: NodeId, { agent, epoch, task, payload }: EffectOf<'runTask'>): void {
     if (!task.startsWith('~m:') || this.#dropped.has(task)) return;
     // A host that has missed the deletion of its agent is no longer the receiver.
-    if (epoch < (this.#ledger.agents.get(agent)?.createdAt ?? 0)) return;
+    const { createdAt = 0 } = this.#ledger.agents.get(agent) ?? {};
+    if (epoch < createdAt) return;
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
     if (sender === undefined || this.#unreported.has(sender.slice(0, sender.lastIndexOf(':')))) return;
     const key = this.#keys.get(fromBytes(payload));
     if (key === undefined) return;
-    const name = `${sender} ${agent} ${key}`;
+    // An agent with the name of a deleted one is another receiver.
+    const name = `${sender} ${agent}@${createdAt} ${key}`;
     const newest = { task, place: Number(step) * placesMax + Number(place) };
     const lane = this.#lanes.get(name);
     if (lane === undefined) return void this.#lanes.set(name, { newest, given: new Set([task]) });
