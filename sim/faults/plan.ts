@@ -374,7 +374,7 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
 function withKeptQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   const { settings = {}, tallies, fillers } = plan;
   if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax || plan.disaster || !tallies) return plan;
-  // A branch sends no messages, so a small mailbox may be full and refuse every task.
+  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
   const canBranch = !new LoweredLimits(settings).isLowered('messagesMax') && !tallies.isSplitAtEnd;
   if (fillers !== undefined) {
     const canFork = canBranch && tallies.plain > 0 && settings.quotas?.branchesMax === 1;
@@ -618,7 +618,7 @@ function drawTallies(random: Random): TallySettings {
 /** Draws what the autonomous agents meet besides plain tasks, each in a part of the runs. */
 const drawTrials = (random: Random, faultsMs: number, limits: LoweredLimits): Partial<TallySettings> => ({
   flood: drawFlood(random.fork('flood'), faultsMs),
-  // A branch sends no messages, so a small mailbox may be full and refuse every task.
+  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
   isCutOffAtEnd: random.fork('cut off at the end').chance(0.2) && !limits.isLowered('messagesMax'),
   // Only a small deduplication window is outgrown with few tasks.
   isSplitAtEnd: limits.isLowered('resultsMax'),

@@ -105,7 +105,7 @@ export class BranchStore {
     });
   }
 
-  /** Whether there is room for a branch. Only its host reports a lack, since any other keeper can be left out. */
+  /** Whether this node may keep the branch. Only a full host reports that, since a branch can run with fewer keepers. */
   #findsRoom(key: string, { agent, branch, host }: BranchRecord): boolean {
     const keptMax = quotaOf(this.#context.settings, 'branchesKeptMax');
     if (this.#records.has(key) || this.#records.size < keptMax) return true;

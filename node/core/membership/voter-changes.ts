@@ -170,7 +170,7 @@ export class VoterChanges {
     const { self } = this.#context;
     const { node } = state.voterNote ?? {};
     if (node === undefined || state.isAlive(node) || state.voters.has(node) || !state.isAlive(self)) return;
-    // A vote that is on its way to the log ends the note when it is applied.
+    // The node's promotion is in the log already, and applying it deletes the note.
     if (raft.configuration().voters.includes(node)) return;
     const reason = `${nameOf(state, node)} is gone and gets no vote`;
     this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node: self, votes: true, reason });

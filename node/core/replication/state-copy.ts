@@ -62,7 +62,7 @@ export class FetchWindow {
       const before = this.#bytes;
       copy.pump();
       if (!this.#waitingCopies.has(copy)) continue;
-      // A copy that got nothing stays first. Under a steady load it could otherwise find the room taken in every round.
+      // A copy that could request no bytes keeps its place at the head. At the tail it could starve under a steady load.
       if (this.#bytes === before) this.#waitingCopies = new Set([copy, ...this.#waitingCopies]);
       return;
     }

@@ -57,7 +57,7 @@ export class StateFiller {
     if (nodes.length < holders) return;
     const roomy = nodes.slice(0, roomyMin + this.#random.below(nodes.length - roomyMin));
     const full = nodes.slice(roomy.length);
-    world.act('phase', 'world', `${full.join(', ')} get so much ballast that a further large state does not fit`);
+    world.act('phase', 'world', `${full.join(', ')} are filled, so that a further large state does not fit`);
     for (const node of full) this.#deploy('ballast', `ballast-${node}`, 1, node);
     this.#deploy(bulk, bulk, holders, roomy[0] as NodeId);
     this.#expect(full, () => this.#whatLacks(Math.min(holders, roomy.length)));

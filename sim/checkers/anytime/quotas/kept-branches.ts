@@ -47,7 +47,7 @@ export class KeptBranchQuota implements Checker {
     const listed = new Set(copies.map(instanceName));
     for (const [branch, sinceMs = this.#nowMs()] of kept) {
       kept.set(branch, listed.has(branch) ? undefined : sinceMs);
-      // A single report may cross a write.
+      // A report may have been built just before the write.
       if (!listed.has(branch) && this.#nowMs() - sinceMs > crossingMsMax)
         throw new Violation(this.name, `${node} keeps ${branch}, and its reports do not list that copy`);
     }
