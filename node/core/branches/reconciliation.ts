@@ -1,4 +1,4 @@
-import { type BranchCopy, baseOf, doneOn } from '../hosting/branch-copy.ts';
+import { type BranchCopy, baseOf, doneOn, hasOnlyTries } from '../hosting/branch-copy.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { type BranchEntry, isOpen, mergeTaskOf, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
@@ -196,7 +196,7 @@ export class Reconciliation {
     }
     const strange = whyNoAncestor(agent.lineage ?? [], copy.base, merges.sequence);
     if (strange !== undefined) return end('forked', `no common base: ${strange}`);
-    if (copy.sequence <= copy.base.sequence) {
+    if (copy.sequence <= copy.base.sequence || (!isLong(copy) && hasOnlyTries(copy))) {
       // The branch may have answered tasks that its base has done, in a step that only this host and the keepers know.
       const reason = 'no task was done on it';
       return this.#endAfter(copy.base.sequence, agent.id, work, { outcome: 'contained', reason, steps });

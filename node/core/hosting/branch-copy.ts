@@ -35,6 +35,16 @@ export const baseOf = (of: Pick<BranchRecord, 'baseEpoch' | 'baseSequence' | 'ba
 export const doneOn = ({ base, results }: Pick<BranchCopy, 'base' | 'results'>): TaskResult[] =>
   results.filter((result) => result.sequence > base.sequence && isOver(result));
 
+/**
+ * Whether the steps of a branch record nothing but tries: its tasks were about to start when it stopped. Such a branch
+ * has answered no task and changed no state.
+ */
+export function hasOnlyTries({ base, baseState, state, results }: BranchCopy): boolean {
+  const isWork = (result: TaskResult): boolean => result.sequence > base.sequence && result.tries === undefined;
+  if (results.some(isWork) || state.byteLength !== baseState.byteLength) return false;
+  return state.every((byte, at) => byte === baseState[at]);
+}
+
 /** The result of a task that ended in the majority's history. */
 function endedIn(ours: Pick<ResultTable, 'get'>, task: string): TaskResult | undefined {
   const known = ours.get(task);

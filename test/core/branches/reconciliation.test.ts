@@ -7,7 +7,7 @@ const empty = new Uint8Array(4);
 const copy = {
   agent: 'a',
   record: { branch: 'b', baseState: empty, baseEpoch: 1, baseSequence: 0 },
-  checkpoint: { epoch: 1, sequence: 2, state: empty, results: [] },
+  checkpoint: { epoch: 1, sequence: 2, state: empty, results: [{ task: 't', sequence: 2, ok: true }] },
 };
 
 /** The host of an agent with one open branch, which k1 and k2 keep. */

@@ -47,9 +47,13 @@ class Alone {
     return nodes.find(({ id }) => id === this.node)?.drain;
   }
 
-  do(task: string, node?: string): Results['task'] {
+  task(task: string): Operation {
     const payload = new TextEncoder().encode(JSON.stringify({ id: task }));
-    return this.ask({ type: 'task', agent: this.agent, task, payload, ttlMs: 10_000 }, node);
+    return { type: 'task', agent: this.agent, task, payload, ttlMs: 10_000 };
+  }
+
+  do(task: string, node?: string): Results['task'] {
+    return this.ask(this.task(task), node);
   }
 
   until(what: string, isTrue: () => boolean): void {
@@ -99,4 +103,21 @@ test('an upgrade meanwhile does not turn a branch without work into a fork', () 
   alone.cluster.world.heal();
   alone.until('the branch has ended', () => alone.view.branches?.[0]?.end !== undefined);
   expect(alone.view.branches).toMatchObject([{ end: { outcome: 'contained', reason: 'no task was done on it' } }]);
+});
+
+test('a branch that only recorded the try of a task does not become a fork', () => {
+  const alone = new Alone('cut short');
+  const { world } = alone.cluster;
+  const { node } = alone;
+  alone.do('ours');
+  world.request(node, alone.task('theirs'));
+  const isRunning = () => world.instances().some((each) => each.node === node && each.task === 'theirs');
+  world.runUntil(isRunning, 5_000, 'the task runs');
+  world.crash(node);
+  world.heal();
+  world.restart(node);
+  alone.until('the branch has ended', () => alone.view.branches?.[0]?.end !== undefined);
+  expect(alone.view.branches).toMatchObject([
+    { sequence: 1, end: { outcome: 'contained', reason: 'no task was done on it' } },
+  ]);
 });
