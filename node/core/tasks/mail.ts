@@ -33,6 +33,7 @@ import { MessageMarks } from './message-marks.ts';
 import type { StepDraft } from './task-host.ts';
 import type { QueuedTask } from './task-queue.ts';
 import { messageAskMs } from './task-time.ts';
+import { laneOf, UndeliveredMessages } from './undelivered-messages.ts';
 
 /** The sending agent's instance. */
 export interface MailHost {
@@ -139,6 +140,7 @@ export class Mail {
   /** Outcomes of messages that are still in the mailbox. */
   readonly #answers = new Map<string, Outcome<'task'>>();
   readonly #deliveryState = [this.#inFlight, this.#inFlightTo, this.#tries, this.#dueMs, this.#answers];
+  readonly #undelivered = new UndeliveredMessages();
   readonly #marks: MessageMarks;
   readonly #drops: MessageDrops;
   #evicted: readonly string[] = noIds;
@@ -422,11 +424,12 @@ export class Mail {
   pump(durableSequence: number): void {
     const { letters, timers } = this.#instance.mailbox;
     if (letters.length > 0) this.#marks.look(letters, this.#instance.sequence, durableSequence);
+    this.#undelivered.look(letters, this.#instance.sequence, durableSequence);
     // Of the messages with one key to one agent only the first unanswered one is in flight, so that none overtakes
     // another.
     const lanes = new Set<string>();
     for (const message of letters) {
-      const lane = `${message.to} ${message.key}`;
+      const lane = laneOf(message);
       const isFirst = !lanes.has(lane) || this.#answers.has(message.id);
       if (message.sequence <= durableSequence) {
         const tries = this.#triesOf(message);
@@ -479,8 +482,8 @@ export class Mail {
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
     else if (nowMs < tries.notBeforeMs || !this.#maySend(to)) return;
-    else if (this.#mayReach(to)) this.#ask(message, tries);
-    else this.#end(message, { ok: false, error: none });
+    else if (!this.#mayReach(to)) this.#end(message, { ok: false, error: none });
+    else if (!this.#undelivered.holdsUp(message)) this.#ask(message, tries);
   }
 
   /** A message may have moved to a site with its sender, and must not reach an agent of the site's owner there. */
@@ -540,8 +543,10 @@ export class Mail {
    * Stores the outcome of a message. If nobody asked for the answer, a failure is reported to operators, since no agent
    * learns of it.
    */
-  #end({ id, to, reply }: AgentMessage, outcome: Outcome<'task'>): void {
+  #end(message: AgentMessage, outcome: Outcome<'task'>): void {
+    const { id, to, reply } = message;
     this.#answers.set(id, outcome);
+    if (!outcome.ok && outcome.error.code === 'agentUnknown') this.#undelivered.add(message);
     // With `resultDropped` the task was done, and only its result is no longer known.
     if (outcome.ok || reply !== undefined || outcome.error.code === 'resultDropped') return;
     this.#drops.report({ task: id, to, ...outcome.error });
@@ -603,6 +608,7 @@ export class Mail {
    */
   clear(): void {
     this.#marks.clear();
+    this.#undelivered.clear();
     for (const kept of this.#deliveryState) if (kept.size > 0) kept.clear();
   }
 }

@@ -268,3 +268,57 @@ test('a late answer to a request from before a restart does not end a task of a 
   expect(asked.outcome?.ok).toBe(true);
   expect(JSON.parse(fromBytes(result({ type: 'state', agent: guest, ttlMs: 5_000 }).state)).total).toBe(1);
 });
+
+/** Lists its tasks in its state. */
+const recorder: Program = {
+  start(_context, state = toBytes('[]')) {
+    const tasks: unknown[] = JSON.parse(fromBytes(state));
+    return {
+      state,
+      handle(payload) {
+        tasks.push(JSON.parse(fromBytes(payload)));
+        return { ok: true, value: toBytes('null'), state: toBytes(JSON.stringify(tasks)) };
+      },
+    };
+  },
+};
+
+test.each([
+  ['without a reply', {}],
+  ['with a reply', { reply: 'first' }],
+])('a message %s that found no receiver does not follow a later one after its sender crashes', (_, options) => {
+  const cluster = new Cluster('dropped message', { nodes: 7 }, { agents: 1, clients: 0 }, { asker, recorder }).begin();
+  const { world, leader } = cluster;
+  cluster.ask(leader, deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  world.runFor(1_000);
+  const host = cluster.hostOf('asker');
+  const holders = cluster.simulation.ledger.agents.get('asker')?.active?.holders ?? [];
+  expect(holders).not.toContain(leader);
+  let isRefused = false;
+  world.watch({
+    reported: (_node, { kind }) => void (isRefused ||= kind === 'letterDropped'),
+    decided: (_node, { task }) => void (isRefused ||= task.endsWith('-r')),
+  });
+  const send = [
+    { to: guest, task: 1, ...options },
+    { to: guest, task: 2 },
+  ];
+  const payload = toBytes(JSON.stringify({ send }));
+  world.request(host, { type: 'task', agent: 'asker', task: 'ask', payload, ttlMs: 5_000 });
+  world.runUntil(() => isRefused, 5_000, 'the refusal of the first message');
+  world.drop(
+    holders.flatMap((node) => (node === host ? [] : [[host, node] as const])),
+    'the other holders do not learn that the message is settled',
+  );
+  // The second message must not reach the leader before the receiver exists.
+  const held = world.network.cut([[host, leader]], true);
+  const constraints = { affinities: [{ kind: 'node' as const, to: leader, weight: 100, required: true }] };
+  cluster.ask(leader, deployment(guest, { agentType: 'recorder', source: 'simulated', constraints, holders: 1 }));
+  world.mend(held);
+  world.runFor(500);
+  world.crash(host);
+  world.heal();
+  world.runFor(10_000);
+  const read = cluster.ask(leader, { type: 'state', agent: guest, ttlMs: 5_000 }) as Outcome<'state'>;
+  expect(read.ok && JSON.parse(fromBytes(read.result.state))).toEqual([1, 2]);
+});
