@@ -60,7 +60,8 @@ async function untilOver(client: Client, first: DrainJson, tell: (text: string) 
           `agents keep running there. Make room for them, or run "conclave drain ${name} --undo".`,
       );
     }
-    const text = drainText(answer);
+    // The final answer lists what the node keeps, so the progress leaves that out.
+    const text = drainText({ ...answer, drain: { ...drain, kept: [] } });
     if (text !== lastText) tell(text);
     lastText = text;
     await delay(pollMs);

@@ -132,6 +132,15 @@ describe('drain', () => {
       expect(ended.err).toMatch(/waits for agent counter/);
     }
   });
+
+  it('drain --wait prints once what the node keeps', async () => {
+    let polls = 0;
+    here.node.answers.nodes = () => draining({ done: ++polls >= 3, kept: ['its vote'] });
+    const { code, out, err } = await conclave('drain', 'node-3', '--wait');
+    expect([code, out]).toEqual([0, 'node-3 is drained: it may be switched off.\n  keeps its vote\n']);
+    expect(err).toContain('waits for agent counter');
+    expect(err).not.toContain('keeps');
+  });
 });
 
 describe('lead', () => {
