@@ -16,7 +16,7 @@ import { drawNoteBursts } from '../clients/notes.ts';
 import { crewMax } from '../clients/operators.ts';
 import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
 import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
-import { drawKeptQuota, drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
+import { type Allowed, drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
 import { drawRegister, type RegisterSettings } from '../clients/register.ts';
 import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
 import { drawRemoteSpec } from '../clients/registrants/variety.ts';
@@ -367,50 +367,43 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 /** Adds the parts that depend on the rest of the plan. */
 function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
-  return withKeptQuotas(random.fork('kept quotas'), wishes, withQuotas(random.fork('quotas'), wishes, placed));
+  return withQuotas(random, wishes, placed);
 }
 
-/** Lowers a limit on the states or branches that a node keeps, or has a fork fill a lowered `branchesMax`. */
-function withKeptQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
-  const { settings = {}, tallies, fillers } = plan;
-  if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax || plan.disaster || !tallies) return plan;
-  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
-  const canBranch = !new LoweredLimits(settings).isLowered('messagesMax') && !tallies.isSplitAtEnd;
-  if (fillers !== undefined) {
-    const canFork = canBranch && tallies.plain > 0 && settings.quotas?.branchesMax === 1;
-    return canFork && random.fork('forks').chance(0.6) ? { ...plan, fillers: { ...fillers, forks: true } } : plan;
-  }
+/** Lowers limits on queues, tables and kept states in some of the ordinary runs, and adds the clients that fill them. */
+function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax) return plan;
+  const drawn = drawQuotas(random, allowedQuotas(plan));
+  return drawn ? { ...plan, settings: { ...plan.settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
+}
+
+/** The limits that the rest of a plan allows to lower. */
+function allowedQuotas(plan: Plan): Allowed {
+  const { settings = {}, tallies, disaster } = plan;
   const { statePartBytes = 0, stateChunkBytes = 0, stateFetchBytesMax = 0 } = settings;
-  // A large state would take minutes in small pieces. Its agents are pinned to nodes, which must be able to take them.
+  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
+  const canBranch = !disaster && !new LoweredLimits(settings).isLowered('messagesMax') && !tallies?.isSplitAtEnd;
+  // A large state would take minutes in small pieces.
   const copiesFast = statePartBytes >= 100 && stateChunkBytes > 200 && stateFetchBytesMax > 500;
   // Other autonomous agents would take the room of the tallies' branches.
   const hasOthers =
     plan.picky || plan.namesakes?.isAutonomous || plan.extensions?.deployments.some(({ isAutonomous }) => isAutonomous);
-  const drawn = drawKeptQuota(random, {
-    states: copiesFast && plan.agentsMax >= 100 && !plan.picky,
-    tallies: canBranch && !hasOthers ? tallies.merging + tallies.plain : 0,
-  });
-  return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
-}
-
-/** Lowers limits on queues and tables in some of the ordinary runs, and adds the clients that fill them. */
-function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
-  if (chosen !== undefined || guests !== undefined || plan.nodes > smallMax) return plan;
-  const { settings = {}, tallies } = plan;
-  const allowed = {
+  return {
     // `conclave recover` has no settings, and would apply the log under the real limits. Rare operations leave keys behind.
-    keys: !plan.disaster && !plan.rareOperations,
-    branches: !plan.disaster && tallies?.forkOperator !== undefined && !tallies.isSplitAtEnd,
+    keys: !disaster && !plan.rareOperations,
+    branches: !disaster && tallies?.forkOperator !== undefined && !tallies.isSplitAtEnd,
+    forks: canBranch && tallies !== undefined && tallies.plain > 0,
     // The agent needs room on the nodes, and its refusals must have no other cause.
     tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
     // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
-    timers: (settings.stateChunkBytes ?? 0) >= 200 && (settings.stateFetchBytesMax ?? 0) >= 500,
+    timers: stateChunkBytes >= 200 && stateFetchBytesMax >= 500,
     // Desks expect the late answer to each of their dead-lettered messages.
     awaited: plan.desks === undefined,
+    // The filler's agents are pinned to nodes, which must be able to take them.
+    states: !disaster && tallies !== undefined && copiesFast && plan.agentsMax >= 100 && !plan.picky,
+    tallies: canBranch && tallies !== undefined && !hasOthers ? tallies.merging + tallies.plain : 0,
     membersMax: membersMaxFor(plan),
   };
-  const drawn = drawQuotas(random, allowed);
-  return drawn ? { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers } : plan;
 }
 
 /** Kinds of which each strike may bring one new member: a further node, or the successor of a lost disk. */

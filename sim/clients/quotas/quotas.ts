@@ -39,7 +39,10 @@ const names = Object.keys(low) as (keyof typeof low)[];
 const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
 
 /** The limits that the rest of a plan allows to lower. */
-export interface Allowed extends Record<'keys' | 'branches' | 'tasks' | 'timers' | 'awaited', boolean> {
+export interface Allowed
+  extends Record<'keys' | 'branches' | 'forks' | 'tasks' | 'timers' | 'awaited' | 'states', boolean> {
+  /** Number of tallies that have branches; 0 if branches need the real limit. */
+  tallies: number;
   /** A limit that the plan's faults cannot exceed; undefined if none is known. */
   membersMax: number | undefined;
 }
@@ -52,8 +55,13 @@ interface Lowering {
 
 /** Draws which limits are lowered, among those that the rest of the plan allows; undefined if there is nothing to fill. */
 export function drawQuotas(random: Random, allowed: Allowed): { quotas: Quotas; fillers: FillerSettings } | undefined {
-  const drawn = drawCombined(random, allowed) ?? drawAlone(random.fork('single quota'), allowed);
-  return drawn && { quotas: { ...real, ...drawn.lowered }, fillers: drawn.fillers };
+  const queues = random.fork('quotas');
+  const kept = random.fork('kept quotas');
+  const drawn =
+    drawCombined(queues, allowed) ?? drawAlone(queues.fork('single quota'), allowed) ?? drawKept(kept, allowed);
+  if (drawn === undefined) return undefined;
+  const forks = allowed.forks && drawn.lowered.branchesMax !== undefined && kept.fork('forks').chance(0.6);
+  return { quotas: { ...real, ...drawn.lowered }, fillers: { ...drawn.fillers, ...(forks && { forks }) } };
 }
 
 /** Draws among the limits that can be lowered together. */
@@ -94,16 +102,13 @@ function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
   return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
 }
 
-/** Draws a limit on what a node keeps, for a plan without another filler. `tallies`: 0 if branches need the real limit. */
-export function drawKeptQuota(
-  random: Random,
-  allowed: { states: boolean; tallies: number },
-): ReturnType<typeof drawQuotas> {
+/** Draws a limit on the states or branches that a node keeps. These limits are lowered alone as well. */
+function drawKept(random: Random, allowed: Allowed): Lowering | undefined {
   // The state of the filler's smaller agent must exceed a chunk, or the leader takes it to fit everywhere.
   if (allowed.states && random.fork('states').chance(0.7))
-    return { quotas: { ...real, heldBytesMax: 1_000_000 }, fillers: { states: true } };
+    return { lowered: { heldBytesMax: 1_000_000 }, fillers: { states: true } };
   if (allowed.tallies === 0 || !random.fork('branches').chance(0.15)) return undefined;
-  return { quotas: { ...real, branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
+  return { lowered: { branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
 }
 
 /** Checks the fillers and their limits in a replay file. */
