@@ -12,12 +12,6 @@ const messagePattern = /^~m:(.+)-(\d+)-(\d+)-\d+$/;
 /** More than the messages of one step. */
 const placesMax = 1_000;
 
-/** The messages with one key from one agent to another that the receiver's code was given. */
-interface Lane {
-  newest: { task: string; place: number };
-  given: Set<string>;
-}
-
 /**
  * An agent gets the messages of another one in the order in which they were sent, whatever was refused or sent again on
  * the way. Only messages with different keys may overtake each other. A message may be given again later, after a crash
@@ -27,7 +21,10 @@ export class MessagesInOrder implements Checker {
   readonly name = 'anytime-messages-in-order';
   /** Keys that agents chose, by the content of the message; undefined for content with several keys, or a deadline. */
   readonly #keys = new Map<string, string | undefined>();
-  readonly #lanes = new Map<string, Lane>();
+  /** The latest message that a receiver's code was given, by sender, receiver and key. */
+  readonly #newest = new Map<string, { task: string; place: number }>();
+  /** The messages that were given under a name, also to an agent that has been deleted since. */
+  readonly #given = new Set<string>();
   /** Messages that ended without an outcome, as when their receiver was deleted. */
   readonly #dropped = new Set<unknown>();
   /** Number of reported drops, by host and sending agent. */
@@ -68,16 +65,14 @@ export class MessagesInOrder implements Checker {
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
     if (sender === undefined || this.#unreported.has(sender.slice(0, sender.lastIndexOf(':')))) return;
     const key = this.#keys.get(fromBytes(payload));
-    if (key === undefined) return;
+    if (key === undefined || this.#given.has(`${agent} ${task}`)) return;
+    this.#given.add(`${agent} ${task}`);
     // An agent with the name of a deleted one is another receiver.
-    const name = `${sender} ${agent}@${createdAt} ${key}`;
-    const newest = { task, place: Number(step) * placesMax + Number(place) };
-    const lane = this.#lanes.get(name);
-    if (lane === undefined) return void this.#lanes.set(name, { newest, given: new Set([task]) });
-    if (lane.given.has(task)) return;
-    lane.given.add(task);
-    if (newest.place < lane.newest.place)
-      throw new Violation(this.name, `${node} gave ${agent} ${task} only after ${lane.newest.task}`);
-    lane.newest = newest;
+    const lane = `${sender} ${agent}@${createdAt} ${key}`;
+    const given = { task, place: Number(step) * placesMax + Number(place) };
+    const newest = this.#newest.get(lane) ?? given;
+    if (given.place < newest.place)
+      throw new Violation(this.name, `${node} gave ${agent} ${task} only after ${newest.task}`);
+    this.#newest.set(lane, given);
   }
 }

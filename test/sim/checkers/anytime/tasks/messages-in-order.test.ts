@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { dropsReportedMax } from '../../../../../node/core/tasks/message-drops.ts';
 import { MessagesInOrder } from '../../../../../sim/checkers/anytime/tasks/messages-in-order.ts';
+import type { Ledger } from '../../../../../sim/oracle/ledger.ts';
 import { bytes, created, ledgerOf, report } from '../../planted.ts';
 
-function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined } = {}) {
+function watching({ ledger = ledgerOf() as Pick<Ledger, 'agents'>, ttlMs = undefined as number | undefined } = {}) {
   const checker = new MessagesInOrder(ledger);
   return {
     drop: (task: string, host = 'n1') =>
@@ -14,11 +15,11 @@ function watching({ ledger = ledgerOf(), ttlMs = undefined as number | undefined
       const of = { agent: 'a', epoch: 1, task: 't', ok: true, value: bytes('1'), state: undefined };
       checker.happened('n1', { type: 'taskRan', ...of, outputs: bytes(JSON.stringify({ send, timers: [] })) });
     },
-    give: (content: string, task: string, agent = 'b') =>
+    give: (content: string, task: string, agent = 'b', epoch = 1) =>
       checker.decided('n2', {
         type: 'runTask',
         agent,
-        epoch: 1,
+        epoch,
         task,
         payload: bytes(JSON.stringify(content)),
         deadlineMs: 1,
@@ -40,6 +41,17 @@ test('a message may be given again after later ones', () => {
   give('first', '~m:a:5-1-0-0');
   give('second', '~m:a:5-2-0-0');
   give('first', '~m:a:5-1-0-0');
+});
+
+test('only a message that a deleted agent was given may reach its namesake after later ones', () => {
+  const agents = new Map();
+  const { send, give } = watching({ ledger: { agents } });
+  send('any', 'k');
+  give('any', '~m:a:5-1-0-0');
+  agents.set('b', { createdAt: 7 });
+  give('any', '~m:a:5-3-0-0', 'b', 8);
+  give('any', '~m:a:5-1-0-0', 'b', 8);
+  expect(() => give('any', '~m:a:5-2-0-0', 'b', 8)).toThrow('only after');
 });
 
 test('messages with different keys, senders or receivers have no order', () => {
