@@ -1,3 +1,4 @@
+import type { Results } from '../../node/core/interface/operation.ts';
 import { keys } from '../../node/core/log/records.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Losses } from '../oracle/losses.ts';
@@ -7,8 +8,8 @@ import type { World } from '../world/world.ts';
 export interface AutonomousClients {
   readonly agents: readonly string[];
   entryNodes: readonly NodeId[] | undefined;
-  /** Sends a task that needs no room in the mailbox, and calls `done` with the branch that answered it, if one did. */
-  probe(agent: string, entryNode: NodeId, done: (branch: string | undefined) => void): void;
+  /** Sends a task that needs no room in the mailbox, and calls `done` once it is answered. */
+  probe(agent: string, entryNode: NodeId, done: () => void): void;
 }
 
 interface CutOptions {
@@ -47,9 +48,16 @@ export function expectAutonomy(
   const isExcused = keptMax === undefined ? () => false : watchRoom(world, node, keptMax, clients.agents.length);
   clients.entryNodes = [node];
   let isOver = false;
+  // The answer to any client counts, since a flood can keep the probe out of a short queue.
+  world.watch({
+    answered: (entryNode, _request, { type }, outcome) => {
+      if (entryNode !== node || type !== 'task' || !outcome.ok) return;
+      const result = outcome.result as Results['task'];
+      isOver ||= result.agent === agent && result.branch !== undefined;
+    },
+  });
   const ask = (): void =>
-    clients.probe(agent, node, (branch) => {
-      isOver ||= branch !== undefined;
+    clients.probe(agent, node, () => {
       if (!isOver) ask();
     });
   ask();
