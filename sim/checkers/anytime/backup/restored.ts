@@ -20,8 +20,8 @@ interface Incarnation extends Expected {
   index: number;
   /** A task or a conversion may have changed the state. */
   hasMoved: boolean;
-  /** The log has deleted the agent. Its results may be gone from all disks, and a lagging host may still start it. */
-  isDeleted?: boolean;
+  /** Log index of its deletion. Its results may be gone from all disks then, and a lagging host may still start it. */
+  deleted?: number;
 }
 
 /**
@@ -54,8 +54,8 @@ export class Restored implements Checker, RestoreLog {
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
-    const deleted = kind === 'agentDeleted' ? this.#incarnations.get(String(details['agent'])) : undefined;
-    if (deleted !== undefined && index > deleted.index) deleted.isDeleted = true;
+    const gone = kind === 'agentDeleted' ? this.#incarnations.get(String(details['agent'])) : undefined;
+    if (gone !== undefined && index > gone.index) gone.deleted = Math.min(index, gone.deleted ?? index);
     if (kind !== 'agentsRestoring') return;
     for (const agent of details['agents'] as string[]) {
       const expected = this.#expected.get(`${details['id']} ${agent}`);
@@ -75,6 +75,8 @@ export class Restored implements Checker, RestoreLog {
     const known = this.#incarnations.get(agent);
     // The agent that was replaced may still restart on a node that lags.
     if (known === undefined || epoch < known.index) return;
+    // An agent that has moved to another cluster may come back under its name, with a later state.
+    if (epoch > (known.deleted ?? epoch)) return;
     const fail = (what: string): never => {
       throw new Violation(this.name, `${node} starts the restored ${agent} in epoch ${epoch}${what}`);
     };
@@ -84,7 +86,7 @@ export class Restored implements Checker, RestoreLog {
     const lost = known.results.find((sequence) => !this.#storedResults.get(keys.result(agent, sequence))?.size);
     // A step that runs no code, such as the record that a task begins, evicts the oldest result of a full table.
     const hasNextStep = this.#storedResults.has(keys.result(agent, (known.results.at(-1) ?? 0) + 1));
-    if (!known.hasMoved && !hasNextStep && !known.isDeleted && lost !== undefined)
+    if (!known.hasMoved && !hasNextStep && known.deleted === undefined && lost !== undefined)
       fail(`, and no disk has the result of its step ${lost}`);
     known.hasMoved ||= change !== undefined;
   }

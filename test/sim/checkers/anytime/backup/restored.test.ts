@@ -56,3 +56,9 @@ test('a host that lags may start a deleted agent whose results are gone, but onl
   start(101, 'saved');
   expect(() => start(101, 'other')).toThrow('its checkpoint is saved');
 });
+
+test('an agent that arrives under the name of a deleted one may have another state', () => {
+  const { checker, start } = restoring();
+  checker.reported('n1', report(102, 'agentDeleted', { agent: 'a' }));
+  start(103, 'from another cluster');
+});
