@@ -73,6 +73,17 @@ export interface RemoteSites {
   variesRuntimes?: true;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
   brokenLine?: LineBreak;
+  /** A cluster that is lost for good after the run, and whose place a restored one takes. */
+  takeOver?: TakeOverSettings;
+}
+
+/** The loss of home or of a site, and its restore with `--take-over`. */
+export interface TakeOverSettings {
+  lost: 'home' | 'site';
+  /** Number of nodes of the new cluster. */
+  nodes: number;
+  /** Time for which the old cluster goes on after its backup, ms. */
+  goesOnMs: number;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

@@ -86,6 +86,8 @@ interface OldCluster {
   consequences: Consequences | undefined;
   /** Whether a minority of the new cluster fails during the restore. */
   losesMinority: boolean;
+  /** Whether the new cluster takes over its sites, or its link to home. */
+  isTakenOver?: boolean;
   /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
   mayRepeat(agent: string, serial: number): boolean;
 }
@@ -101,7 +103,9 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   const ends: (ErrorBody | undefined)[] = [];
   let majority: NodeId[] | undefined;
   const random = world.random.fork('restorer');
-  new Restorer(world, random, () => majority).cluster(backup, (error) => ends.push(error));
+  const restorer = new Restorer(world, random, () => majority);
+  const onEnd = (error?: ErrorBody): void => void ends.push(error);
+  restorer.cluster(backup, (error) => (error || !old.isTakenOver ? onEnd(error) : restorer.takeOver(backup, onEnd)));
   const awaitEnd = (): void => {
     world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
     if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);

@@ -7,7 +7,14 @@ import { areFillers } from '../clients/quotas/quotas.ts';
 import type { RegistrantSettings } from '../clients/registrants/programs.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
-import { lineBreaks, nodesMax, type Plan, type RemoteSites, type SitesStrike } from '../faults/plan.ts';
+import {
+  lineBreaks,
+  nodesMax,
+  type Plan,
+  type RemoteSites,
+  type SitesStrike,
+  type TakeOverSettings,
+} from '../faults/plan.ts';
 import { sitesFaults } from '../sites/faults.ts';
 
 const format = 1;
@@ -137,12 +144,18 @@ function isPicky(picky: PickySettings | null): boolean {
   return areNodes && sets.length > 0 && [...sets, ...probes].every(isSet) && isCount(everyMs, 1e9) && everyMs > 0;
 }
 
+function isTakeOver(takeOver: TakeOverSettings | null): boolean {
+  if (takeOver?.lost !== 'home' && takeOver?.lost !== 'site') return false;
+  return isCount(takeOver.nodes, nodesMax) && takeOver.nodes > 0 && isCount(takeOver.goesOnMs, 1e9);
+}
+
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
   const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: line } = sites;
   if ([leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes].some((flag) => (flag ?? true) !== true))
     return false;
   if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
+  if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,

@@ -103,7 +103,9 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
-  ...(['brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType', 'variesRuntimes'] as const).map(
+  ...(
+    ['takeOver', 'brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType', 'variesRuntimes'] as const
+  ).map(
     (flag): Candidate =>
       (plan) => {
         if (plan.remoteSites?.[flag] === undefined) return undefined;

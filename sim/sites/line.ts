@@ -33,8 +33,8 @@ export class Line implements LinkTransport {
   readonly name: string;
   /** Whether home reads the site's keys at its leader before it accepts a link, as the real transport does. */
   readsKeys = false;
-  readonly #home: World;
-  readonly #site: World;
+  #home: World;
+  #site: World;
   readonly #random: Random;
   #links: Link[] = [];
   /** The ends whose dial has no result yet. */
@@ -50,6 +50,12 @@ export class Line implements LinkTransport {
     this.#home = home;
     this.#site = site;
     this.#random = site.random.fork('line');
+  }
+
+  /** Leads the line to the cluster that takes the place of a lost one, at its addresses. */
+  replace(lost: World, heir: World): void {
+    if (this.#home === lost) this.#home = heir;
+    if (this.#site === lost) this.#site = heir;
   }
 
   // ---- faults ----

@@ -28,6 +28,11 @@ export class LoggedMoves {
     return [...this.#moves.values()];
   }
 
+  /** The last event of each move that has not ended. */
+  get open(): MoveEvent[] {
+    return this.latest.filter(({ phase }) => phase !== 'done' && phase !== 'failed' && phase !== 'unknown');
+  }
+
   lastCommitOf(agent: string): MoveEvent | undefined {
     return this.#commits.get(agent);
   }

@@ -59,6 +59,11 @@ export class SitesOperators {
     return this.#open.every((operation) => operation.type === 'siteOrder' && operation.site === full);
   }
 
+  /** Whether every order and every move has its outcome. The owner of a lost site would wait forever. */
+  get isIdleAtHome(): boolean {
+    return this.#open.every(({ type }) => type === 'homeAllow');
+  }
+
   /** Deploys the agents that get tasks. */
   deploy(): void {
     const { hasBuiltinType, movesBuiltinType } = this.#settings;
@@ -69,13 +74,12 @@ export class SitesOperators {
       ...(isolation && { isolation }),
       ...(hasBuiltinType && movesBuiltinType && { agentType: builtinType, builtin: true }),
     });
-    for (const { cluster } of this.#all.sites) {
-      const envoys = { group: `${cluster.name}-envoy`, agentType: 'envoy', source: 'simulated', replicas: 1 };
-      this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...envoys });
-    }
+    for (const { cluster } of this.#all.sites) this.#order(cluster.name, this.envoyOrder(`${cluster.name}-envoy`));
   }
 
+  /** May be called again after `stop`. */
   begin(): void {
+    this.#isStopped = false;
     const { intentEveryMs, allowanceEveryMs, moveEveryMs } = this.#settings;
     this.#repeat('intents', intentEveryMs, (random, done) => {
       const { name } = random.pick(this.#all.sites).cluster;
@@ -133,6 +137,11 @@ export class SitesOperators {
   /** The sites that have not parted. */
   get sites(): Cluster[] {
     return this.#all.sites.flatMap(({ cluster }) => (cluster === this.parting.site ? [] : cluster));
+  }
+
+  /** The order of a group with one envoy. */
+  envoyOrder(group: string): Order {
+    return { kind: 'deploy', ...this.#spec, group, agentType: 'envoy', source: 'simulated', replicas: 1 };
   }
 
   /**

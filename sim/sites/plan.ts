@@ -31,6 +31,9 @@ const minutesDefault = 0.4;
 /** Probability that home has autonomous agents. */
 const talliesChance = 0.15;
 
+/** Probability that a cluster is lost after the run, and restored with `--take-over`. */
+const takeOverChance = 1 / 8;
+
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
 const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 
@@ -93,6 +96,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
+    ...drawTakeOver(random.fork('take-over')),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
@@ -105,6 +109,12 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     workload: { ...ordinary.workload, agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 },
     remoteSites,
   });
+}
+
+function drawTakeOver(random: Random): Pick<RemoteSites, 'takeOver'> {
+  if (!random.chance(takeOverChance)) return {};
+  const lost = random.pick(['home', 'site'] as const);
+  return { takeOver: { lost, nodes: random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) } };
 }
 
 function withoutFlood(tallies: TallySettings): TallySettings {

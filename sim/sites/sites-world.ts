@@ -34,11 +34,23 @@ export class SitesWorld<C extends Cluster = Cluster> {
   /** The healed nodes of each cluster, while the others stay broken. */
   readonly majorities = new Map<Cluster, readonly NodeId[]>();
 
-  constructor(home: C, sites: readonly C[]) {
+  /** `lines`: those of the sites, if they exist already. */
+  constructor(home: C, sites: readonly C[], lines: readonly Line[] = []) {
     this.home = home;
-    this.sites = sites.map((cluster) => ({ cluster, line: new Line(cluster.name, home.world, cluster.world) }));
+    this.sites = sites.map((cluster, at) => ({
+      cluster,
+      line: lines[at] ?? new Line(cluster.name, home.world, cluster.world),
+    }));
     for (const { cluster, line } of this.sites) cluster.world.links = line;
     home.world.links = allOf(this.sites.map(({ line }) => line));
+  }
+
+  /** The same clusters and lines, with a new cluster in the place of one that is lost. */
+  withHeir(lost: C, heir: C): SitesWorld<C> {
+    const lines = this.sites.map(({ line }) => line);
+    for (const line of lines) line.replace(lost.world, heir.world);
+    const [home, ...sites] = this.clusters.map((cluster) => (cluster === lost ? heir : cluster));
+    return new SitesWorld(home as C, sites, lines);
   }
 
   /** Home first. */
@@ -73,12 +85,12 @@ export class SitesWorld<C extends Cluster = Cluster> {
     const secretHash = '0'.repeat(64);
     const { homeKey, publicKey } = keysOf(name);
     const invitation = { id, site: name, secretHash, homeKey, invitedBy: 'simulator' };
-    this.#carryOut(home, { type: 'siteInvite', invitation, validMs: invitationValidMs });
-    const redeemed = this.#carryOut(home, { type: 'siteRedeem', id, secretHash, publicKey });
+    this.carryOut(home, { type: 'siteInvite', invitation, validMs: invitationValidMs });
+    const redeemed = this.carryOut(home, { type: 'siteRedeem', id, secretHash, publicKey });
     const { cluster } = redeemed as { cluster: string };
     const addresses = home.world.nodes.flatMap((node) => home.world.host(node).profile.addresses);
     const record = { cluster, site: name, siteId: id, credentials: `credentials-of-${name}`, addresses };
-    this.#carryOut(this.site(name).cluster, { type: 'homeJoin', home: record, ...(allow && { allow }) });
+    this.carryOut(this.site(name).cluster, { type: 'homeJoin', home: record, ...(allow && { allow }) });
   }
 
   /** Repeats an operation until its outcome is known, and advances the world meanwhile. */
@@ -97,7 +109,7 @@ export class SitesWorld<C extends Cluster = Cluster> {
   }
 
   /** Returns the result of an operation. A refusal ends the run. */
-  #carryOut(cluster: Cluster, operation: Operation): unknown {
+  carryOut(cluster: Cluster, operation: Operation): unknown {
     const outcome = this.outcomeOf(cluster, operation);
     if (outcome.ok) return outcome.result;
     const what = `${cluster.name} refused ${operation.type}: ${outcome.error.message}`;

@@ -6,6 +6,7 @@ import {
   type Declaration,
   declarationsOf,
   recordBatches,
+  tieBatches,
 } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
@@ -74,6 +75,13 @@ export class Restorer {
     inTurn([this.#step({ type: 'restoreBegin', source }), ...records, ...agents, end], (error) =>
       error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
     );
+  }
+
+  /** Does what `--take-over` adds to the restore of a cluster. */
+  takeOver(backup: Backup, ended: Ended): void {
+    const { id } = backup.source;
+    const steps = tieBatches(backup).map((ties) => this.#step({ type: 'restoreTies', id, ties }));
+    inTurn(steps, ended);
   }
 
   #step(operation: Operation): Step {

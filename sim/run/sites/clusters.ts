@@ -8,10 +8,15 @@ import { Trace } from '../../engine/trace.ts';
 import type { Plan } from '../../faults/plan.ts';
 import { SitesWorld } from '../../sites/sites-world.ts';
 import type { SharedTime } from '../../world/world.ts';
+import { newClusterPlan } from '../new-cluster.ts';
 import { Simulation } from '../simulation.ts';
 
 /** The names of the clusters, with the prefix of their nodes' ids. */
 const idPrefixes = { home: 'h', 'eu-1': 'a', 'us-1': 'b' };
+
+const counters = Object.fromEntries(
+  ['envoy', 'roamer', ...Object.keys(crews), builtinType].map((type) => [type, counter]),
+);
 
 /** A cluster among others: an ordinary simulation, with all its checkers. */
 export class NamedSimulation extends Simulation {
@@ -50,8 +55,7 @@ export function createClusters(
 ): SitesWorld<NamedSimulation> {
   const timeline = new Timeline();
   const trace = new Trace();
-  const types = ['envoy', 'roamer', ...Object.keys(crews), builtinType];
-  const known = { ...Object.fromEntries(types.map((type) => [type, counter])), ...programs };
+  const known = { ...counters, ...programs };
   const ofHome = { ...plan, ...(plan.picky && { picky: withIdPrefix(plan.picky, idPrefixes.home) }) };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
@@ -66,10 +70,28 @@ export function createClusters(
   for (const cluster of clusters) {
     const own = new Set(cluster.workload.agents);
     cluster.foreignAgents = () => [...cluster.ledger.agents.keys()].filter((agent) => !own.has(agent));
+  }
+  shareEvidence(clusters);
+  const [home, ...sites] = clusters;
+  return new SitesWorld(home as NamedSimulation, sites);
+}
+
+/** Creates the empty cluster into which the backup of a lost one is restored. Its nodes are r1, r2, … */
+export function createHeir(all: SitesWorld<NamedSimulation>, lost: NamedSimulation, nodes: number): NamedSimulation {
+  const { timeline, trace } = lost.world;
+  // These settings give the nodes the runtimes and the built-in type that the restored agents need.
+  const { remoteSites } = lost.plan;
+  const plan = { ...newClusterPlan(lost.plan, nodes, lost.world), ...(remoteSites && { remoteSites }) };
+  const heir = new NamedSimulation(lost.name, plan, counters, { timeline, trace, letter: 'r' });
+  shareEvidence([...all.clusters, heir]);
+  return heir;
+}
+
+/** An answer at one cluster may rest on the disks of another. */
+function shareEvidence(clusters: readonly NamedSimulation[]): void {
+  for (const cluster of clusters) {
     const others = clusters.filter((other) => other !== cluster);
     cluster.acknowledgements.others = others.map(({ acknowledgements }) => acknowledgements);
     cluster.reads.others = others.map(({ reads }) => reads);
   }
-  const [home, ...sites] = clusters;
-  return new SitesWorld(home as NamedSimulation, sites);
 }

@@ -25,6 +25,7 @@ import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
 import { Excuses } from './excuses.ts';
+import { TakeOver } from './take-over.ts';
 
 /** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
 const brokenMsMin = 15_000;
@@ -38,6 +39,7 @@ const abortWithinMs = 10_000;
  * One run of home and its sites. First the sites join. Then faults strike the lines and all clusters while intents,
  * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone, and one line
  * may stay broken meanwhile. Finally everything heals, and the clusters have to come to an agreement.
+ * Some runs then lose a cluster, whose place a restored one takes.
  */
 export class SitesSimulation {
   readonly plan: Plan;
@@ -60,6 +62,7 @@ export class SitesSimulation {
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
   readonly #moves = new LoggedMoves();
   readonly #excuses: Excuses;
+  readonly #takeOver: TakeOver | undefined;
   /** Undefined unless a line stays broken at present. */
   #broken: BrokenLine | undefined;
   /** Agents that were ordered at a site while its line was broken. They must run in the end. */
@@ -97,7 +100,19 @@ export class SitesSimulation {
       new AsAllowed(generous, settings.movesBuiltinType && sharedCodeOf),
       new SitesApart(all.sites.map(({ cluster }) => cluster.name)),
     ];
-    for (const { name, world } of all.clusters) for (const checker of this.#checkers) world.watch(checker.at(name));
+    this.#takeOver =
+      settings.takeOver &&
+      new TakeOver({
+        all,
+        settings: settings.takeOver,
+        operators: this.#operators,
+        moves: this.#moves,
+        parted: this.#parted.atHome,
+        isJudgedAtHome: (agent) => this.#excuses.isJudgedAtHome(agent),
+      });
+    for (const { name, world } of all.clusters)
+      for (const observer of this.#checkers.map((checker) => checker.at(name)))
+        world.watch(this.#takeOver?.untilLoss(observer) ?? observer);
     this.world.watch(
       onEntry((report) => {
         this.events.set(report.kind, (this.events.get(report.kind) ?? 0) + 1);
@@ -116,6 +131,7 @@ export class SitesSimulation {
       if (this.#settings.leavesMinority) this.#healMajorities();
       for (const cluster of this.all.clusters) cluster.healAll();
       this.#judge();
+      this.#takeOver?.run();
     });
   }
 

@@ -57,3 +57,18 @@ test('a built-in type is deployed and agents move both ways while a node of home
   expect(simulation.events.get('siteMoveCommitted')).toBe(4);
   expect(simulation.all.site('eu-1').cluster.ledger.agents.has('eu-1-late-1')).toBe(true);
 });
+
+test.each(['home', 'site'] as const)('a restored cluster takes over from a lost %s', (lost) => {
+  const drawn = drawSitesPlan('take-over', { nodes: 1, minutes: 0, faults: [] });
+  const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
+  const takeOver = { lost, nodes: 1, goesOnMs: 500 };
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes: [], takeOver } };
+  const simulation = new SitesSimulation(plan);
+  const { violation, hash, steps } = runSitesPlan(plan, simulation);
+  expect(violation).toBeUndefined();
+  expect(simulation.all.clusters.filter(({ world }) => world.nodes.length === 0)).toHaveLength(1);
+  const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash, steps, footprints: '' });
+  const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
+  expect(read(text).plan).toEqual(plan);
+  expect(() => read(text.replace(`"lost": "${lost}"`, '"lost": "all"'))).toThrow('It is damaged: plan.remoteSites');
+});

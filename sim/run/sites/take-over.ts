@@ -1,0 +1,388 @@
+import type { Operation, Results } from '../../../node/core/interface/operation.ts';
+import type { Order } from '../../../node/core/model/sites/intent.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
+import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
+import { onEntry, ownAgent } from '../../checkers/anytime/sites/sites-checker.ts';
+import { awaitAgreed, type Picture } from '../../checkers/eventually-agreed.ts';
+import { type Fate, TakenOver } from '../../checkers/eventually-taken-over.ts';
+import { backupOf } from '../../clients/backup/backup-operator.ts';
+import type { Backup } from '../../clients/backup/restorer.ts';
+import { type Taken, takeBackup } from '../../clients/backup/taking.ts';
+import { ttlMs } from '../../clients/patient-client.ts';
+import { type Observer, Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { TakeOverSettings } from '../../faults/plan.ts';
+import { LoggedMoves, type MoveEvent } from '../../sites/logged-moves.ts';
+import { envoyAt, generous, roamers, type SitesOperators } from '../../sites/operators.ts';
+import type { SitesWorld } from '../../sites/sites-world.ts';
+import type { World } from '../../world/world.ts';
+import { restoreInto } from '../new-cluster.ts';
+import { createHeir, type NamedSimulation } from './clusters.ts';
+
+export interface TakeOverInit {
+  all: SitesWorld<NamedSimulation>;
+  settings: TakeOverSettings;
+  operators: SitesOperators;
+  moves: LoggedMoves;
+  parted: NonNullable<Picture['parted']>;
+  /** Whether an agent never leaves home, and may need nodes that a new home lacks. */
+  isJudgedAtHome(agent: string): boolean;
+}
+
+/** Above the serials of all other clients. */
+const firstSerial = 10_000_000;
+/** Longest time of work before the backup, ms. */
+const busyMsMax = 2_000;
+/** Longest life of a first link that is reset, ms. */
+const resetMsMax = 60;
+
+/**
+ * The end of some runs. Intents, moves and tasks begin again. Meanwhile home or a site is backed up, lost for good, and
+ * restored into a new cluster with `--take-over`. Then the clusters must agree, and work together as before.
+ */
+export class TakeOver {
+  readonly #init: TakeOverInit;
+  readonly #checker = new TakenOver();
+  /** The world of the first home, which tells the story to its end. */
+  readonly #world: World;
+  readonly #random: Random;
+  /** The clusters and home's moves: from the loss on, with the new cluster. */
+  #all: SitesWorld<NamedSimulation>;
+  #moves: LoggedMoves;
+  /** The agents that get tasks, each with its fate. */
+  readonly #agents = new Map<string, Fate>();
+  /** The agents of which home has reported an event of a site since the loss. */
+  readonly #reported = new Set<string>();
+  /** The sites that have connected since the loss. */
+  readonly #linked = new Set<unknown>();
+  #serial = firstSerial;
+  #isLost = false;
+
+  constructor(init: TakeOverInit) {
+    this.#init = init;
+    this.#all = init.all;
+    this.#moves = init.moves;
+    this.#world = init.all.home.world;
+    this.#random = this.#world.random.fork('take-over');
+  }
+
+  /** The observer of a checker that knows only one history of each cluster, while a restore begins a second one. */
+  untilLoss(observer: Observer): Observer {
+    const hooks = Object.entries(observer) as [string, (...args: unknown[]) => void][];
+    return Object.fromEntries(
+      hooks.map(([hook, callback]) => [hook, (...args: unknown[]) => this.#isLost || callback.apply(observer, args)]),
+    );
+  }
+
+  /** The clusters must be healthy and at rest. Throws a `WorldFailure` when a guarantee is violated. */
+  run(): void {
+    const { settings, moves } = this.#init;
+    const lost = settings.lost === 'home' ? this.#all.home : this.#random.pick(this.#sites);
+    this.#world.act('phase', 'world', `intents, moves and tasks begin again, and ${lost.name} is backed up`);
+    this.#beginWork();
+    const ended = new Set(moves.latest.filter((move) => !moves.open.includes(move)));
+    const backup = this.#backUp(lost);
+    this.#world.runFor(settings.goesOnMs);
+    this.#restore(lost, backup, this.#lose(lost, backup));
+    this.#expectLinks(lost.name);
+    const crossing = moves.latest.filter((move) => !ended.has(move) && [move.site, 'home'].includes(lost.name));
+    const inDoubt = [...new Set(crossing.map(({ agent }) => String(agent)))];
+    for (const agent of this.#agents.keys()) this.#agents.set(agent, this.#fateOf(agent, lost.name, crossing));
+    this.#awaitAgreed(inDoubt);
+    this.#expectTies(lost.name, backup);
+    for (const site of this.#sites) this.#all.carryOut(site, { type: 'homeAllow', allow: generous });
+    for (const agent of inDoubt) this.#keepOneCopy(agent);
+    this.#awaitAgreed();
+    this.#expectStates();
+    this.#expectOrders();
+    for (const agent of roamers.filter((each) => this.#agents.has(each))) this.#expectMoves(agent, lost.name);
+    this.#expectStates();
+    this.#world.act('phase', 'world', 'every promise of the take-over held');
+  }
+
+  /** The sites that have not parted. */
+  get #sites(): NamedSimulation[] {
+    return this.#all.clusters.slice(1).filter(({ name }) => !this.#init.parted.has(name));
+  }
+
+  // ---- before the loss ----
+
+  #beginWork(): void {
+    const { operators } = this.#init;
+    const random = this.#random;
+    const places = [this.#all.home, ...this.#sites];
+    for (const agent of [...roamers, ...this.#sites.map(({ name }) => envoyAt(name))]) {
+      if (!places.some(({ ledger }) => ledger.agents.has(agent))) continue;
+      this.#agents.set(agent, 'survived');
+      this.#checker.began(agent, this.#read(agent));
+    }
+    for (const cluster of places) this.#watch(cluster);
+    for (const agent of this.#agents.keys()) this.#keepBusy(agent);
+    operators.begin();
+    this.#world.runFor(random.between(0, busyMsMax));
+    // Intents then wait in the backup, whether the site has had them or not.
+    for (const { line } of this.#all.sites) if (random.chance(0.3)) line.cut(random.pick(['up', 'down'] as const));
+    // Otherwise nearly every roamer would move after the backup, and little could be demanded of it.
+    if (random.chance(0.3)) operators.stop();
+    this.#world.runFor(random.between(0, busyMsMax / 2));
+  }
+
+  #watch({ name, world }: NamedSimulation): void {
+    const checker = this.#checker;
+    world.watch(onEntry((report) => (name === 'home' ? checker.atHome(report) : checker.atSite(name, report))));
+  }
+
+  #keepBusy(agent: string): void {
+    const world = this.#world;
+    if (this.#isLost) return;
+    const { serial, task } = this.#nextTask(agent);
+    world.request(this.#random.pick(world.nodes), task, ({ outcome }) => {
+      if (outcome?.ok) this.#checker.acknowledged(agent, serial);
+      world.timeline.after(this.#random.between(0, 400), () => this.#keepBusy(agent));
+    });
+  }
+
+  #nextTask(agent: string): { serial: number; task: Operation } {
+    const serial = ++this.#serial;
+    const payload = toBytes(`{"serial":${serial}}`);
+    return { serial, task: { type: 'task', agent, task: `task-${serial}`, payload, ttlMs } };
+  }
+
+  /** A backup may fail while agents arrive or types change, so the operator tries again. */
+  #backUp({ name, world, patienceMs }: NamedSimulation): Backup {
+    this.#checker.backupBegins();
+    for (const endMs = world.nowMs + patienceMs; ; world.runFor(200)) {
+      const results: Taken[] = [];
+      takeBackup(world, this.#random.pick(world.running), (taken) => results.push(taken));
+      this.#await(`the end of a backup of ${name}`, () => results.length > 0);
+      const taken = results[0] as Taken;
+      if (taken.ok) return backupOf(taken.backup);
+      if (world.nowMs > endMs) throw this.#failure(`no backup of ${name} succeeds: ${taken.error}`);
+      // A move that waits for a cut line may keep its copy unreadable.
+      for (const { line } of this.#all.sites) line.heal();
+    }
+  }
+
+  // ---- the loss and the restore ----
+
+  /** Returns the empty cluster that the lines lead to from now on. */
+  #lose(lost: NamedSimulation, backup: Backup): NamedSimulation {
+    const { settings, operators } = this.#init;
+    this.#world.act('phase', 'world', `${lost.name} is lost for good, and restored on ${settings.nodes} new nodes`);
+    this.#isLost = true;
+    operators.stop();
+    const how = this.#random.pick(['noticed', 'silent'] as const);
+    for (const node of lost.world.nodes) {
+      lost.world.crash(node, how);
+      lost.world.gone.add(node);
+    }
+    const heir = createHeir(this.#all, lost, settings.nodes);
+    this.#all = this.#all.withHeir(lost, heir);
+    this.#watch(heir);
+    if (settings.lost === 'home') {
+      this.#checker.homeLost();
+      this.#moves = new LoggedMoves();
+      heir.world.watch(onEntry((report) => this.#moves.onEntry(report)));
+    } else this.#checker.siteLost(lost.name, backup.state.home.record?.outcomes.map(({ id }) => id) ?? []);
+    for (const { line } of this.#all.sites) {
+      line.heal();
+      // The keys are part of what is taken over.
+      line.readsKeys = true;
+    }
+    this.#watchLinks();
+    if (settings.lost === 'home' && this.#random.chance(0.3)) this.#readdress();
+    return heir;
+  }
+
+  /** The new home has other addresses, so the owners run `conclave site address`. */
+  #readdress(): void {
+    for (const site of this.#sites)
+      this.#all.carryOut(site, { type: 'homeAddresses', addresses: this.#all.site(site.name).line.readdress() });
+  }
+
+  /** A site dials for seconds, and the faults of the restore may be over by then. So some first links break at once. */
+  #watchLinks(): void {
+    const { world } = this.#all.home;
+    const random = this.#random.fork('first links');
+    const observer = onEntry(({ kind, details: { site, agents } }) => {
+      if (kind === 'siteEvent') for (const agent of agents as string[]) this.#reported.add(agent);
+      if (kind !== 'siteConnected' || this.#linked.has(site)) return;
+      this.#linked.add(site);
+      if (random.chance(0.5))
+        world.timeline.after(random.between(0, resetMsMax), () => this.#all.site(String(site)).line.reset());
+    });
+    world.watch(observer);
+  }
+
+  #restore({ ledger }: NamedSimulation, backup: Backup, heir: NamedSimulation): void {
+    const { agents, sites, siteMoves, skipped } = backup.state;
+    // Home ends its own moves. A copy that is sealed at a site stays so.
+    const runs = (agent: string): boolean => {
+      const { sealedFor } = agents.get(agent) ?? {};
+      const isSealed = sealedFor !== undefined && !siteMoves.open.some(({ id }) => id === sealedFor);
+      return !isSealed && sites.ofAgent(agent) === undefined;
+    };
+    // An intent that waits at home may take a roamer away from a restored site at once.
+    const staying = [...this.#agents.keys()].filter((agent) => heir === this.#all.home || !roamers.includes(agent));
+    restoreInto(heir, {
+      backup,
+      counters: [ownAgent, ...staying].filter(runs),
+      index: ledger.raftIndexOf(ledger.index) + skipped,
+      consequences: undefined,
+      losesMinority: false,
+      isTakenOver: true,
+      mayRepeat: () => false,
+    });
+  }
+
+  // ---- afterwards ----
+
+  #expectLinks(lost: string): void {
+    const sites = this.#sites.filter(({ name }) => [name, 'home'].includes(lost));
+    this.#await('a new link of each site', () => sites.every(({ name }) => this.#linked.has(name)));
+    this.#world.runFor(resetMsMax);
+    // Home may show a site as connected whose link is reset. The outcome of an order needs a link that works.
+    for (const site of this.#sites) this.#order(site, { kind: 'scale', group: `${site.name}-envoy`, replicas: 1 });
+    // A home that has survived may still get a repeated request.
+    if (lost !== 'home') this.#await('an answer to every operator of home', () => this.#init.operators.isIdleAtHome);
+  }
+
+  /** `crossing`: the moves to or from the lost cluster that had not ended when the backup began. */
+  #fateOf(agent: string, lost: string, crossing: readonly MoveEvent[]): Fate {
+    const isCommitted = ({ phase }: MoveEvent): boolean => ['switching', 'done', 'unknown'].includes(String(phase));
+    if (crossing.some((move) => move.agent === agent && isCommitted(move))) return 'moved';
+    const { direction, site } = this.#init.moves.lastCommitOf(agent) ?? {};
+    // After a parting, home may have run its sealed copy although the move was committed.
+    const place = direction === 'out' && !this.#init.parted.has(String(site)) ? site : 'home';
+    const isThere = roamers.includes(agent) ? place === lost : agent === envoyAt(lost);
+    return isThere ? 'restored' : 'survived';
+  }
+
+  /** A restored home has the intents that waited in the backup, and a restored site has its owner's allowance. */
+  #expectTies(lost: string, { state }: Backup): void {
+    const pending = state.sites.values().flatMap((site) => site.pending.map(({ id }) => id));
+    const wrong = this.#checker.wrongIntent([...pending]);
+    if (wrong !== undefined) throw this.#failure(wrong);
+    const views = this.#all.carryOut(this.#all.home, { type: 'sites' }) as Results['sites'];
+    const [now, saved] = [views.find(({ name }) => name === lost)?.status?.allow, state.home.record?.allow];
+    if (JSON.stringify(now) !== JSON.stringify(saved))
+      throw this.#failure(`${lost} allows ${JSON.stringify(now)}, and its backup ${JSON.stringify(saved)}`);
+  }
+
+  /** Does what `docs/sites.md` tells an operator to do with an agent whose move the restore has undone or interrupted. */
+  #keepOneCopy(agent: string): void {
+    const all = this.#all;
+    const viewAt = (cluster: NamedSimulation) => {
+      const outcome = all.outcomeOf(cluster, { type: 'agent', agent, consistency: 'linearizable' });
+      return outcome.ok ? (outcome.result as Results['agent']) : undefined;
+    };
+    const known = viewAt(all.home);
+    for (const site of this.#sites) {
+      const copy = viewAt(site);
+      if (copy === undefined) continue;
+      // A copy whose state had not arrived is of no use.
+      const isKept = known?.site?.name === site.name && site.ledger.agents.get(agent)?.active !== undefined;
+      if (!isKept) this.#order(site, { kind: 'delete', name: agent, isAgent: true });
+      else if (copy.sealed !== undefined) this.#move(agent, all.home);
+    }
+    if (known?.sealed?.isOrphaned) all.carryOut(all.home, { type: 'cancelMigration', agent });
+    const isGone = ![all.home, ...this.#sites].some(({ ledger }) => ledger.agents.has(agent));
+    if (isGone && this.#agents.get(agent) === 'moved') this.#agents.delete(agent);
+  }
+
+  /** Every agent must answer through home, under its name. */
+  #expectStates(): void {
+    for (const [agent, fate] of this.#agents) {
+      const { serial, task } = this.#nextTask(agent);
+      this.#all.carryOut(this.#all.home, task);
+      const counts = this.#read(agent);
+      const wrong = this.#checker.lostTask(agent, fate, counts);
+      if (wrong !== undefined) throw this.#failure(wrong);
+      // From here on the agent may lose nothing.
+      this.#checker.began(agent, { ...counts, [serial]: 1 });
+    }
+  }
+
+  /** Home still owns its groups and types at each site, names their new agents, and gets their events. */
+  #expectOrders(): void {
+    const added = this.#sites.flatMap((site) => {
+      const { name } = site;
+      // The owner allows only a few agents.
+      const crews = [`${name}-red`, `${name}-blue`].filter((crew) =>
+        site.ledger.agents.keys().some((agent) => agent.startsWith(`${crew}-`)),
+      );
+      for (const crew of crews) this.#order(site, { kind: 'delete', name: crew });
+      this.#order(site, { kind: 'scale', group: `${name}-envoy`, replicas: 2 });
+      this.#order(site, this.#init.operators.envoyOrder(`${name}-new`));
+      return [`${name}-envoy-2`, `${name}-new-1`];
+    });
+    for (const agent of added) this.#agents.set(agent, 'survived');
+    this.#awaitAgreed();
+    this.#await(`an event at home about each of ${added}`, () => added.every((agent) => this.#reported.has(agent)));
+  }
+
+  /** The roamer crosses a line in both directions. */
+  #expectMoves(agent: string, lost: string): void {
+    const { home } = this.#all;
+    const site = this.#sites.find(({ name }) => name === lost) ?? this.#random.pick(this.#sites);
+    for (const target of home.ledger.agents.has(agent) ? [site, home] : [home, site]) {
+      this.#move(agent, target);
+      this.#awaitAgreed();
+    }
+  }
+
+  #move(agent: string, target: NamedSimulation): void {
+    const { home } = this.#all;
+    // The outcome may be the refusal of a repeated request, so the logs decide.
+    const outcome = this.#all.outcomeOf(home, {
+      type: 'siteMove',
+      agent,
+      ...(target !== home && { site: target.name }),
+    });
+    this.#await(`the end of the move of ${agent}`, () => this.#moves.open.length === 0);
+    if (target.ledger.agents.has(agent)) return;
+    throw this.#failure(`${agent} did not move to ${target.name}: ${outcome.ok ? 'ok' : outcome.error.message}`);
+  }
+
+  #order({ name: site }: NamedSimulation, order: Order): void {
+    const operation = { type: 'siteOrder', site, order, request: `order-${++this.#serial}` } as const;
+    const { id, text } = (this.#all.carryOut(this.#all.home, operation) as Results['siteOrder']).intent;
+    this.#await(`an outcome of "${text}" at ${site}`, () => this.#checker.outcomeOf(id) !== undefined);
+    const outcome = this.#checker.outcomeOf(id);
+    if (outcome !== 'applied') throw this.#failure(`home's order "${text}" at ${site} is ${outcome}`);
+  }
+
+  #read(agent: string): ReturnType<typeof countsIn> {
+    return countsIn((this.#all.carryOut(this.#all.home, { type: 'state', agent, ttlMs }) as Results['state']).state);
+  }
+
+  /** `inDoubt`: agents that may be anywhere. */
+  #awaitAgreed(inDoubt: readonly string[] = []): void {
+    const { home, clusters } = this.#all;
+    const { parted, isJudgedAtHome } = this.#init;
+    const look = () => ({
+      clusters: clusters.map(({ name, ledger, world }) => ({
+        name,
+        logged: [...ledger.agents.keys()],
+        running: world.instances().map(({ agent }) => agent),
+      })),
+      wanted: [...this.#agents.keys()],
+      excused: [...inDoubt, ...[...home.ledger.agents.keys()].filter(isJudgedAtHome)],
+      parted,
+      underWay: this.#moves.open.map(({ text }) => text),
+    });
+    awaitAgreed(home.world, look, this.#withinMs);
+  }
+
+  get #withinMs(): number {
+    return this.#init.all.home.patienceMs;
+  }
+
+  #await(what: string, holds: () => boolean): void {
+    this.#all.home.world.runUntil(holds, this.#withinMs, what, this.#checker.name);
+  }
+
+  #failure(what: string): Error {
+    return this.#all.home.world.failure(what, new Violation(this.#checker.name, what));
+  }
+}
