@@ -571,6 +571,11 @@ export class Simulation {
     this.#settleAll();
     // The running nodes may settle while another one is between its exit and its restart.
     if (this.healing.awaitRestarts()) this.#settleAll();
+    // A drain that a crashed leader had stored commits only under the next one.
+    if (this.#draining().length > 0) {
+      this.#undoDrains();
+      this.#settleAll();
+    }
     this.#strikeLast();
     world.network.calm();
     const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
