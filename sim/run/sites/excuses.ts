@@ -1,6 +1,8 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { recoveryQuorumOf } from '../../../node/core/model/quorum.ts';
 import type { Parted } from '../../checkers/anytime/sites/parted.ts';
+import { partlyReached } from '../../checkers/partly-reached.ts';
+import { livingOutside } from '../../clients/demand.ts';
 import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { setOf } from '../../clients/placement/picky-sets.ts';
 import type { LoggedMoves, MoveEvent } from '../../sites/logged-moves.ts';
@@ -63,6 +65,16 @@ export class Excuses {
       const holders = ledger.agents.get(agent)?.placement?.holders;
       const isAlive = (node: string): boolean => ledger.members.get(node)?.membership === 'alive';
       return holders !== undefined && holders.filter(isAlive).length < majorityOf(holders.length);
+    });
+  }
+
+  /** Whether a cluster has yet to notice that a member is isolated, and so may choose it as a holder. */
+  hasUnnoticedLoss(): boolean {
+    const { all } = this.#init;
+    return all.clusters.some((cluster) => {
+      const nodes = all.nodesOf(cluster);
+      const heard = partlyReached(cluster.world, nodes);
+      return livingOutside(cluster.ledger, nodes).some((node) => !heard.includes(node));
     });
   }
 

@@ -302,8 +302,9 @@ export class SitesSimulation {
     const excuses = this.#excuses;
     const isFree = (agent: string): boolean =>
       !excuses.isUnreachable(agent) && !excuses.isMoving(agent) && !excuses.isNameHeld(agent);
-    // A move waits for the running task, and its time limit may be shorter than the grace period of a dead holder.
-    const haveHolders = (): boolean => !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
+    // The time limit of a move may be shorter than the time in which a cluster gives up a dead holder.
+    const haveHolders = (): boolean =>
+      !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
     world.runUntil(haveHolders, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
     this.callers.poke();
     const moves = roamers
