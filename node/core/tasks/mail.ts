@@ -249,9 +249,24 @@ export class Mail {
     const timers = isFired
       ? before.timers.flatMap((timer) => (timer.id === task ? this.#nextOf(timer) : [timer]))
       : before.timers;
-    if (!isFired && settled.size === 0 && awaited === before.awaited) return before;
-    const messages = settled.size === 0 ? before.letters : before.letters.filter((message) => !settled.has(message));
+    const isChanged = settled.size > 0 || before.letters.some((message) => this.#isUndelivered(message));
+    if (!isFired && !isChanged && awaited === before.awaited) return before;
+    const messages = isChanged ? this.#messagesLeft(before.letters, settled) : before.letters;
     return mailboxOf({ letters: messages, timers, ...(awaited !== undefined && { awaited }) });
+  }
+
+  /**
+   * An undelivered message stays until its reply has run, which may take long. It loses its address meanwhile, so that
+   * no host sends it again and its lane can go on.
+   */
+  #messagesLeft(messages: readonly AgentMessage[], settled: ReadonlySet<AgentMessage>): AgentMessage[] {
+    const left = messages.filter((message) => !settled.has(message));
+    return left.map((message) => (this.#isUndelivered(message) ? { ...message, to: '' } : message));
+  }
+
+  #isUndelivered({ id, to }: AgentMessage): boolean {
+    const answer = this.#answers.get(id);
+    return to !== '' && answer?.ok === false && answer.error.code === 'agentUnknown';
   }
 
   /** An operator may still retry a dead-lettered message, so its answer is awaited until it arrives. */
@@ -439,8 +454,9 @@ export class Mail {
       if (!this.#answers.has(message.id)) lanes.add(lane);
     }
     for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
-    if (letters.some((message) => this.#answers.has(message.id) && !this.#bringsReply(message)))
-      this.#instance.settle();
+    const needsStep = (message: AgentMessage): boolean =>
+      this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#isUndelivered(message));
+    if (letters.some(needsStep)) this.#instance.settle();
     this.#forget(letters, timers);
   }
 
@@ -534,7 +550,7 @@ export class Mail {
     this.#end(first, outcome);
     const { nowMs } = this.#context;
     for (const message of this.#instance.mailbox.letters) {
-      if (message.to !== first.to || message.key !== first.key || this.#answers.has(message.id)) continue;
+      if (laneOf(message) !== laneOf(first) || this.#answers.has(message.id)) continue;
       if (nowMs - (this.#tries.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
     }
   }
@@ -546,7 +562,7 @@ export class Mail {
   #end(message: AgentMessage, outcome: Outcome<'task'>): void {
     const { id, to, reply } = message;
     this.#answers.set(id, outcome);
-    if (!outcome.ok && outcome.error.code === 'agentUnknown') this.#undelivered.add(message);
+    if (this.#isUndelivered(message)) this.#undelivered.add(message);
     // With `resultDropped` the task was done, and only its result is no longer known.
     if (outcome.ok || reply !== undefined || outcome.error.code === 'resultDropped') return;
     this.#drops.report({ task: id, to, ...outcome.error });

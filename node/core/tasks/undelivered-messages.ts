@@ -4,37 +4,40 @@ import type { AgentMessage } from '../model/mailbox.ts';
 export const laneOf = ({ to, key }: AgentMessage): string => `${to} ${key}`;
 
 /**
- * Messages that found no receiver, until the step that settles them is durable. A host that takes over before that step
- * sends them again, and an agent of that name may exist by then. So the later messages of their lanes have to wait.
+ * Messages that found no receiver, until the step that takes them out of their lanes is durable. A host that takes over
+ * before that step sends them again, and an agent of that name may exist by then. So later messages have to wait.
  */
 export class UndeliveredMessages {
-  /** By message id. `goneAt`: a step after which the message is no longer in the mailbox. */
+  /** By message id. `goneAt`: a step after which the message is no longer in its lane. */
   readonly #messages = new Map<string, { lane: string; goneAt?: number }>();
+  readonly #lanes = new Set<string>();
 
   add(message: AgentMessage): void {
-    this.#messages.set(message.id, { lane: laneOf(message) });
+    const lane = laneOf(message);
+    this.#messages.set(message.id, { lane });
+    this.#lanes.add(lane);
   }
 
   /** Notes the messages that are in the mailbox after the step `sequence`. */
   look(messages: readonly AgentMessage[], sequence: number, durableSequence: number): void {
     if (this.#messages.size === 0) return;
-    const open = new Set(messages.map(({ id }) => id));
+    const addressed = new Set(messages.flatMap(({ id, to }) => (to === '' ? [] : id)));
+    this.#lanes.clear();
     for (const [id, undelivered] of this.#messages) {
-      if (open.has(id)) continue;
-      undelivered.goneAt ??= sequence;
-      if (undelivered.goneAt <= durableSequence) this.#messages.delete(id);
+      if (!addressed.has(id)) undelivered.goneAt ??= sequence;
+      if (undelivered.goneAt !== undefined && undelivered.goneAt <= durableSequence) this.#messages.delete(id);
+      else this.#lanes.add(undelivered.lane);
     }
   }
 
   /** Whether a message has to wait behind an undelivered one. */
   holdsUp(message: AgentMessage): boolean {
-    if (this.#messages.size === 0) return false;
-    const own = laneOf(message);
-    for (const { lane } of this.#messages.values()) if (lane === own) return true;
-    return false;
+    return this.#lanes.size > 0 && this.#lanes.has(laneOf(message));
   }
 
   clear(): void {
-    if (this.#messages.size > 0) this.#messages.clear();
+    if (this.#messages.size === 0) return;
+    this.#messages.clear();
+    this.#lanes.clear();
   }
 }

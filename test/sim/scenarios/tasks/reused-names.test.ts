@@ -296,20 +296,23 @@ test.each([
   expect(holders).not.toContain(leader);
   let isRefused = false;
   world.watch({
-    reported: (_node, { kind }) => void (isRefused ||= kind === 'letterDropped'),
-    decided: (_node, { task }) => void (isRefused ||= task.endsWith('-r')),
+    // The refusal is recorded in a step without a task.
+    sent(_node, _cluster, { type, body }) {
+      isRefused ||= type === 'replicate' && body.agent === 'asker' && body.results.some(({ task }) => task === '');
+    },
   });
   const send = [
     { to: guest, task: 1, ...options },
     { to: guest, task: 2 },
   ];
   const payload = toBytes(JSON.stringify({ send }));
-  world.request(host, { type: 'task', agent: 'asker', task: 'ask', payload, ttlMs: 5_000 });
-  world.runUntil(() => isRefused, 5_000, 'the refusal of the first message');
+  const asked = world.request(host, { type: 'task', agent: 'asker', task: 'ask', payload, ttlMs: 5_000 });
+  world.runUntil(() => asked.state === 'answered', 5_000, 'that the messages are durable');
   world.drop(
     holders.flatMap((node) => (node === host ? [] : [[host, node] as const])),
     'the other holders do not learn that the message is settled',
   );
+  world.runUntil(() => isRefused, 5_000, 'the refusal of the first message');
   // The second message must not reach the leader before the receiver exists.
   const held = world.network.cut([[host, leader]], true);
   const constraints = { affinities: [{ kind: 'node' as const, to: leader, weight: 100, required: true }] };
@@ -321,4 +324,32 @@ test.each([
   world.runFor(10_000);
   const read = cluster.ask(leader, { type: 'state', agent: guest, ttlMs: 5_000 }) as Outcome<'state'>;
   expect(read.ok && JSON.parse(fromBytes(read.result.state))).toEqual([1, 2]);
+});
+
+test('a message does not wait for the reply to an earlier one that found no receiver', () => {
+  const cluster = new Cluster('busy sender', { nodes: 3 }, { agents: 1, clients: 0 }, { asker, recorder }).begin();
+  const { world, leader } = cluster;
+  cluster.ask(leader, deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  world.runFor(1_000);
+  const host = cluster.hostOf('asker');
+  let count = 0;
+  const ask = (priority: number, send: object[], done?: () => void): void => {
+    const payload = toBytes(JSON.stringify({ send }));
+    world.request(
+      host,
+      { type: 'task', agent: 'asker', task: `ask-${count++}`, payload, ttlMs: 5_000, priority },
+      done,
+    );
+  };
+  const given: string[] = [];
+  world.watch({ decided: (_node, { agent, task }) => void (task.startsWith('~m:') && given.push(agent)) });
+  // These tasks are more urgent than the reply, which therefore does not run.
+  const keepBusy = (): void => ask(6, [], keepBusy);
+  for (let i = 0; i < 100; i++) keepBusy();
+  ask(9, [{ to: guest, task: 1, reply: 'first' }]);
+  world.runFor(300);
+  cluster.ask(leader, deployment(guest, { agentType: 'recorder', source: 'simulated' }));
+  ask(9, [{ to: guest, task: 2 }]);
+  world.runUntil(() => given.length > 0, 2_000, 'the second message');
+  expect(given).toEqual([guest]);
 });
