@@ -10,6 +10,7 @@ import {
   type Timer,
 } from '../model/mailbox.ts';
 import { replyIdOf } from '../model/message-id.ts';
+import { changeBetween } from '../model/state-change.ts';
 import { isOver, type ResultTable } from '../tasks/result-table.ts';
 import type { BranchRecord, TaskResult } from '../wire/message.ts';
 
@@ -36,13 +37,12 @@ export const doneOn = ({ base, results }: Pick<BranchCopy, 'base' | 'results'>):
   results.filter((result) => result.sequence > base.sequence && isOver(result));
 
 /**
- * Whether the steps of a branch record nothing but tries: its tasks were about to start when it stopped. Such a branch
- * has answered no task and changed no state.
+ * Whether a branch has changed no state, and remembers only tries: none of its tasks had ended when it stopped. A branch
+ * that exceeds the deduplication window may have forgotten tasks that did end.
  */
 export function hasOnlyTries({ base, baseState, state, results }: BranchCopy): boolean {
   const isWork = (result: TaskResult): boolean => result.sequence > base.sequence && result.tries === undefined;
-  if (results.some(isWork) || state.byteLength !== baseState.byteLength) return false;
-  return state.every((byte, at) => byte === baseState[at]);
+  return !results.some(isWork) && changeBetween(baseState, state) === undefined;
 }
 
 /** The result of a task that ended in the majority's history. */
