@@ -65,14 +65,14 @@ export class MessagesInOrder implements Checker {
     const [, sender, step, place] = messagePattern.exec(task) ?? [];
     if (sender === undefined || this.#unreported.has(sender.slice(0, sender.lastIndexOf(':')))) return;
     const key = this.#keys.get(fromBytes(payload));
-    if (key === undefined || this.#given.has(`${agent} ${task}`)) return;
+    if (key === undefined) return;
+    const isRepeat = this.#given.has(`${agent} ${task}`);
     this.#given.add(`${agent} ${task}`);
     // An agent with the name of a deleted one is another receiver.
     const lane = `${sender} ${agent}@${createdAt} ${key}`;
     const given = { task, place: Number(step) * placesMax + Number(place) };
     const newest = this.#newest.get(lane) ?? given;
-    if (given.place < newest.place)
-      throw new Violation(this.name, `${node} gave ${agent} ${task} only after ${newest.task}`);
-    this.#newest.set(lane, given);
+    if (given.place >= newest.place) this.#newest.set(lane, given);
+    else if (!isRepeat) throw new Violation(this.name, `${node} gave ${agent} ${task} only after ${newest.task}`);
   }
 }

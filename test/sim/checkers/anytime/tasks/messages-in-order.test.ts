@@ -48,6 +48,7 @@ test('only a message that a deleted agent was given may reach its namesake after
   const { send, give } = watching({ ledger: { agents } });
   send('any', 'k');
   give('any', '~m:a:5-1-0-0');
+  give('any', '~m:a:5-3-0-0');
   agents.set('b', { createdAt: 7 });
   give('any', '~m:a:5-3-0-0', 'b', 8);
   give('any', '~m:a:5-1-0-0', 'b', 8);
