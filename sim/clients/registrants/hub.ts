@@ -108,7 +108,7 @@ export class Hub implements Participant {
   demands({ canRun }: Majority): Demand[] {
     const from = correspondentName;
     // Messages for inboxes that cannot run fill a small mailbox, and then their sender takes no task that sends more.
-    const hasRoom = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
+    const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && !this.agents.every(canRun);
     return this.#programs.flatMap(({ id: container }) => {
       if (container === undefined) return [];
       const inbox = inboxOf(container);
@@ -122,7 +122,7 @@ export class Hub implements Participant {
       };
       const read: Attempt = (done) => this.#read(inbox, () => this.#read(from, () => done(message.replies.length > 0)));
       const works = (agent: string): boolean => canRun(agent) && !this.#messages.hasDeadLetter(agent);
-      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox) && hasRoom();
+      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox) && !mayBeFull();
       const demand = demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
       // Message and reply wait in two queues. With slow steps that takes longer than the second round.
       return this.#isSlow ? inOrder([demand]) : demand;
