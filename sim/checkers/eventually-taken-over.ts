@@ -18,8 +18,8 @@ const outcomes: Readonly<Record<string, string>> = {
 };
 
 /**
- * A take-over loses only what the lost cluster did after its backup began. An intent takes effect once in the history
- * that is left, and home learns its outcome.
+ * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. An intent takes effect
+ * once in the history that is left, and home learns its outcome.
  */
 export class TakenOver {
   readonly name = 'eventually-taken-over';

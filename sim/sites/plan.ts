@@ -96,7 +96,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
-    ...drawTakeOver(random.fork('take-over')),
+    // A take-over brings faults of its own.
+    ...(wishes.faults === undefined && drawTakeOver(random.fork('take-over'), wishes.nodes)),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
@@ -111,10 +112,10 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   });
 }
 
-function drawTakeOver(random: Random): Pick<RemoteSites, 'takeOver'> {
+function drawTakeOver(random: Random, nodes: number | undefined): Pick<RemoteSites, 'takeOver'> {
   if (!random.chance(takeOverChance)) return {};
   const lost = random.pick(['home', 'site'] as const);
-  return { takeOver: { lost, nodes: random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) } };
+  return { takeOver: { lost, nodes: nodes ?? random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) } };
 }
 
 function withoutFlood(tallies: TallySettings): TallySettings {

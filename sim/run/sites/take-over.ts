@@ -36,6 +36,9 @@ const busyMsMax = 2_000;
 /** Longest life of a first link that is reset, ms. */
 const resetMsMax = 60;
 
+/** Whether the loss of a cluster ends the link between home and a site. */
+const isCutBy = (lost: string, site: unknown): boolean => lost === 'home' || lost === site;
+
 /**
  * The end of some runs. Intents, moves and tasks begin again. Meanwhile home or a site is backed up, lost for good, and
  * restored into a new cluster with `--take-over`. Then the clusters must agree, and work together as before.
@@ -85,7 +88,7 @@ export class TakeOver {
     this.#world.runFor(settings.goesOnMs);
     this.#restore(lost, backup, this.#lose(lost, backup));
     this.#expectLinks(lost.name);
-    const crossing = moves.latest.filter((move) => !ended.has(move) && [move.site, 'home'].includes(lost.name));
+    const crossing = moves.latest.filter((move) => !ended.has(move) && isCutBy(lost.name, move.site));
     const inDoubt = [...new Set(crossing.map(({ agent }) => String(agent)))];
     for (const agent of this.#agents.keys()) this.#agents.set(agent, this.#fateOf(agent, lost.name, crossing));
     this.#awaitAgreed(inDoubt);
@@ -238,7 +241,7 @@ export class TakeOver {
   // ---- afterwards ----
 
   #expectLinks(lost: string): void {
-    const sites = this.#sites.filter(({ name }) => [name, 'home'].includes(lost));
+    const sites = this.#sites.filter(({ name }) => isCutBy(lost, name));
     this.#await('a new link of each site', () => sites.every(({ name }) => this.#linked.has(name)));
     this.#world.runFor(resetMsMax);
     // Home may show a site as connected whose link is reset. The outcome of an order needs a link that works.
@@ -269,7 +272,7 @@ export class TakeOver {
       throw this.#failure(`${lost} allows ${JSON.stringify(now)}, and its backup ${JSON.stringify(saved)}`);
   }
 
-  /** Does what `docs/sites.md` tells an operator to do with an agent whose move the restore has undone or interrupted. */
+  /** Keeps only the copy that home knows of an agent whose move the restore has undone or interrupted. */
   #keepOneCopy(agent: string): void {
     const all = this.#all;
     const viewAt = (cluster: NamedSimulation) => {
