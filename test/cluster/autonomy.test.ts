@@ -68,6 +68,17 @@ async function stateOf(testbed: Testbed, node: string, agent: string): Promise<u
   return state;
 }
 
+/** A side that is cut off before it has a replica begins no branch. */
+async function awaitReplicas(testbed: Testbed, agent: string, count: number): Promise<void> {
+  await testbed.until(`${count} nodes have the state of ${agent}`, async () => {
+    const path = `/agents/${agent}?consistency=leader`;
+    const got = await testbed.call(testbed.nodes[0]?.admin ?? '', path).catch(() => undefined);
+    if (got?.status !== 200) return false;
+    const { status, failures } = got.body as AgentJson;
+    return status === 'active' && failures?.caught_up === count;
+  });
+}
+
 async function story(testbed: Testbed, cut: Cut): Promise<void> {
   await testbed.up(5);
   const deploy = { agent_type: 'ledger', name: 'ledger', source, partition: 'autonomous' };
@@ -77,6 +88,7 @@ async function story(testbed: Testbed, cut: Cut): Promise<void> {
   if (cut.majorityLives)
     expect((await testbed.call(testbed.nodes[0]?.admin ?? '', '/agents/deploy', plain)).status).toBe(201);
   await answerOf(testbed, testbed.nodes[0]?.name ?? '', 'before');
+  if (cut.majorityLives) await awaitReplicas(testbed, 'plain', plain.holders);
   const { nodes, agents } = await testbed.status();
   const agent = agents.find(({ id }) => id === 'ledger');
   const nameOf = (id: string): string => nodes.find((node) => node.id === id)?.name ?? '';
