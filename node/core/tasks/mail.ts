@@ -243,21 +243,22 @@ export class Mail {
   over(task: string): Mailbox {
     const before = this.#instance.mailbox;
     if (isEmpty(before)) return before;
-    const settled = new Set(before.letters.filter((message) => this.#isSettledBy(message, task)));
+    const { letters: stored } = before;
+    const settled = new Set(stored.filter((message) => this.#isSettledBy(message, task)));
     const awaited = this.#awaitedAfter(before, settled, task);
     const isFired = before.timers.some(({ id }) => id === task);
     const timers = isFired
       ? before.timers.flatMap((timer) => (timer.id === task ? this.#nextOf(timer) : [timer]))
       : before.timers;
-    const isChanged = settled.size > 0 || before.letters.some((message) => this.#isUndelivered(message));
+    const isChanged = settled.size > 0 || stored.some((message) => this.#isUndelivered(message));
     if (!isFired && !isChanged && awaited === before.awaited) return before;
-    const messages = isChanged ? this.#messagesLeft(before.letters, settled) : before.letters;
+    const messages = isChanged ? this.#messagesLeft(stored, settled) : stored;
     return mailboxOf({ letters: messages, timers, ...(awaited !== undefined && { awaited }) });
   }
 
   /**
-   * An undelivered message stays until its reply has run, which may take long. It loses its address meanwhile, so that
-   * no host sends it again and its lane can go on.
+   * An undelivered message stays until its reply has run, which may take long. Its receiver is cleared meanwhile, so
+   * that no host sends it again and later messages need not wait.
    */
   #messagesLeft(messages: readonly AgentMessage[], settled: ReadonlySet<AgentMessage>): AgentMessage[] {
     const left = messages.filter((message) => !settled.has(message));
@@ -437,13 +438,13 @@ export class Mail {
 
   /** Sends durable messages that are not in flight, and fires timers that are due. */
   pump(durableSequence: number): void {
-    const { letters, timers } = this.#instance.mailbox;
-    if (letters.length > 0) this.#marks.look(letters, this.#instance.sequence, durableSequence);
-    this.#undelivered.look(letters, this.#instance.sequence, durableSequence);
+    const { letters: messages, timers } = this.#instance.mailbox;
+    if (messages.length > 0) this.#marks.look(messages, this.#instance.sequence, durableSequence);
+    this.#undelivered.look(messages, this.#instance.sequence, durableSequence);
     // Of the messages with one key to one agent only the first unanswered one is in flight, so that none overtakes
     // another.
     const lanes = new Set<string>();
-    for (const message of letters) {
+    for (const message of messages) {
       const lane = laneOf(message);
       const isFirst = !lanes.has(lane) || this.#answers.has(message.id);
       if (message.sequence <= durableSequence) {
@@ -456,8 +457,8 @@ export class Mail {
     for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
     const needsStep = (message: AgentMessage): boolean =>
       this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#isUndelivered(message));
-    if (letters.some(needsStep)) this.#instance.settle();
-    this.#forget(letters, timers);
+    if (messages.some(needsStep)) this.#instance.settle();
+    this.#forget(messages, timers);
   }
 
   #triesOf({ id, time }: AgentMessage): Tries {
