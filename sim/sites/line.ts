@@ -53,9 +53,9 @@ export class Line implements LinkTransport {
   }
 
   /** Leads the line to the cluster that takes the place of a lost one, at its addresses. */
-  replace(lost: World, heir: World): void {
-    if (this.#home === lost) this.#home = heir;
-    if (this.#site === lost) this.#site = heir;
+  replace(lost: World, replacement: World): void {
+    if (this.#home === lost) this.#home = replacement;
+    if (this.#site === lost) this.#site = replacement;
   }
 
   // ---- faults ----

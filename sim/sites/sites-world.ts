@@ -46,10 +46,10 @@ export class SitesWorld<C extends Cluster = Cluster> {
   }
 
   /** The same clusters and lines, with a new cluster in the place of one that is lost. */
-  withHeir(lost: C, heir: C): SitesWorld<C> {
+  withReplacement(lost: C, replacement: C): SitesWorld<C> {
     const lines = this.sites.map(({ line }) => line);
-    for (const line of lines) line.replace(lost.world, heir.world);
-    const [home, ...sites] = this.clusters.map((cluster) => (cluster === lost ? heir : cluster));
+    for (const line of lines) line.replace(lost.world, replacement.world);
+    const [home, ...sites] = this.clusters.map((cluster) => (cluster === lost ? replacement : cluster));
     return new SitesWorld(home as C, sites, lines);
   }
 

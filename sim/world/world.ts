@@ -27,8 +27,8 @@ type Report = EffectOf<'report'>['report'];
 export interface SharedTime {
   timeline: Timeline;
   trace: Trace;
-  /** The ids of this cluster's nodes are this letter and a number. */
-  letter: string;
+  /** The ids of this cluster's nodes are this prefix and a number. */
+  idPrefix: string;
 }
 
 export interface WorldOptions {
@@ -277,7 +277,7 @@ export class World {
    */
   addNode(delayMs = 0, address = this.#hosts.size, founders = this.#founders): NodeId {
     const { nodes, profile, createNode, disk, runner, joins = joinsDefault } = this.#options;
-    const id = `${this.#options.shared?.letter ?? 'n'}${this.#hosts.size + 1}`;
+    const id = `${this.#options.shared?.idPrefix ?? 'n'}${this.#hosts.size + 1}`;
     const random = this.random.fork(`node ${id}`);
     const clock = random.fork('clock');
     const host = new Host({

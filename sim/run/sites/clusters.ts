@@ -59,12 +59,12 @@ export function createClusters(
   const ofHome = { ...plan, ...(plan.picky && { picky: withIdPrefix(plan.picky, idPrefixes.home) }) };
   const clusters = Object.entries(idPrefixes)
     .slice(0, sizes.length)
-    .map(([name, letter], at) => {
+    .map(([name, idPrefix], at) => {
       const nodes = sizes[at] as number;
       return new NamedSimulation(name, at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes), known, {
         timeline,
         trace,
-        letter,
+        idPrefix,
       });
     });
   for (const cluster of clusters) {
@@ -77,14 +77,18 @@ export function createClusters(
 }
 
 /** Creates the empty cluster into which the backup of a lost one is restored. Its nodes are r1, r2, … */
-export function createHeir(all: SitesWorld<NamedSimulation>, lost: NamedSimulation, nodes: number): NamedSimulation {
+export function createReplacement(
+  all: SitesWorld<NamedSimulation>,
+  lost: NamedSimulation,
+  nodes: number,
+): NamedSimulation {
   const { timeline, trace } = lost.world;
   // These settings give the nodes the runtimes and the built-in type that the restored agents need.
   const { remoteSites } = lost.plan;
   const plan = { ...newClusterPlan(lost.plan, nodes, lost.world), ...(remoteSites && { remoteSites }) };
-  const heir = new NamedSimulation(lost.name, plan, counters, { timeline, trace, letter: 'r' });
-  shareEvidence([...all.clusters, heir]);
-  return heir;
+  const replacement = new NamedSimulation(lost.name, plan, counters, { timeline, trace, idPrefix: 'r' });
+  shareEvidence([...all.clusters, replacement]);
+  return replacement;
 }
 
 /** An answer at one cluster may rest on the disks of another. */

@@ -17,7 +17,7 @@ import { envoyAt, generous, roamers, type SitesOperators } from '../../sites/ope
 import type { SitesWorld } from '../../sites/sites-world.ts';
 import type { World } from '../../world/world.ts';
 import { restoreInto } from '../new-cluster.ts';
-import { createHeir, type NamedSimulation } from './clusters.ts';
+import { createReplacement, type NamedSimulation } from './clusters.ts';
 
 export interface TakeOverInit {
   all: SitesWorld<NamedSimulation>;
@@ -179,13 +179,13 @@ export class TakeOver {
       lost.world.crash(node, how);
       lost.world.gone.add(node);
     }
-    const heir = createHeir(this.#all, lost, settings.nodes);
-    this.#all = this.#all.withHeir(lost, heir);
-    this.#watch(heir);
+    const replacement = createReplacement(this.#all, lost, settings.nodes);
+    this.#all = this.#all.withReplacement(lost, replacement);
+    this.#watch(replacement);
     if (settings.lost === 'home') {
       this.#checker.homeLost();
       this.#moves = new LoggedMoves();
-      heir.world.watch(onEntry((report) => this.#moves.onEntry(report)));
+      replacement.world.watch(onEntry((report) => this.#moves.onEntry(report)));
     } else this.#checker.siteLost(lost.name, backup.state.home.record?.outcomes.map(({ id }) => id) ?? []);
     for (const { line } of this.#all.sites) {
       line.heal();
@@ -194,7 +194,7 @@ export class TakeOver {
     }
     this.#watchLinks();
     if (settings.lost === 'home' && this.#random.chance(0.3)) this.#readdress();
-    return heir;
+    return replacement;
   }
 
   /** The new home has other addresses, so the owners run `conclave site address`. */
@@ -217,7 +217,7 @@ export class TakeOver {
     world.watch(observer);
   }
 
-  #restore({ ledger }: NamedSimulation, backup: Backup, heir: NamedSimulation): void {
+  #restore({ ledger }: NamedSimulation, backup: Backup, replacement: NamedSimulation): void {
     const { agents, sites, siteMoves, skipped } = backup.state;
     // Home ends its own moves. A copy that is sealed at a site stays so.
     const runs = (agent: string): boolean => {
@@ -226,8 +226,10 @@ export class TakeOver {
       return !isSealed && sites.ofAgent(agent) === undefined;
     };
     // An intent that waits at home may take a roamer away from a restored site at once.
-    const staying = [...this.#agents.keys()].filter((agent) => heir === this.#all.home || !roamers.includes(agent));
-    restoreInto(heir, {
+    const staying = [...this.#agents.keys()].filter(
+      (agent) => replacement === this.#all.home || !roamers.includes(agent),
+    );
+    restoreInto(replacement, {
       backup,
       counters: [ownAgent, ...staying].filter(runs),
       index: ledger.raftIndexOf(ledger.index) + skipped,
