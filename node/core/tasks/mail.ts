@@ -250,22 +250,23 @@ export class Mail {
     const timers = isFired
       ? before.timers.flatMap((timer) => (timer.id === task ? this.#nextOf(timer) : [timer]))
       : before.timers;
-    const isChanged = settled.size > 0 || stored.some((message) => this.#isUndelivered(message));
+    const isChanged = settled.size > 0 || stored.some((message) => this.#foundNoReceiver(message));
     if (!isFired && !isChanged && awaited === before.awaited) return before;
     const messages = isChanged ? this.#messagesLeft(stored, settled) : stored;
     return mailboxOf({ letters: messages, timers, ...(awaited !== undefined && { awaited }) });
   }
 
   /**
-   * An undelivered message stays until its reply has run, which may take long. Its receiver is cleared meanwhile, so
-   * that no host sends it again and later messages need not wait.
+   * A message that found no receiver stays until its reply has run, which may take long. Its receiver is cleared
+   * meanwhile, so that no host sends it again and later messages need not wait. A message that a site has refused keeps
+   * its receiver, or the next host would reply with the wrong error.
    */
   #messagesLeft(messages: readonly AgentMessage[], settled: ReadonlySet<AgentMessage>): AgentMessage[] {
     const left = messages.filter((message) => !settled.has(message));
-    return left.map((message) => (this.#isUndelivered(message) ? { ...message, to: '' } : message));
+    return left.map((message) => (this.#foundNoReceiver(message) ? { ...message, to: '' } : message));
   }
 
-  #isUndelivered({ id, to }: AgentMessage): boolean {
+  #foundNoReceiver({ id, to }: AgentMessage): boolean {
     const answer = this.#answers.get(id);
     return to !== '' && answer?.ok === false && answer.error.code === 'agentUnknown';
   }
@@ -456,7 +457,7 @@ export class Mail {
     }
     for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
     const needsStep = (message: AgentMessage): boolean =>
-      this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#isUndelivered(message));
+      this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#foundNoReceiver(message));
     if (messages.some(needsStep)) this.#instance.settle();
     this.#forget(messages, timers);
   }
@@ -563,7 +564,7 @@ export class Mail {
   #end(message: AgentMessage, outcome: Outcome<'task'>): void {
     const { id, to, reply } = message;
     this.#answers.set(id, outcome);
-    if (this.#isUndelivered(message)) this.#undelivered.add(message);
+    if (this.#foundNoReceiver(message) || errorCodeOf(outcome) === 'siteRefuses') this.#undelivered.add(message);
     // With `resultDropped` the task was done, and only its result is no longer known.
     if (outcome.ok || reply !== undefined || outcome.error.code === 'resultDropped') return;
     this.#drops.report({ task: id, to, ...outcome.error });

@@ -4,8 +4,9 @@ import type { AgentMessage } from '../model/mailbox.ts';
 export const laneOf = ({ to, key }: AgentMessage): string => `${to} ${key}`;
 
 /**
- * Messages that found no receiver, until the step that takes them out of their lanes is durable. A host that takes over
- * before that step sends them again, and an agent of that name may exist by then. So later messages have to wait.
+ * Messages that found no receiver or that a site refused, until the step that takes them out of their lanes is durable.
+ * A host that takes over before that step sends them again, and they may be accepted then. So later messages have to
+ * wait.
  */
 export class UndeliveredMessages {
   /** By message id. `goneAt`: a step after which the message is no longer in its lane. */

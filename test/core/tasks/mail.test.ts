@@ -153,6 +153,30 @@ describe('a message to another agent', () => {
     expect(host.asked.map(({ operation }) => text(operation.payload))).toEqual(['1', '3', '1', '2']);
   });
 
+  test.each([
+    ['without a reply', {}],
+    ['with a reply', { reply: 'first' }],
+  ])('a message waits until no host can repeat an earlier one %s that a site has refused', (_, options) => {
+    const host = new Host();
+    const send = [
+      { to: 'b', task: 1, ...options },
+      { to: 'b', task: 2 },
+    ];
+    host.step('t1', { send });
+    host.mail.pump(1);
+    host.asked[0]?.done(failed(errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' })));
+    host.mail.pump(1);
+    for (const [task, reply] of host.given) {
+      expect(reply).toMatchObject({ error: { code: 'siteRefuses' } });
+      host.step(task);
+    }
+    expect(host.mailbox.letters).toMatchObject([{ task: 2 }]);
+    host.mail.pump(1);
+    expect(host.asked).toHaveLength(1);
+    host.mail.pump(2);
+    expect(host.asked.map(({ operation }) => text(operation.payload))).toEqual(['1', '2']);
+  });
+
   test('the number and size of messages are limited', () => {
     const host = new Host();
     const send = Array.from({ length: taskLimits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
