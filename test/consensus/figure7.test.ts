@@ -30,14 +30,14 @@ function campaign(stage: Stage, candidate: string): string[] {
   const voters: string[] = [];
   stage.wake(candidate);
   for (let isBusy = true; isBusy; ) {
-    const [letter] = stage.wire;
-    if (letter?.message.type === 'voteReply') {
-      const { granted, term, pre } = letter.message.body;
-      if (granted && !pre && term === 8) voters.push(letter.from);
+    const [envelope] = stage.wire;
+    if (envelope?.message.type === 'voteReply') {
+      const { granted, term, pre } = envelope.message.body;
+      if (granted && !pre && term === 8) voters.push(envelope.from);
     }
-    if (letter !== undefined) stage.deliver(letter);
+    if (envelope !== undefined) stage.deliver(envelope);
     const saved = ids.filter((id) => stage.save(id));
-    isBusy = letter !== undefined || saved.length > 0;
+    isBusy = envelope !== undefined || saved.length > 0;
   }
   return voters;
 }
@@ -48,10 +48,10 @@ describe('figure 7 of the Raft paper', () => {
     ['a', 'bef'],
     ['c', 'abef', 'leader'],
     ['d', 'abcef', 'leader'],
-  ])('node %s may lead term 8, and all other logs become equal to its own', (candidate, letters, also = '') => {
+  ])('node %s may lead term 8, and all other logs become equal to its own', (candidate, names, also = '') => {
     const stage = sevenServers();
     const voters = campaign(stage, candidate);
-    expect(voters.sort()).toEqual([...letters, ...(also ? [also] : [])].sort());
+    expect(voters.sort()).toEqual([...names, ...(also ? [also] : [])].sort());
     expect(voters.length + 1).toBeGreaterThanOrEqual(majorityOf(ids.length));
     const own = [...(logs[candidate] ?? []), 8];
     for (const id of ids) expect([id, stage.actor(id).disk.entries.map(({ term }) => term)]).toEqual([id, own]);
@@ -63,16 +63,16 @@ describe('figure 7 of the Raft paper', () => {
     ['b', 'f'],
     ['e', 'bf'],
     ['f', ''],
-  ])('node %s cannot win: the voters for it (%s) are no majority', (candidate, letters) => {
+  ])('node %s cannot win: the voters for it (%s) are no majority', (candidate, names) => {
     const stage = sevenServers();
     const would: string[] = [];
     stage.wake(candidate);
-    for (const letter of [...stage.wire]) stage.deliver(letter);
-    for (const letter of [...stage.wire]) {
-      if (letter.message.type === 'voteReply' && letter.message.body.granted) would.push(letter.from);
-      stage.deliver(letter);
+    for (const envelope of [...stage.wire]) stage.deliver(envelope);
+    for (const envelope of [...stage.wire]) {
+      if (envelope.message.type === 'voteReply' && envelope.message.body.granted) would.push(envelope.from);
+      stage.deliver(envelope);
     }
-    expect(would.sort()).toEqual([...letters]);
+    expect(would.sort()).toEqual([...names]);
     expect([stage.node(candidate).role, stage.node(candidate).term]).not.toContain('leader');
     expect(ids.every((id) => stage.node(id).term === 7)).toBe(true);
   });

@@ -14,7 +14,7 @@ import { Disk } from './disk.ts';
 import { lend } from './reuse.ts';
 
 /** A message in flight. */
-export interface Letter {
+export interface Envelope {
   from: string;
   to: string;
   message: RaftMessage;
@@ -66,7 +66,7 @@ export function wordsIn({ data }: Snapshot): string[] {
  */
 export class Stage {
   nowMs = 0;
-  wire: Letter[] = [];
+  wire: Envelope[] = [];
   readonly actors = new Map<string, Actor>();
   readonly #options: Partial<RaftOptions>;
   readonly #random: () => number;
@@ -123,19 +123,19 @@ export class Stage {
   }
 
   /** Messages in flight between two nodes, the oldest first. */
-  letters(from: string, to: string, isDelayed = false): Letter[] {
+  envelopes(from: string, to: string, isDelayed = false): Envelope[] {
     return this.wire.filter((one) => one.from === from && one.to === to && one.isDelayed === isDelayed);
   }
 
   /** A message to a stopped or unknown node is lost. */
-  deliver(letter: Letter): void {
-    this.lose(letter);
-    if (this.actors.get(letter.to)?.raft === undefined) return;
-    this.on(letter.to, (raft, now) => lend(letter.message, (copy) => raft.receive(letter.from, copy, now)));
+  deliver(envelope: Envelope): void {
+    this.lose(envelope);
+    if (this.actors.get(envelope.to)?.raft === undefined) return;
+    this.on(envelope.to, (raft, now) => lend(envelope.message, (copy) => raft.receive(envelope.from, copy, now)));
   }
 
-  lose(letter: Letter): void {
-    this.wire = this.wire.filter((one) => one !== letter);
+  lose(envelope: Envelope): void {
+    this.wire = this.wire.filter((one) => one !== envelope);
   }
 
   /** Completes the oldest write of a node. Returns false if there is none. */
@@ -219,8 +219,8 @@ export class Stage {
     for (const read of readsLost) this.#audience({ kind: 'lost', id, read });
   }
 
-  #say(from: string, letters: readonly Outgoing[]): void {
-    for (const { to, message } of letters) {
+  #say(from: string, envelopes: readonly Outgoing[]): void {
+    for (const { to, message } of envelopes) {
       this.wire.push({ from, to, message, isDelayed: false });
       this.#audience({ kind: 'said', from, to, message });
     }

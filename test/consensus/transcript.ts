@@ -1,7 +1,7 @@
 import { type Configuration, type Entry, entryKinds, Raft, type RaftOptions } from '../../consensus/raft.ts';
 import type { Disk } from './disk.ts';
 import { membersText, Narrator } from './narrator.ts';
-import { type Letter, Stage } from './stage.ts';
+import { type Envelope, Stage } from './stage.ts';
 
 type Step = [pattern: RegExp, act: (player: Player, ...words: string[]) => void];
 
@@ -20,15 +20,15 @@ const steps: Step[] = [
   step(`${name} is new`, (player, id) => player.add(id, [], 0)),
   step(`${name} wakes`, (player, id) => player.stage.wake(id)),
   step(`(\\d+) ms pass`, (player, ms) => player.pass(Number(ms))),
-  step(`${name} hears ${name}`, (player, to, from) => player.hear(player.stage.letters(from, to))),
-  step(`${name} hears ${name} once`, (player, to, from) => player.hear(player.stage.letters(from, to).slice(0, 1))),
+  step(`${name} hears ${name}`, (player, to, from) => player.hear(player.stage.envelopes(from, to))),
+  step(`${name} hears ${name} once`, (player, to, from) => player.hear(player.stage.envelopes(from, to).slice(0, 1))),
   step(`${name} hears ${name} again`, (player, to, from) => player.hearAgain(from, to)),
-  step(`${name} hears ${name} late`, (player, to, from) => player.hear(player.stage.letters(from, to, true))),
+  step(`${name} hears ${name} late`, (player, to, from) => player.hear(player.stage.envelopes(from, to, true))),
   step(`what ${name} says to ${name} is late`, (player, from, to) => {
-    for (const letter of player.stage.letters(from, to)) letter.isDelayed = true;
+    for (const envelope of player.stage.envelopes(from, to)) envelope.isDelayed = true;
   }),
   step(`what ${name} says to ${name} is lost`, (player, from, to) => {
-    for (const letter of player.stage.letters(from, to)) player.stage.lose(letter);
+    for (const envelope of player.stage.envelopes(from, to)) player.stage.lose(envelope);
   }),
   step(`all else is lost`, (player) => player.loseAll()),
   step(`${name} saves`, (player, id) => player.saveAll(id)),
@@ -80,7 +80,7 @@ class Player {
   // There is no randomness in a transcript: every timeout is the mean one.
   #stage: Stage | undefined;
   #founded: Entry[] = [];
-  #heard = new Map<string, Letter>();
+  #heard = new Map<string, Envelope>();
 
   get stage(): Stage {
     this.#stage ??= new Stage(this.#options, () => 0.5, this.narrator.watch);
@@ -123,17 +123,17 @@ class Player {
     this.stage.nowMs += ms;
   }
 
-  hear(letters: Letter[]): void {
-    if (letters.length === 0) this.narrator.tell('(nothing)');
-    for (const letter of letters) {
-      this.#heard.set(`${letter.from} ${letter.to}`, letter);
-      this.stage.deliver(letter);
+  hear(envelopes: Envelope[]): void {
+    if (envelopes.length === 0) this.narrator.tell('(nothing)');
+    for (const envelope of envelopes) {
+      this.#heard.set(`${envelope.from} ${envelope.to}`, envelope);
+      this.stage.deliver(envelope);
     }
   }
 
   hearAgain(from: string, to: string): void {
-    const letter = this.#heard.get(`${from} ${to}`);
-    if (letter !== undefined) this.stage.deliver(letter);
+    const envelope = this.#heard.get(`${from} ${to}`);
+    if (envelope !== undefined) this.stage.deliver(envelope);
   }
 
   loseAll(): void {
@@ -178,12 +178,12 @@ class Player {
 
   /** A candidacy that reaches only these nodes. The winner's messages about its log stay in flight. */
   askForVotes(id: string, voters: string[]): void {
-    const isVote = ({ message: { type } }: Letter): boolean => type === 'voteRequest' || type === 'voteReply';
+    const isVote = ({ message: { type } }: Envelope): boolean => type === 'voteRequest' || type === 'voteReply';
     this.narrator.isBrief = true;
     this.stage.wake(id);
     this.#talk([id, ...voters], isVote);
     this.narrator.isBrief = false;
-    this.stage.wire = this.stage.wire.filter((letter) => letter.isDelayed || !isVote(letter));
+    this.stage.wire = this.stage.wire.filter((envelope) => envelope.isDelayed || !isVote(envelope));
   }
 
   /** Lets some nodes send and write everything, with a short description. Messages to other nodes are lost. */
@@ -194,13 +194,14 @@ class Player {
     this.loseAll();
   }
 
-  #talk(ids: string[], isMeant: (letter: Letter) => boolean): void {
-    const isAmong = ({ from, to, isDelayed }: Letter): boolean => !isDelayed && ids.includes(from) && ids.includes(to);
+  #talk(ids: string[], isMeant: (envelope: Envelope) => boolean): void {
+    const isAmong = ({ from, to, isDelayed }: Envelope): boolean =>
+      !isDelayed && ids.includes(from) && ids.includes(to);
     for (let turn = 0; turn < 1_000; turn += 1) {
-      const letter = this.stage.wire.find((one) => isAmong(one) && isMeant(one));
-      if (letter !== undefined) this.stage.deliver(letter);
+      const envelope = this.stage.wire.find((one) => isAmong(one) && isMeant(one));
+      if (envelope !== undefined) this.stage.deliver(envelope);
       const saved = ids.filter((id) => this.stage.actor(id).raft !== undefined && this.stage.save(id));
-      if (letter === undefined && saved.length === 0) return;
+      if (envelope === undefined && saved.length === 0) return;
     }
     throw new Error('the nodes never stop sending');
   }

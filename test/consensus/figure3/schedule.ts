@@ -33,23 +33,23 @@ export function schedules(stepsMax = 250): fc.Arbitrary<Schedule> {
 /** Short messages and portions, so that even few entries need several. */
 const options = { entriesPerMessageMax: 2, committedPerOutputMax: 2, messagesInFlightMax: 3 };
 /** Messages beyond this number count as lost. */
-const lettersMax = 80;
+const envelopesMax = 80;
 
 const acts = {
   /** Any message, not only the oldest, so that they overtake each other. */
   deliver: ({ stage }: World, a: number) => {
-    const letter = pick(stage.wire, a);
-    if (letter !== undefined) stage.deliver(letter);
+    const envelope = pick(stage.wire, a);
+    if (envelope !== undefined) stage.deliver(envelope);
   },
   double: ({ stage }: World, a: number) => {
-    const letter = pick(stage.wire, a);
-    if (letter === undefined) return;
-    stage.deliver(letter);
-    stage.wire.push(letter);
+    const envelope = pick(stage.wire, a);
+    if (envelope === undefined) return;
+    stage.deliver(envelope);
+    stage.wire.push(envelope);
   },
   lose: ({ stage }: World, a: number) => {
-    const letter = pick(stage.wire, a);
-    if (letter !== undefined) stage.lose(letter);
+    const envelope = pick(stage.wire, a);
+    if (envelope !== undefined) stage.lose(envelope);
   },
   loseSome: ({ stage }: World, a: number) => {
     stage.wire = stage.wire.filter((_, place) => (place + a) % 3 === 0);
@@ -62,8 +62,8 @@ const acts = {
   calm: ({ stage }: World, a: number, b: number) => {
     const isOut = (id: string): boolean => b % 2 === 1 && pick([...stage.actors.keys()], a)?.includes(id) === true;
     for (let turn = 0; turn < 10 + (b % 30); turn += 1) {
-      const letter = stage.wire.find(({ from, to }) => !isOut(from) && !isOut(to));
-      if (letter !== undefined) stage.deliver(letter);
+      const envelope = stage.wire.find(({ from, to }) => !isOut(from) && !isOut(to));
+      if (envelope !== undefined) stage.deliver(envelope);
       for (const { id } of stage.running) if (!isOut(id)) stage.save(id);
     }
   },
@@ -155,7 +155,7 @@ export function play(
   let applied = 0;
   for (const { do: act, a, b } of steps) {
     acts[act]({ stage }, a, b);
-    if (stage.wire.length > lettersMax) stage.wire.splice(0, stage.wire.length - lettersMax);
+    if (stage.wire.length > envelopesMax) stage.wire.splice(0, stage.wire.length - envelopesMax);
     judge(sights(stage));
     for (const raft of stage.running) if (raft.role === 'leader') terms.add(raft.term);
     for (const actor of stage.actors.values()) applied = Math.max(applied, actor.applied.length);
