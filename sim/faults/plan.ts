@@ -236,6 +236,8 @@ export interface Wishes {
   guests?: GuestSettings;
   /** Enables every kind that may occur, at its highest rate, instead of a random selection. */
   everything?: boolean;
+  /** Whether a run with sites must end with a take-over. */
+  takeOver?: boolean;
 }
 
 export const faultsMinutesDefault = 0.2;

@@ -96,8 +96,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
-    // A take-over brings faults of its own.
-    ...(wishes.faults === undefined && drawTakeOver(random.fork('take-over'), wishes.nodes)),
+    ...drawTakeOver(random.fork('take-over'), wishes),
   };
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
@@ -112,8 +111,10 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   });
 }
 
-function drawTakeOver(random: Random, nodes: number | undefined): Pick<RemoteSites, 'takeOver'> {
-  if (!random.chance(takeOverChance)) return {};
+function drawTakeOver(random: Random, { nodes, faults: chosen, takeOver }: Wishes): Pick<RemoteSites, 'takeOver'> {
+  // A take-over brings faults of its own.
+  const isDrawn = random.chance(takeOverChance) && chosen === undefined;
+  if (!isDrawn && !takeOver) return {};
   const lost = random.pick(['home', 'site'] as const);
   return { takeOver: { lost, nodes: nodes ?? random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) } };
 }

@@ -45,6 +45,7 @@ export interface Given {
   faults?: string;
   consensus?: boolean;
   sites?: boolean;
+  takeOver?: boolean;
   flows?: boolean;
   runs: number;
   jobs: number;
@@ -95,6 +96,7 @@ export function addSimOptions(command: Command): Command {
     )
     .option('--consensus', 'simulate only consensus, without agents')
     .option('--sites', 'simulate a home and two sites, with faults of their lines')
+    .option('--take-over', 'with --sites: lose home or a site in the end, and restore it')
     .option('--flows', 'simulate a cluster that runs flows')
     .option('--runs <count>', 'number of seeds to run', whole(1, runsMax), 1)
     .option('--jobs <count>', 'number of seeds that run at the same time', whole(1, 64), 1)
@@ -131,6 +133,8 @@ export async function readSimOptions(given: Given, simulator: typeof Simulator):
   }
   if (given.sites && (given.consensus ?? given.agent ?? given.scenario) !== undefined)
     throw new UsageError('--sites has its own agents: leave --consensus, --agent and --scenario out. Nothing was run.');
+  if (given.takeOver && !given.sites)
+    throw new UsageError('--take-over replaces home or a site: add --sites. Nothing was run.');
   if (given.flows && (given.consensus ?? given.sites ?? given.agent ?? given.scenario) !== undefined) {
     throw new UsageError(
       '--flows has its own agents: leave --consensus, --sites, --agent and --scenario out. Nothing was run.',
@@ -144,6 +148,7 @@ export async function readSimOptions(given: Given, simulator: typeof Simulator):
     ...(minutes !== undefined && { minutes }),
     ...(faults !== undefined && { faults: readFaults(faults, simulator) }),
     ...(guests && { guests: guests.settings }),
+    ...(given.takeOver && { takeOver: true }),
   };
   return {
     seed,
@@ -234,10 +239,11 @@ function readTasks(file: string): unknown[] {
 }
 
 /** Returns the command line for these options, without the seed. */
-function commandOf({ consensus, sites, flows, nodes, minutes, faults, agent, tasks, count }: Given): string {
+function commandOf({ consensus, sites, takeOver, flows, nodes, minutes, faults, agent, tasks, count }: Given): string {
   const parts = ['npx conclave sim'];
   if (consensus) parts.push('--consensus');
   if (sites) parts.push('--sites');
+  if (takeOver) parts.push('--take-over');
   if (flows) parts.push('--flows');
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (minutes !== undefined) parts.push(`--minutes ${minutes}`);

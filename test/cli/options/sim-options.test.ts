@@ -59,3 +59,10 @@ test('the places of the results are checked before the run', async () => {
 test('a mistyped fault gets a suggestion', async () => {
   await expect(read({ faults: 'prtition' })).rejects.toThrow('Did you mean partition? Choose from: partition, all');
 });
+
+test('--take-over needs --sites, and is part of the command that repeats the run', async () => {
+  await expect(read({ takeOver: true })).rejects.toThrow('add --sites. Nothing was run.');
+  const { wishes, command } = await read({ takeOver: true, sites: true });
+  expect(wishes).toEqual({ takeOver: true });
+  expect(command).toBe('npx conclave sim --sites --take-over');
+});

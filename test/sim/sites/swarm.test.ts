@@ -58,6 +58,11 @@ test('a built-in type is deployed and agents move both ways while a node of home
   expect(simulation.all.site('eu-1').cluster.ledger.agents.has('eu-1-late-1')).toBe(true);
 });
 
+test('every seed has a take-over on request, also with chosen faults', () => {
+  const lostIn = (seed: string) => drawSitesPlan(seed, { faults: [], takeOver: true }).remoteSites?.takeOver?.lost;
+  expect(new Set([...'12345678'].map(lostIn))).toEqual(new Set(['home', 'site']));
+});
+
 test.each(['home', 'site'] as const)('a restored cluster takes over from a lost %s', (lost) => {
   const drawn = drawSitesPlan('take-over', { nodes: 1, minutes: 0, faults: [] });
   const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
