@@ -38,6 +38,9 @@ export type Traits = Pick<Offered, 'labels' | 'taints' | 'dedicated' | 'capacity
 const nothing: Needs = { capabilities: [] };
 const plain: Traits = { labels: [], taints: [], dedicated: [], capacity: {} };
 
+/** The traits of a node that also has the label which some agents ask for. */
+export const labelled = (traits = plain): Traits => ({ ...traits, labels: ['disk=ssd'] });
+
 /**
  * Requirements of the agents that operators deploy, by their number. With `isTight` the first two agents do not fit on
  * one node, nor do the last two, which need one node in five: mostly only one of the two can be placed, and it may be

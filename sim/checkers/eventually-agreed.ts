@@ -13,8 +13,10 @@ export interface Picture {
   clusters: { name: string; logged: readonly string[]; running: readonly string[] }[];
   /** Agents that must exist, wherever they are. */
   wanted: readonly string[];
-  /** Agents that need not run, since their replicas are on nodes that stay broken. */
+  /** Agents that need not run, since their replicas are on nodes that stay broken, or no node can take them. */
   excused?: readonly string[];
+  /** Agents of the owners, which home does not see. */
+  unseen?: readonly string[];
   /** Descriptions of intents, moves and events that are still under way. */
   underWay: readonly string[];
   /** The sites that have parted from home, and how. */
@@ -24,7 +26,8 @@ export interface Picture {
 }
 
 /** Why home and its sites are not at rest and in agreement; undefined when they are. */
-export function whatIsOpen({ clusters, wanted, excused = [], underWay, parted, views }: Picture): string | undefined {
+export function whatIsOpen(picture: Picture): string | undefined {
+  const { clusters, wanted, excused = [], unseen = [], underWay, parted, views } = picture;
   if (underWay[0] !== undefined) return underWay[0];
   const agents = new Set([...wanted, ...clusters.flatMap(({ logged, running }) => [...logged, ...running])]);
   const ignored = [ownAgent, ...excused];
@@ -46,7 +49,7 @@ export function whatIsOpen({ clusters, wanted, excused = [], underWay, parted, v
     const seen = (view.status?.agents ?? [])
       .flatMap(({ id, status }) => (excused.includes(id) ? [] : `${id} ${status}`))
       .sort();
-    const real = logged.flatMap((agent) => (ignored.includes(agent) ? [] : `${agent} active`)).sort();
+    const real = logged.flatMap((agent) => ([...ignored, ...unseen].includes(agent) ? [] : `${agent} active`)).sort();
     if (seen.join() !== real.join()) return `home sees [${seen.join(', ')}] at ${site}, which has [${real.join(', ')}]`;
   }
   return undefined;

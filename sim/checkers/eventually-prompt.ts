@@ -8,6 +8,8 @@ import type { Plan } from '../faults/plan.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
+/** A move to or from a site that has not ended, as for lack of room, is answered after this time. */
+const moveAnswerMs = 10_000;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
 export function slownessOf({ settings, processor }: Plan): number {
@@ -84,6 +86,8 @@ export class Prompt implements Checker {
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
     if (!outcome.ok && retried.has(outcome.error.code) && !(this.#mayBeOverloaded && overload.has(outcome.error.code)))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
-    if (tookMs > promptMs * this.#slowness) throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
+    const waitsMs = type === 'siteMove' ? moveAnswerMs : 0;
+    if (tookMs > waitsMs + promptMs * this.#slowness)
+      throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }
 }

@@ -1,7 +1,7 @@
 import type { RaftOptions } from '../../consensus/options.ts';
 import { limits as realLimits, type Settings } from '../../node/core/model/settings.ts';
 import { crewNode } from '../agents/crews.ts';
-import { offersOf } from '../agents/picky.ts';
+import { labelled, type Needs, offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
 import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
@@ -71,6 +71,10 @@ export interface RemoteSites {
   movesBuiltinType?: true;
   /** Whether home orders agents of all runtimes and with resources, and the owners change what they allow of these. */
   variesRuntimes?: true;
+  /** One cluster whose nodes take few agents. Home has the index 0. */
+  tight?: { cluster: number; agentsMax: number };
+  /** What the agents that move require of a node; nothing when omitted. */
+  roamerNeeds?: Needs;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
   brokenLine?: LineBreak;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */
@@ -717,6 +721,9 @@ export function worldOf(plan: Plan) {
   const { taskTimeoutMs, processor, joins, rejoins, extensions } = plan;
   const chunkBytes = settings?.stateChunkBytes;
   const forCrews = plan.remoteSites?.variesRuntimes && crewNode;
+  const traitsAt = (index: number) =>
+    plan.picky?.nodes[index] ??
+    (plan.remoteSites?.roamerNeeds && index === 1 ? labelled(forCrews?.traits) : forCrews?.traits);
   return {
     seed,
     nodes,
@@ -739,7 +746,7 @@ export function worldOf(plan: Plan) {
     profile: (index: number) => ({
       ...(plan.hasNames && { name: `node-${index + 1}` }),
       agentsMax: plan.agentsMax,
-      ...offersOf(index, plan.picky?.nodes[index] ?? forCrews?.traits, [
+      ...offersOf(index, traitsAt(index), [
         ...(extensions ? installedAt(extensions, index).capabilities : []),
         ...(forCrews?.capabilities ?? []),
       ]),

@@ -156,6 +156,10 @@ function areSites(sites: RemoteSites | null): boolean {
     return false;
   if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
   if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
+  const { tight, roamerNeeds } = sites;
+  if (tight !== undefined && !(isCount(tight?.cluster, 2) && isCount(tight.agentsMax, 100) && tight.agentsMax > 0))
+    return false;
+  if (roamerNeeds !== undefined && !Array.isArray(roamerNeeds?.capabilities)) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,

@@ -104,7 +104,16 @@ const simpler: readonly Candidate[] = [
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
   ...(
-    ['takeOver', 'brokenLine', 'leavesMinority', 'movesBuiltinType', 'hasBuiltinType', 'variesRuntimes'] as const
+    [
+      'takeOver',
+      'brokenLine',
+      'leavesMinority',
+      'movesBuiltinType',
+      'hasBuiltinType',
+      'variesRuntimes',
+      'tight',
+      'roamerNeeds',
+    ] as const
   ).map(
     (flag): Candidate =>
       (plan) => {

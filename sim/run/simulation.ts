@@ -404,7 +404,7 @@ export class Simulation {
 
   /** Whether these nodes alone can recover an agent's state and run the agent. */
   canRun(agent: string, nodes: ReadonlySet<NodeId>): boolean {
-    return this.#hasState(agent, nodes) && this.#isEligible(agent, nodes);
+    return this.#hasState(agent, nodes) && this.isEligible(agent, nodes);
   }
 
   #hasState(agent: string, nodes: ReadonlySet<NodeId>): boolean {
@@ -462,7 +462,7 @@ export class Simulation {
       clients: [commands ?? {}, this.#backups?.operator ?? {}, ...this.#participants],
       isQuorum: () => this.losses.isQuorum(new Set(nodes)) && !nodes.some((node) => this.admissions?.removed.has(node)),
       canTake: (agent, others) =>
-        (plain.includes(agent) || !this.foreignAgents().includes(agent)) && this.#isEligible(agent, others),
+        (plain.includes(agent) || !this.foreignAgents().includes(agent)) && this.isEligible(agent, others),
       patienceMs: this.patienceMs,
     });
   }
@@ -502,7 +502,7 @@ export class Simulation {
   }
 
   /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
-  #isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean {
+  isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean {
     const isRemote = this.remoteCounters?.agents.includes(agent) === true;
     return [...nodes].some((node) => {
       if (isRemote && !this.registrants?.serves(node)) return false;
@@ -552,7 +552,7 @@ export class Simulation {
     this.#undoDrains();
     const all = new Set(world.nodes);
     // An operator repeats the deployment of an agent for which no node has room.
-    const isRefused = (agent: string): boolean => !this.#isEligible(agent, all);
+    const isRefused = (agent: string): boolean => !this.isEligible(agent, all);
     const known = (): boolean => operators.unsettledAgents.every(isRefused) && this.#isDeployed;
     world.runUntil(known, settleWithinMs, 'an outcome of every command', 'eventually-progress');
     const isRestored = (): boolean => this.#backups?.operator.isDone !== false;
@@ -626,7 +626,7 @@ export class Simulation {
    */
   #settleAll(more: () => readonly string[] = () => []): void {
     const all = new Set(this.world.nodes);
-    const isEligible = (agent: string): boolean => this.#isEligible(agent, all);
+    const isEligible = (agent: string): boolean => this.isEligible(agent, all);
     const wanted = (): string[] => [...this.wanted(), ...more()];
     this.#settle({
       votersMax: Math.min(...valuesOf(this.plan, 'votersMax')),
@@ -717,7 +717,7 @@ export class Simulation {
     this.#askUntil(() => (isDraining() ? [] : [{ type: 'drain', node }]), `the drain of ${node}`);
     const others = new Set(world.nodes.filter((other) => other !== node));
     const stuck = (): boolean =>
-      [...ledger.agents].some(([agent, { placement }]) => placement?.host === node && this.#isEligible(agent, others));
+      [...ledger.agents].some(([agent, { placement }]) => placement?.host === node && this.isEligible(agent, others));
     const hasGone = (): boolean =>
       !stuck() && (others.size < 2 || plan.nodes < 3 || this.leaders.leader?.node !== node);
     world.runUntil(hasGone, settleWithinMs, `that ${node} has no agent and does not lead`, 'eventually-drained');

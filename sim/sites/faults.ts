@@ -1,9 +1,11 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { whyUnsuitable } from '../agents/picky.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
 import type { Line, Mend } from './line.ts';
 import type { Moment, OnMoment } from './moments.ts';
-import type { SitesOperators } from './operators.ts';
+import { roamers, type SitesOperators } from './operators.ts';
+import { emptying, filling } from './room.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 
 /** Context of one strike. */
@@ -122,6 +124,23 @@ const parting = (type: 'siteRemove' | 'homeLeave', moment: Moment = 'move step')
 
 const readdress = request(({ operators }, { cluster, line }) => operators.setAddresses(cluster, line.readdress()));
 
+/** The owner of the tight cluster fills it. Without one, a node fails that meets the roamers' constraints. */
+const takeRoom: SiteBlow = (scene, site) => {
+  const { all, operators, random, lastsMs, later } = scene;
+  const { tight } = operators;
+  if (tight !== undefined) {
+    const cluster = all.clusters[tight.cluster] as Cluster;
+    all.home.world.act('fault', 'world', `the owner of ${cluster.name} fills it with agents`);
+    operators.ask(cluster, filling(tight.agentsMax * cluster.world.nodes.length));
+    return later(lastsMs, () => operators.ask(cluster, emptying));
+  }
+  const cluster = random.pick([all.home, site.cluster]);
+  const { eligibility, world } = cluster;
+  const roamer = eligibility.tenant(random.pick(roamers));
+  const suitable = world.nodes.filter((node) => whyUnsuitable(roamer, eligibility.offered(node)) === undefined);
+  if (suitable.length > 0) strikeNode(scene, cluster, random.pick(suitable));
+};
+
 /** The faults between home and its sites. Each cluster also has the faults of a single one. */
 export const sitesFaults = {
   lineCut: onLine('partition', lineBlows.cut),
@@ -143,6 +162,7 @@ export const sitesFaults = {
   atEventsSent: aimed('events sent'),
   atCallAnswered: aimed('call answered'),
   atMoveStep: aimed('move step'),
+  roomTaken: aimed('move step', takeRoom),
   siteRemove: parting('siteRemove'),
   homeLeave: parting('homeLeave'),
   siteRemoveAtCommit: parting('siteRemove', 'move to a site committed'),

@@ -2,6 +2,8 @@ import { MarkTable } from '../marks/table.ts';
 
 const phaseIn = (details: object): unknown => (details as { phase?: unknown }).phase;
 const isInward = (details: object): boolean => (details as { direction?: unknown }).direction === 'in';
+const says = (details: object, words: string): boolean =>
+  String((details as { reason?: unknown }).reason).includes(words);
 
 /** The marks of runs with sites, as home sees them. */
 export const marksOfSites = new MarkTable()
@@ -21,6 +23,14 @@ export const marksOfSites = new MarkTable()
   .on('siteMoveAborted', (details) => !isInward(details))
   .mark('move-home-aborted', 'A move from a site to home was aborted.')
   .on('siteMoveAborted', isInward)
+  .mark('no-room-at-a-site', 'A move was refused because no node of the site could take the agent.')
+  .on('siteMoveAborted', (details) => says(details, 'no node of the site'))
+  .mark('no-room-at-home', 'A move was refused because no node of home could take the agent.')
+  .on('siteMoveAborted', (details) => says(details, 'no node of home'))
+  .mark('copy-overdue', 'A move was aborted because its copy waited too long at the target, as it does without room.')
+  .on('siteMoveAborted', (details) => says(details, 'at the target in time'))
+  .mark('waits-at-a-site', 'Home learned that no node of a site can take one of its agents.')
+  .on('siteEvent', (details) => (details as { event?: unknown }).event === 'agentPending')
   .mark('site-removed', 'An operator removed a site.')
   .on('siteRemoved')
   .mark('site-left', 'Home learned that a site has left.')

@@ -4,6 +4,7 @@ import { allowanceDefault, runtimes } from '../../node/core/model/sites/allowanc
 import type { Order } from '../../node/core/model/sites/intent.ts';
 import { sourceOf } from '../agents/counter-code.ts';
 import { crews } from '../agents/crews.ts';
+import { constraintsOf } from '../agents/picky.ts';
 import { builtinType, ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { PatientClient } from '../clients/patient-client.ts';
@@ -51,7 +52,7 @@ export class SitesOperators {
     this.#all = all;
     this.#settings = settings;
     this.#random = all.home.world.random.fork('operators of sites');
-    this.parting = new Parting(all, (...request) => this.#ask(...request));
+    this.parting = new Parting(all, (...request) => this.ask(...request));
   }
 
   /** Whether every request has its outcome. `full`: a site for which home takes no further order. */
@@ -64,17 +65,22 @@ export class SitesOperators {
     return this.#open.every(({ type }) => type === 'homeAllow');
   }
 
+  get tight(): RemoteSites['tight'] {
+    return this.#settings.tight;
+  }
+
   /** Deploys the agents that get tasks. */
   deploy(): void {
-    const { hasBuiltinType, movesBuiltinType } = this.#settings;
+    const { hasBuiltinType, movesBuiltinType, roamerNeeds: needs } = this.#settings;
     const { isolation } = this.#workload;
-    this.#ask(this.#all.home, {
+    this.ask(this.#all.home, {
       ...deploymentOf('roamer', roamers.length, this.#spec.holders),
       ...this.#spec,
       ...(isolation && { isolation }),
+      ...(needs && { capabilities: [...needs.capabilities], constraints: constraintsOf(needs) }),
       ...(hasBuiltinType && movesBuiltinType && { agentType: builtinType, builtin: true }),
     });
-    for (const { cluster } of this.#all.sites) this.#order(cluster.name, this.envoyOrder(`${cluster.name}-envoy`));
+    for (const { cluster } of this.#all.sites) this.order(cluster.name, this.envoyOrder(`${cluster.name}-envoy`));
   }
 
   /** May be called again after `stop`. */
@@ -83,12 +89,12 @@ export class SitesOperators {
     const { intentEveryMs, allowanceEveryMs, moveEveryMs } = this.#settings;
     this.#repeat('intents', intentEveryMs, (random, done) => {
       const { name } = random.pick(this.#all.sites).cluster;
-      this.#order(name, this.#drawOrder(random, name), done);
+      this.order(name, this.#drawOrder(random, name), done);
     });
     this.#repeat('owners', allowanceEveryMs, (random, done) => {
-      this.#ask(random.pick(this.#all.sites).cluster, { type: 'homeAllow', allow: drawAllowance(random) }, done);
+      this.ask(random.pick(this.#all.sites).cluster, { type: 'homeAllow', allow: drawAllowance(random) }, done);
     });
-    this.#repeat('moves', moveEveryMs, (random, done) => this.#ask(this.#all.home, this.#drawMove(random), done));
+    this.#repeat('moves', moveEveryMs, (random, done) => this.ask(this.#all.home, this.#drawMove(random), done));
     if (this.#settings.hasBuiltinType)
       this.#repeat('built-in type', intentEveryMs, (random, done) => this.#tryBuiltin(random, done));
     if (this.#settings.variesRuntimes)
@@ -105,24 +111,24 @@ export class SitesOperators {
     if (random.chance(0.35)) {
       const resources = amounts([250, 500, 2_000], [64, 128, 512]);
       const allow = { runtimes: runtimes.filter(() => random.chance(0.75)), resources };
-      return this.#ask(cluster, { type: 'homeAllow', allow }, done);
+      return this.ask(cluster, { type: 'homeAllow', allow }, done);
     }
     const [agentType, code] = random.pick(Object.entries(crews));
     // No program registers at a site, so the remote crew has a group that nobody scales.
     const [name, replicas] = 'remote' in code ? ['idle', 0] : [random.pick(['red', 'blue']), random.below(4)];
     const needs = random.chance(0.6) && { constraints: { resources: amounts([100, 500], [32, 100]) } };
     const group = { group: `${cluster.name}-${name}`, agentType, replicas };
-    this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...code, ...needs }, done);
+    this.order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...code, ...needs }, done);
   }
 
   /** An owner offers the built-in type or ends that, or home orders it, at times with its own code to fall back on. */
   #tryBuiltin(random: Random, done: () => void): void {
     const { cluster } = random.pick(this.#all.sites);
     if (random.chance(0.4))
-      return this.#ask(cluster, { type: 'homeAllow', allow: { types: random.pick([[], [], [builtinType]]) } }, done);
+      return this.ask(cluster, { type: 'homeAllow', allow: { types: random.pick([[], [], [builtinType]]) } }, done);
     const group = { group: `${cluster.name}-stock`, agentType: builtinType, replicas: random.below(2) };
     const fallback = random.chance(0.4) && { source: 'simulated', isFallback: true as const };
-    this.#order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...fallback }, done);
+    this.order(cluster.name, { kind: 'deploy', ...this.#spec, ...group, ...fallback }, done);
   }
 
   stop(): void {
@@ -131,7 +137,7 @@ export class SitesOperators {
 
   /** The owners allow again what they allowed at first, so that every task can be answered. */
   relent(): void {
-    for (const { cluster } of this.#all.sites) this.#ask(cluster, { type: 'homeAllow', allow: generous });
+    for (const { cluster } of this.#all.sites) this.ask(cluster, { type: 'homeAllow', allow: generous });
   }
 
   /** The sites that have not parted. */
@@ -156,27 +162,30 @@ export class SitesOperators {
         : { agentType: 'envoy', source: 'simulated' };
       const deploy: Order = { kind: 'deploy', ...this.#spec, ...type, group, replicas: 1 };
       const remove = (crew: string, then: () => void): void =>
-        this.#order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
-      remove('red', () => remove('blue', () => this.#order(name, deploy)));
+        this.order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
+      remove('red', () => remove('blue', () => this.order(name, deploy)));
       return `${group}-1`;
     });
   }
 
   /**
-   * Moves a roamer from home to one of these sites, or from a site to home. Returns its target; undefined if it is no
-   * longer home's, or there is no site.
+   * Draws where a roamer goes: from home to one of these sites, or from a site to home. Undefined if it is no longer
+   * home's, or there is no site.
    */
-  moveOver(agent: string, sites: readonly Cluster[]): Cluster | undefined {
+  targetOf(agent: string, sites: readonly Cluster[]): Cluster | undefined {
     const { home } = this.#all;
     if (sites.length === 0 || this.parting.site?.ledger.agents.has(agent)) return undefined;
-    const target = home.ledger.agents.has(agent) ? this.#random.pick(sites) : home;
-    this.#ask(home, { type: 'siteMove', agent, ...(target !== home && { site: target.name }) });
-    return target;
+    return home.ledger.agents.has(agent) ? this.#random.pick(sites) : home;
+  }
+
+  move(agent: string, target: Cluster): void {
+    const { home } = this.#all;
+    this.ask(home, { type: 'siteMove', agent, ...(target !== home && { site: target.name }) });
   }
 
   /** Does what `conclave site address` does. The site finds home again only if its log keeps the addresses. */
   setAddresses(site: Cluster, addresses: string[]): void {
-    this.#ask(site, { type: 'homeAddresses', addresses });
+    this.ask(site, { type: 'homeAddresses', addresses });
   }
 
   #repeat(name: string, everyMs: number, act: (random: Random, done: () => void) => void): void {
@@ -214,16 +223,18 @@ export class SitesOperators {
     return { type: 'siteMove', agent, ...(site && { site }), wait: random.chance(0.3) };
   }
 
-  #order(site: string, order: Order, done = (): void => {}): void {
+  /** Home must accept the order. Its outcome at the site is not awaited. */
+  order(site: string, order: Order, done = (): void => {}): void {
     const request = `order-${++this.#requestCount}`;
-    this.#ask(this.#all.home, { type: 'siteOrder', site, order, request }, (outcome) => {
+    this.ask(this.#all.home, { type: 'siteOrder', site, order, request }, (outcome) => {
       if (!outcome.ok && !(site === this.parting.site?.name && afterParting.has(outcome.error.code)))
         throw new Violation('workload', `home did not accept ${request}: ${outcome.error.message}`);
       done();
     });
   }
 
-  #ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
+  /** Repeats a request until its outcome is known. */
+  ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
     this.#open.push(operation);
     const entryNodes = () => this.#all.nodesOf(cluster);
     const client = new PatientClient({ world: cluster.world, random: this.#random, askedAgain: retried, entryNodes });

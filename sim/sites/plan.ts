@@ -16,6 +16,7 @@ import {
   withoutQuotas,
 } from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
+import { drawScarcity, isScarce } from './room.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 
@@ -55,7 +56,7 @@ export const leftOutWithSites = [
   // The clusters would have to be given other addresses or keys before they could be linked again.
   'admissions',
   'disaster',
-  // The demands on moves and orders assume that every majority has room for another agent.
+  // `remoteSites.tight` and `remoteSites.roamerNeeds` take the place of these.
   'agentsMax',
   'isTight',
   // The sites join before the first fault.
@@ -98,6 +99,10 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
     ...drawTakeOver(random.fork('take-over'), wishes),
   };
+  if (wishes.faults === undefined)
+    Object.assign(remoteSites, drawScarcity(random.fork('room'), { ...taken, nodes }, remoteSites));
+  if (isScarce(remoteSites))
+    remoteSites.strikes.push(...drawRoomStrikes(random.fork('room strikes'), ordinary.faultsMs));
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   return calmPlan(seed, {
@@ -131,12 +136,22 @@ function drawBreak(random: Random, wanted: readonly string[]): Pick<RemoteSites,
   return random.chance(0.6) && wanted.includes(like[how]) ? { brokenLine: { site: random.below(2), how } } : {};
 }
 
+/** Only runs with little room or with constraints have these strikes, and all of them do. */
+function drawRoomStrikes(random: Random, faultsMs: number): SitesStrike[] {
+  const strikes: SitesStrike[] = [];
+  for (let atMs = gap(random, 3_000); atMs < faultsMs; atMs += 2_000 + gap(random, 4_000)) {
+    const lastsMs = Math.round(random.between(50, random.pick([1_000, 6_000])));
+    strikes.push({ atMs: Math.round(atMs), kind: 'roomTaken', lastsMs, draw: random.below(2 ** 31) });
+  }
+  return strikes;
+}
+
 /** Each kind is off in half of the runs, as the faults of a single cluster are, unless it has a share of its own. */
 function drawStrikes(random: Random, faultsMs: number, wanted: readonly string[]): SitesStrike[] {
   const strikes: SitesStrike[] = [];
   for (const [kind, { like, share }] of Object.entries<SitesFault>(sitesFaults)) {
     const drawn = random.fork(`strikes ${kind}`);
-    if (!drawn.chance(share ?? 0.5) || !wanted.includes(like)) continue;
+    if (kind === 'roomTaken' || !drawn.chance(share ?? 0.5) || !wanted.includes(like)) continue;
     const strikeAt = (atMs: number): void => {
       const lastsMs = Math.round(drawn.between(50, drawn.pick([1_000, 4_000, 12_000])));
       strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31) });

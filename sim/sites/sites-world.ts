@@ -5,6 +5,7 @@ import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Director } from '../faults/director.ts';
+import type { Eligibility } from '../oracle/eligibility.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { LinkTransport } from '../world/links.ts';
 import type { World } from '../world/world.ts';
@@ -19,6 +20,7 @@ export interface Cluster {
   readonly name: string;
   readonly world: World;
   readonly ledger: Ledger;
+  readonly eligibility: Eligibility;
   readonly director: Director;
 }
 

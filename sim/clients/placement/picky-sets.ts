@@ -169,14 +169,19 @@ export const declaredBy = ({ needs, priority, preempts, together, isGroup, count
   later,
 });
 
-/** The oracle for the agents of a run: only those of the operators, the sets and the extensions have requirements. */
+/** The oracle for the agents of a run: only those of the operators, the sets, the extensions and the roamers have needs. */
 export function eligibilityOf(
   { world, ledger, operators }: { world: World; ledger: Ledger; operators: Operators },
-  { picky, extensions }: { picky?: PickySettings; extensions?: ExtensionSettings },
+  {
+    picky,
+    extensions,
+    remoteSites,
+  }: { picky?: PickySettings; extensions?: ExtensionSettings; remoteSites?: { roamerNeeds?: Needs } },
 ): Eligibility {
   return new Eligibility(ledger, {
     offered: (node) => offeredBy(node, world.host(node).profile),
     declared(agent) {
+      if (remoteSites?.roamerNeeds && agent.startsWith('roamer-')) return remoteSites.roamerNeeds;
       const deployment = extensions && deploymentFor(extensions, agent);
       if (deployment !== undefined) return { capabilities: extensionTypes[deployment.type].needs };
       const set = picky && setOf(picky, agent);

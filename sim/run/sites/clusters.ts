@@ -1,6 +1,6 @@
 import { counter } from '../../agents/counter.ts';
 import { crews } from '../../agents/crews.ts';
-import { builtinCodeOf, builtinType, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
+import { builtinCodeOf, builtinType, filler, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import { withIdPrefix } from '../../clients/placement/picky-sets.ts';
 import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
@@ -15,7 +15,7 @@ import { Simulation } from '../simulation.ts';
 const idPrefixes = { home: 'h', 'eu-1': 'a', 'us-1': 'b' };
 
 const counters = Object.fromEntries(
-  ['envoy', 'roamer', ...Object.keys(crews), builtinType].map((type) => [type, counter]),
+  ['envoy', 'roamer', filler, ...Object.keys(crews), builtinType].map((type) => [type, counter]),
 );
 
 /** A cluster among others: an ordinary simulation, with all its checkers. */
@@ -61,7 +61,10 @@ export function createClusters(
     .slice(0, sizes.length)
     .map(([name, idPrefix], at) => {
       const nodes = sizes[at] as number;
-      return new NamedSimulation(name, at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes), known, {
+      const own = at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes);
+      const { tight } = plan.remoteSites ?? {};
+      const agentsMax = tight?.cluster === at ? tight.agentsMax : plan.agentsMax;
+      return new NamedSimulation(name, { ...own, agentsMax }, known, {
         timeline,
         trace,
         idPrefix,

@@ -20,7 +20,7 @@ export interface ExcusesInit {
   brokenSite(): Cluster | undefined;
 }
 
-/** Decides which agents and moves owe no progress while minorities or a line stay broken. */
+/** Decides which agents and moves owe no progress while minorities or a line stay broken, or for lack of room. */
 export class Excuses {
   readonly #init: ExcusesInit;
 
@@ -51,12 +51,32 @@ export class Excuses {
     return moves.latest.some((move) => move.agent === agent && move.site === brokenSite()?.name && waits(move));
   }
 
-  /** Whether an agent cannot run by design, since most of its holders stay broken. */
+  /** Whether an agent cannot run by design, since most of its holders stay broken or no node can take it. */
   isStranded(agent: string): boolean {
+    return this.#lacksState(agent) || this.#lacksRoom(agent);
+  }
+
+  #lacksState(agent: string): boolean {
     const { all } = this.#init;
-    const lacks = (cluster: NamedSimulation): boolean =>
-      cluster.ledger.agents.has(agent) && !cluster.canRun(agent, new Set(all.nodesOf(cluster)));
+    const lacks = (cluster: NamedSimulation): boolean => {
+      const record = cluster.ledger.agents.get(agent);
+      return record !== undefined && !cluster.losses.isReachable(record, new Set(all.nodesOf(cluster)));
+    };
     return all.majorities.size > 0 && all.clusters.some(lacks);
+  }
+
+  /**
+   * Whether an agent runs on no healthy node of its cluster, and none of these can take it. A second copy ends this
+   * excuse, unless it is behind the broken line: a move must drop a copy that has found no room.
+   */
+  #lacksRoom(agent: string): boolean {
+    const { all, brokenSite } = this.#init;
+    const places = all.clusters.filter(({ ledger }) => ledger.agents.has(agent));
+    const [cluster, other] = places.length > 1 ? places.filter((place) => place !== brokenSite()) : places;
+    if (cluster === undefined || other !== undefined) return false;
+    const nodes = new Set(all.nodesOf(cluster));
+    if (cluster.isEligible(agent, nodes)) return false;
+    return !cluster.world.instances().some((one) => one.agent === agent && nodes.has(one.node));
   }
 
   /** Whether too few holders of an agent live. Its tasks wait until the leader replaces the dead after `holderGraceMs`. */
@@ -98,7 +118,7 @@ export class Excuses {
 
   /**
    * The last events of the moves that have not ended and have no excuse. Only a parting may leave the end of a move
-   * unknown, and only the move of a stranded agent may wait, or one that is decided and has to tell that over a broken
+   * unknown, and only the move of an agent without its state may wait, or one that is decided and has to tell that over a broken
    * line.
    */
   openMoves(): string[] {
@@ -106,7 +126,9 @@ export class Excuses {
     return moves.latest.flatMap(({ phase, site, agent, text }) => {
       const isGivenUp = phase === 'unknown' && parted.atHome.has(String(site));
       const waits = site === brokenSite()?.name && (phase === 'switching' || phase === 'aborting');
-      return phase === 'done' || phase === 'failed' || isGivenUp || waits || this.isStranded(String(agent)) ? [] : text;
+      return phase === 'done' || phase === 'failed' || isGivenUp || waits || this.#lacksState(String(agent))
+        ? []
+        : text;
     });
   }
 }

@@ -6,7 +6,7 @@ import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
 import { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { SealedSource } from '../../checkers/anytime/sites/sealed-source.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
-import { onEntry, type SitesChecker, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
+import { isFiller, onEntry, type SitesChecker, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -19,12 +19,14 @@ import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { LoggedMoves, type MoveEvent } from '../../sites/logged-moves.ts';
 import { SitesMoments } from '../../sites/moments.ts';
 import { envoyAt, generous, roamers, SitesOperators } from '../../sites/operators.ts';
+import { isScarce } from '../../sites/room.ts';
 import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
 import { watchLeaders, watchLinks } from '../../sites/steadiness.ts';
 import type { World } from '../../world/world.ts';
 import { settleWithinMs } from '../simulation.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
 import { Excuses } from './excuses.ts';
+import { RoomDemands } from './room-demands.ts';
 import { TakeOver } from './take-over.ts';
 
 /** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
@@ -62,6 +64,8 @@ export class SitesSimulation {
   readonly #linearizable = new Linearizable(() => this.world.nowMs);
   readonly #moves = new LoggedMoves();
   readonly #excuses: Excuses;
+  /** Undefined while every cluster has room for every agent. */
+  readonly #room: RoomDemands | undefined;
   readonly #takeOver: TakeOver | undefined;
   /** Undefined unless a line stays broken at present. */
   #broken: BrokenLine | undefined;
@@ -87,6 +91,7 @@ export class SitesSimulation {
       parted: this.#parted,
       brokenSite: () => this.#broken?.site,
     });
+    this.#room = isScarce(settings) ? this.#createRoomDemands() : undefined;
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
       this.#intents,
@@ -119,6 +124,15 @@ export class SitesSimulation {
         this.#moves.onEntry(report);
       }),
     );
+  }
+
+  #createRoomDemands(): RoomDemands {
+    const { all, callers } = this;
+    const settle = (ordered?: readonly string[]): void => {
+      this.#awaitOperators(all.home.patienceMs);
+      this.#reconcile(all.home.patienceMs, ordered);
+    };
+    return new RoomDemands({ all, operators: this.#operators, callers, settle });
   }
 
   /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */
@@ -306,10 +320,14 @@ export class SitesSimulation {
     const haveHolders = (): boolean =>
       !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
     world.runUntil(haveHolders, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
+    const free = roamers.filter(isFree);
+    if (this.#room !== undefined) return this.#room.expectMoves(free, this.#connectedSites);
     this.callers.poke();
-    const moves = roamers
-      .filter(isFree)
-      .map((agent) => ({ agent, target: this.#operators.moveOver(agent, this.#connectedSites) }));
+    const moves = free.map((agent) => {
+      const target = this.#operators.targetOf(agent, this.#connectedSites);
+      if (target !== undefined) this.#operators.move(agent, target);
+      return { agent, target };
+    });
     this.#awaitOperators(all.home.patienceMs);
     this.#reconcile(all.home.patienceMs);
     for (const { agent, target } of moves) {
@@ -344,8 +362,14 @@ export class SitesSimulation {
     const awaitIdle = (clients: { isIdle: boolean }, what: string): number =>
       world.runUntil(() => clients.isIdle, settleWithinMs, what, 'eventually-progress');
     this.#completeRequests(settleWithinMs);
-    if (this.#settings.hasBuiltinType && !this.#settings.leavesMinority) this.#deployLate(settleWithinMs);
+    this.#room?.makeRoom();
+    if ((this.#settings.hasBuiltinType || this.#room) && !this.#settings.leavesMinority)
+      this.#deployLate(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
+    if (this.#room !== undefined) {
+      this.#reconcile(settleWithinMs, this.#orderedLate.splice(0));
+      this.#room.expectRecovery();
+    }
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);
@@ -372,6 +396,7 @@ export class SitesSimulation {
       excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
         (agent) => this.#excuses.isUnreachable(agent) || this.#excuses.isJudgedAtHome(agent),
       ),
+      unseen: all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()].filter(isFiller)),
       parted: this.#parted.atHome,
       underWay: [
         ...this.#intents.pending
@@ -381,6 +406,6 @@ export class SitesSimulation {
         ...[this.#accounts.differenceWithout(cutOff) ?? []].flat(),
       ],
     });
-    awaitAgreed(this.world, look, withinMs, all.majorities.get(all.home)?.[0]);
+    awaitAgreed(this.world, look, withinMs + (this.#room?.stuckMs ?? 0), all.majorities.get(all.home)?.[0]);
   }
 }

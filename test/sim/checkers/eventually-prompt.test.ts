@@ -38,6 +38,9 @@ test('a slow log excuses a full backlog, and no unknown leader', () => {
 test('a healthy cluster answers soon', () => {
   expect(() => ask(20_000)).toThrow('n1 answers the request q1 (status) after 20000 ms');
   ask(19_000, done, { slowness: 4 });
+  const operation: Operation = { type: 'siteMove', agent: 'a' };
+  ask(10_100, done, { operation });
+  expect(() => ask(20_000, done, { operation })).toThrow('(siteMove) after 20000 ms');
 });
 
 test('requests from before the cluster was healthy, or with a short deadline, may fail', () => {

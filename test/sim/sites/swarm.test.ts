@@ -58,6 +58,25 @@ test('a built-in type is deployed and agents move both ways while a node of home
   expect(simulation.all.site('eu-1').cluster.ledger.agents.has('eu-1-late-1')).toBe(true);
 });
 
+test.each([
+  ['a full site', { tight: { cluster: 1, agentsMax: 4 } }],
+  ['a cluster without a suitable node', { roamerNeeds: { capabilities: ['npu'] } }],
+])('a move to %s is aborted, and succeeds when there is room again', (_, scarcity) => {
+  const drawn = drawSitesPlan('room', { nodes: 1, minutes: 0, faults: [] });
+  const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
+  const settings = { ...drawn.settings, migrationTimeoutMs: 3_000 };
+  const plan = { ...drawn, settings, remoteSites: { nodes: [1, 1], ...times, strikes: [], ...scarcity } };
+  const simulation = new SitesSimulation(plan);
+  const { violation, hash, steps } = runSitesPlan(plan, simulation);
+  expect(violation).toBeUndefined();
+  expect(simulation.events.get('siteMoveAborted')).toBe(1);
+  expect(simulation.events.get('siteMoveCommitted')).toBeGreaterThan(0);
+  const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash, steps, footprints: '' });
+  const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
+  expect(read(text).plan).toEqual(plan);
+  expect(() => read(text.replace(/"(cluster|capabilities)"/, '"other"'))).toThrow('It is damaged: plan.remoteSites');
+});
+
 test('every seed has a take-over on request, also with chosen faults', () => {
   const lostIn = (seed: string) => drawSitesPlan(seed, { faults: [], takeOver: true }).remoteSites?.takeOver?.lost;
   expect(new Set([...'12345678'].map(lostIn))).toEqual(new Set(['home', 'site']));

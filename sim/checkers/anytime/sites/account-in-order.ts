@@ -1,9 +1,11 @@
 import type { Report } from '../../../../node/core/interface/effect.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
-import { home, onEntry, ownAgent, partingIn, type SitesChecker } from './sites-checker.ts';
+import { home, isFiller, onEntry, ownAgent, partingIn, type SitesChecker } from './sites-checker.ts';
 
 /** Events that home has to learn of, unless they are about the owner's agent. */
 const owed: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'agentDeleted']);
+
+const isOfOwner = (agent: unknown): boolean => agent === ownAgent || isFiller(agent);
 
 const byIndex = (one: Report, other: Report): number => one.index - other.index;
 
@@ -33,7 +35,7 @@ export class AccountInOrder implements SitesChecker {
     if (kind === 'siteEventsLost') throw new Violation(this.name, text);
     if (kind !== 'siteEvent') return;
     const { site, number, agents } = details as { site: string; number: number; agents: string[] };
-    if (agents.includes(ownAgent)) throw new Violation(this.name, `home learns of the owner's agent: ${text}`);
+    if (agents.some(isOfOwner)) throw new Violation(this.name, `home learns of the owner's agent: ${text}`);
     const told = this.#told.get(site) ?? [];
     this.#told.set(site, told);
     const other = told.find((each) => each.index < index !== Number(each.details['number']) < number);
@@ -55,7 +57,7 @@ export class AccountInOrder implements SitesChecker {
       if (site === cutOff) continue;
       const told = (this.#told.get(site) ?? []).toSorted(byIndex);
       const sorted = own.toSorted(byIndex);
-      const isOwed = ({ kind, details }: Report): boolean => owed.has(kind) && details['agent'] !== ownAgent;
+      const isOwed = ({ kind, details }: Report): boolean => owed.has(kind) && !isOfOwner(details['agent']);
       for (const event of sorted) {
         const [next] = told;
         if (next === undefined && this.#parted.has(site)) break;

@@ -7,6 +7,10 @@ export const home = 'home';
 /** The agent that every cluster deploys for itself. At a site it is the owner's. */
 export const ownAgent = 'counter';
 
+/** The group, and the type, of the agents with which an owner fills a tight cluster. */
+export const filler = 'filler';
+export const isFiller = (agent: unknown): boolean => String(agent).startsWith(`${filler}-`);
+
 /** A checker of several clusters. */
 export interface SitesChecker {
   readonly name: string;

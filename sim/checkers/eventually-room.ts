@@ -1,0 +1,38 @@
+import { Violation } from '../engine/checker.ts';
+
+const name = 'eventually-room';
+
+/** A move between home and a site that has ended, and that no fault has disturbed. */
+export interface EndedMove {
+  agent: string;
+  target: string;
+  /** Whether a node of the target could take the agent when the move began, and when it had ended. */
+  hadRoom: boolean;
+  hasRoom: boolean;
+  hasArrived: boolean;
+  /** Whether the agent was stopped for the move. */
+  wasSealed: boolean;
+  /** Why home's log aborted the move, if it did. */
+  reason: string | undefined;
+}
+
+/**
+ * A move succeeds if its target has room throughout. Without room it is refused for that reason, before the agent
+ * stops. A target that loses its room meanwhile may also let the copy wait until the move's time is up.
+ */
+export function judgeMove(move: EndedMove): Violation | undefined {
+  const wrong = whatIsWrong(move);
+  const { agent, target, reason = 'none' } = move;
+  return wrong === undefined
+    ? undefined
+    : new Violation(name, `the move of ${agent} to ${target} ${wrong}; its reason: ${reason}`);
+}
+
+function whatIsWrong({ hadRoom, hasRoom, hasArrived, wasSealed, reason = '' }: EndedMove): string | undefined {
+  if (hasArrived) return hadRoom ? undefined : 'succeeded, though no node could take the agent';
+  if (hadRoom && hasRoom) return 'failed, though a node could take the agent';
+  if (!hadRoom && wasSealed) return 'stopped the agent, though no node could take it';
+  const isNamed =
+    /no node of .* can take the agent/.test(reason) || (wasSealed && /at the target in time/.test(reason));
+  return isNamed ? undefined : 'failed for another reason than the lack of room';
+}
