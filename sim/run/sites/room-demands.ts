@@ -2,7 +2,7 @@ import type { Report } from '../../../node/core/interface/effect.ts';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { filler, onEntry } from '../../checkers/anytime/sites/sites-checker.ts';
-import { judgeMove } from '../../checkers/eventually-room.ts';
+import { judgeMove } from '../../checkers/eventually-moved.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Callers } from '../../sites/callers.ts';
 import { roamers, type SitesOperators } from '../../sites/operators.ts';
@@ -25,7 +25,7 @@ interface Migration {
   isOver: boolean;
 }
 
-const checker = 'eventually-room';
+const checker = 'eventually-moved';
 
 /** The demands of a run in which a cluster is tight, or the roamers have constraints. */
 export class RoomDemands {

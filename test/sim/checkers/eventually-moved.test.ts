@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type EndedMove, judgeMove } from '../../../sim/checkers/eventually-room.ts';
+import { type EndedMove, judgeMove } from '../../../sim/checkers/eventually-moved.ts';
 
 const refused: EndedMove = {
   agent: 'roamer',

@@ -1,6 +1,6 @@
 import { Violation } from '../engine/checker.ts';
 
-const name = 'eventually-room';
+const name = 'eventually-moved';
 
 /** A move between home and a site that has ended, and that no fault has disturbed. */
 export interface EndedMove {
