@@ -347,6 +347,11 @@ export class Simulation {
     return this.#backups?.operator.copies ?? [];
   }
 
+  /** The agents of the further clients, who judge them. */
+  get participantsAgents(): string[] {
+    return this.#participants.flatMap(({ agents = [] }) => agents);
+  }
+
   get #isDeployed(): boolean {
     return this.workload.isDeployed && this.#invited.every(({ isDeployed: deployed }) => deployed);
   }
@@ -477,7 +482,7 @@ export class Simulation {
       ...lost(),
       ...this.#crew(),
       ...this.restoredCopies,
-      ...this.#participants.flatMap(({ agents = [] }) => agents),
+      ...this.participantsAgents,
       ...this.foreignAgents(),
     ];
     awaitSettled(this.world, { ...settled, excused, mayFail }, this.patienceMs);

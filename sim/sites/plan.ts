@@ -1,4 +1,4 @@
-import { logVersionFor } from '../../node/core/model/settings.ts';
+import { logVersionFor, type Settings } from '../../node/core/model/settings.ts';
 import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { Random } from '../engine/random.ts';
@@ -35,6 +35,9 @@ const talliesChance = 0.15;
 /** Probability that a cluster is lost after the run, and restored with `--take-over`. */
 const takeOverChance = 1 / 8;
 
+/** Probability that a run keeps the lowered limits of its ordinary plan. */
+const quotasChance = 0.3;
+
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
 const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 
@@ -52,7 +55,6 @@ export const leftOutWithSites = [
   'inspector',
   'keyChanges',
   'spreadAgents',
-  'fillers',
   // The clusters would have to be given other addresses or keys before they could be linked again.
   'admissions',
   'disaster',
@@ -72,7 +74,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const size = { nodes, minutes: wishes.minutes ?? minutesDefault };
   const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.
-  const ordinary = wishes.faults === undefined ? withoutQuotas(drawPlan(seed, size)) : withFaults;
+  const full = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
+  const ordinary = withoutQuotas(full);
   const { tallies, upgrades, ...others } = ordinary;
   const taken: Partial<Plan> = {
     ...others,
@@ -105,15 +108,30 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     remoteSites.strikes.push(...drawRoomStrikes(random.fork('room strikes'), ordinary.faultsMs));
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
+  // The short queue of that window would hide the other limits.
+  const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
   return calmPlan(seed, {
     ...taken,
+    ...(fillers && { fillers }),
     // In half of the runs the clusters are left in peace, so that many moves get to their last steps.
     strikes: random.chance(0.5) ? withFaults.strikes : [],
-    settings: { ...ordinary.settings, ...limits },
+    settings: { ...ordinary.settings, ...limits, ...(quotas && { quotas }) },
     // With a short window the checkers identify tasks by their ids.
     workload: { ...ordinary.workload, agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 },
     remoteSites,
   });
+}
+
+/** Some runs keep the lowered limits on keys, tasks, requests or messages. All clusters have them, and home is filled. */
+function drawQuotasKept(
+  random: Random,
+  { fillers, settings }: Plan,
+  sites: RemoteSites,
+): Partial<Pick<Plan, 'fillers'> & Pick<Settings, 'quotas'>> {
+  const { keys, tasks, requests, messages, forks } = fillers ?? {};
+  // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
+  const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
+  return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
 }
 
 function drawTakeOver(random: Random, { nodes, faults: chosen, takeOver }: Wishes): Pick<RemoteSites, 'takeOver'> {

@@ -34,12 +34,12 @@ export class NamedSimulation extends Simulation {
 
 /**
  * A site has its own number of nodes, so it drops home's settings for bootstrapping. Only home deploys agents with
- * extensions or constraints, tallies and restored copies, since the checkers take agents of the same name in two
+ * extensions or constraints, tallies, fillers of limits and restored copies, since the checkers take agents of the same name in two
  * clusters for one agent.
  */
 function planOfSite(ofHome: Plan, nodes: number): Plan {
   const { extensions, ...plan } = ofHome;
-  for (const part of ['expect', 'growsTo', 'picky', 'tallies', 'backups'] as const) delete plan[part];
+  for (const part of ['expect', 'growsTo', 'picky', 'tallies', 'backups', 'fillers'] as const) delete plan[part];
   return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
 }
 

@@ -30,8 +30,9 @@ export class Excuses {
 
   /** Whether an agent never leaves home, and home's own checkers decide if it has to run. */
   isJudgedAtHome(agent: string): boolean {
-    const { plan, tallies, restoredCopies } = this.#init.all.home;
+    const { plan, tallies, restoredCopies, participantsAgents } = this.#init.all.home;
     if (plan.extensions && deploymentFor(plan.extensions, agent)) return true;
+    if (plan.fillers && participantsAgents.includes(agent)) return true;
     if (plan.picky && setOf(plan.picky, agent)) return true;
     return restoredCopies.includes(agent) || tallies?.agents.includes(agent) === true;
   }

@@ -152,7 +152,9 @@ export class SitesSimulation {
   #begin(): void {
     const { all, world, plan } = this;
     // These operators stop nodes, or have to meet the moves, so they wait until the sites have joined.
-    const waiting = all.clusters.filter(({ plan: own }) => own.upgrades ?? own.backups ?? own.picky ?? own.tallies);
+    const waiting = all.clusters.filter(
+      ({ plan: own }) => own.upgrades ?? own.backups ?? own.picky ?? own.tallies ?? own.fillers,
+    );
     for (const cluster of all.clusters) {
       cluster.deploy();
       if (!waiting.includes(cluster)) cluster.disturb();
