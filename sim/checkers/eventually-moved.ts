@@ -6,9 +6,10 @@ const name = 'eventually-moved';
 export interface EndedMove {
   agent: string;
   target: string;
-  /** Whether a node of the target could take the agent when the move began, and when it had ended. */
+  /** Whether a node could take the agent when the move began. A broken node counts until it is declared dead. */
   hadRoom: boolean;
-  hasRoom: boolean;
+  /** Whether a healthy node could take the agent both then and when the move had ended. */
+  keptRoom: boolean;
   hasArrived: boolean;
   /** Whether the agent was stopped for the move. */
   wasSealed: boolean;
@@ -28,9 +29,9 @@ export function judgeMove(move: EndedMove): Violation | undefined {
     : new Violation(name, `the move of ${agent} to ${target} ${wrong}; its reason: ${reason}`);
 }
 
-function whatIsWrong({ hadRoom, hasRoom, hasArrived, wasSealed, reason = '' }: EndedMove): string | undefined {
+function whatIsWrong({ hadRoom, keptRoom, hasArrived, wasSealed, reason = '' }: EndedMove): string | undefined {
   if (hasArrived) return hadRoom ? undefined : 'succeeded, though no node could take the agent';
-  if (hadRoom && hasRoom) return 'failed, though a node could take the agent';
+  if (keptRoom) return 'failed, though a node could take the agent';
   if (!hadRoom && wasSealed) return 'stopped the agent, though no node could take it';
   const isNamed =
     /no node of .* can take the agent/.test(reason) || (wasSealed && /at the target in time/.test(reason));

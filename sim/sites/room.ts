@@ -42,7 +42,7 @@ export function drawScarcity(
   if (draw < scarceChance) {
     // These agents of home count on room.
     const isHomeBusy = plan.picky ?? plan.extensions ?? plan.tallies ?? plan.backups;
-    const cluster = random.pick(isHomeBusy ? [1, 2] : [0, 0, 1, 2]);
+    const cluster = random.pick(isHomeBusy ? [1, 2] : [0, 0, 0, 0, 1, 2]);
     const nodes = [plan.nodes, ...sites.nodes][cluster] as number;
     return { tight: { cluster, agentsMax: Math.max(2, Math.ceil(majorityAgents / majorityOf(nodes))) } };
   }

@@ -72,20 +72,22 @@ export class RoomDemands {
   /** Moves a roamer while nothing else happens, and judges the end. `meanwhile` runs as the move is requested. */
   #expectMove(agent: string, target: Cluster, meanwhile = (): void => {}): void {
     const { all, operators, callers, settle } = this.#init;
-    const hadRoom = this.#placesFor(agent, target).length > 0;
+    const isHealthy = (node: string): boolean => all.nodesOf(target).includes(node);
+    const places = this.#placesFor(agent, target);
+    const hadRoom = places.length > 0;
     this.#seen = { wasSealed: false, reason: undefined };
     this.#migrations = this.#migrations.filter(({ isOver }) => !isOver);
     callers.poke();
     operators.move(agent, target);
     meanwhile();
     settle();
-    const hasRoom = this.#placesFor(agent, target, this.#migrations).length > 0;
+    const keptRoom = places.some(isHealthy) && this.#placesFor(agent, target, this.#migrations).some(isHealthy);
     const hasArrived = target.ledger.agents.has(agent);
-    const violation = judgeMove({ agent, target: target.name, hadRoom, hasRoom, hasArrived, ...this.#seen });
+    const violation = judgeMove({ agent, target: target.name, hadRoom, keptRoom, hasArrived, ...this.#seen });
     if (violation !== undefined) throw all.home.world.failure(violation.message, violation);
   }
 
-  /** The nodes of a cluster that could take a roamer now. An agent of `migrations` has room on both of its nodes. */
+  /** The living nodes of a cluster that could take a roamer now. An agent of `migrations` has room on both of its nodes. */
   #placesFor(agent: string, target: Cluster, migrations: readonly Migration[] = []): string[] {
     const { all } = this.#init;
     const { eligibility } = target;
@@ -95,9 +97,7 @@ export class RoomDemands {
       const migrating = migrations.flatMap((each) => (each.nodes.includes(node) ? each.agent : []));
       return [...new Set([...target.ledger.othersOn(node, agent), ...migrating])].map((one) => eligibility.tenant(one));
     };
-    return eligibility.openNodes.filter(
-      (node) => all.nodesOf(target).includes(node) && eligibility.fits(tenant, node, layout),
-    );
+    return eligibility.openNodes.filter((node) => eligibility.fits(tenant, node, layout));
   }
 
   /** Deletes the agents that may keep the room from an envoy or a roamer. Home cannot do that at a site that has parted. */

@@ -5,7 +5,7 @@ const refused: EndedMove = {
   agent: 'roamer',
   target: 'eu-1',
   hadRoom: false,
-  hasRoom: false,
+  keptRoom: false,
   hasArrived: false,
   wasSealed: false,
   reason: 'no node of the site can take the agent',
@@ -23,7 +23,7 @@ test.each<[string, Partial<EndedMove>]>([
 
 test.each<[string, Partial<EndedMove>]>([
   ['succeeded, though no node could', { hasArrived: true }],
-  ['failed, though a node could', { hadRoom: true, hasRoom: true }],
+  ['failed, though a node could', { hadRoom: true, keptRoom: true }],
   ['stopped the agent', overdue],
   ['failed for another reason', { reason: 'the site did not answer' }],
 ])('reports a move that %s', (words, changes) => {
