@@ -110,6 +110,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   // The short queue of that window would hide the other limits.
   const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
+  // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
+  const poison = isScarce(remoteSites) && { poisonChance: 0 };
   return calmPlan(seed, {
     ...taken,
     ...(fillers && { fillers }),
@@ -117,7 +119,15 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     strikes: random.chance(0.5) ? withFaults.strikes : [],
     settings: { ...ordinary.settings, ...limits, ...(quotas && { quotas }) },
     // With a short window the checkers identify tasks by their ids.
-    workload: { ...ordinary.workload, agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 },
+    workload: {
+      ...ordinary.workload,
+      ...poison,
+      agents: 1,
+      clients: 1,
+      thinkMsMin: 500,
+      thinkMsMax: 2_000,
+      sharedIdChance: 0,
+    },
     remoteSites,
   });
 }
