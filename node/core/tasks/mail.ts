@@ -78,6 +78,9 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'siteAnswerInvalid',
 ]);
 
+/** Final errors after which the same message may still take effect, if another instance sends it again. */
+const changeable: ReadonlySet<unknown> = new Set<ErrorCode>(['taskSetAside', 'agentUnknown', 'siteRefuses']);
+
 /**
  * A sender name that is unique among all agents that ever existed. If an operator lets an agent continue from an earlier
  * step (`restoredAtIndex`), other agents may know messages of the steps that it takes again, so the new ones need other
@@ -412,15 +415,17 @@ export class Mail {
   /**
    * Whether a queued task of the agent's own is still needed. A timer may have been cancelled or reset since its task
    * was queued. If the step that set it was lost, another host may have given its id to a timer with another task or
-   * time. An answer may have been received by another instance: if it says that the message was dead-lettered, this
-   * instance asks the receiver itself, since it has to remember the message. Another host may also have delivered the
-   * answer before the deduplication window began; then the message is no longer in the mailbox.
+   * time. An answer may have been received by another instance: one of `changeable` counts only if this instance has
+   * got it as well. Another host may also have delivered the answer before the deduplication window began; then the
+   * message is no longer in the mailbox.
    */
   isWanted(task: string, payload: Uint8Array): boolean {
     const message = answeredBy(task);
     if (message !== undefined) {
       const isOpen = this.#instance.mailbox.letters.some(({ id }) => id === message);
-      return isOpen && (this.#answers.has(message) || !isDeadLettered(payload));
+      const code = errorCodeIn(payload);
+      const answer = this.#answers.get(message);
+      return isOpen && (!changeable.has(code) || (answer?.ok === false && answer.error.code === code));
     }
     if (!isTimerTask(task)) return true;
     const timer = this.#instance.mailbox.timers.find(({ id }) => id === task);
@@ -631,8 +636,8 @@ export class Mail {
   }
 }
 
-const isDeadLettered = (payload: Uint8Array): boolean =>
-  (parseExactly(fromBytes(payload)) as { error?: { code?: unknown } }).error?.code === 'taskSetAside';
+const errorCodeIn = (reply: Uint8Array): unknown =>
+  (parseExactly(fromBytes(reply)) as { error?: { code?: unknown } }).error?.code;
 
 function expired({ id, to, time }: AgentMessage): Outcome<'task'> {
   const what = `Task "${id}" of agent "${to}"`;

@@ -442,3 +442,22 @@ test('a queued reply is not wanted once its message has left the mailbox', () =>
   host.step(id);
   expect(host.mail.isWanted(id, payload)).toBe(false);
 });
+
+test.each([errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agentUnknown({ agent: 'b' })])(
+  'a queued reply with $code is not wanted once its message is sent again',
+  (error) => {
+    const host = new Host();
+    host.step('t1', { send: [{ to: 'b', task: 1, reply: 1 }] });
+    const stored = host.mailbox;
+    host.mail.pump(1);
+    host.answer(0, failed(error));
+    const [id = '', reply] = host.given[0] ?? [];
+    const payload = toBytes(JSON.stringify(reply));
+    expect(host.mail.isWanted(id, payload)).toBe(true);
+    const next = new Host(stored, 1);
+    next.mail.pump(1);
+    expect(next.mail.isWanted(id, payload)).toBe(false);
+    next.answer(0, done(1));
+    expect(next.mail.isWanted(id, payload)).toBe(false);
+  },
+);
