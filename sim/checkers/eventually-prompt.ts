@@ -4,12 +4,10 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import type { Plan } from '../faults/plan.ts';
+import { isScarce, type Plan } from '../faults/plan.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
-/** A move to or from a site that has not ended, as for lack of room, is answered after this time. */
-const moveAnswerMs = 10_000;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
 export function slownessOf({ settings, processor }: Plan): number {
@@ -32,7 +30,24 @@ export function slownessOf({ settings, processor }: Plan): number {
 export const isLogSlow = ({ settings, processor }: Plan): boolean =>
   settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
 
+/** A move that waits for room is answered after two thirds of a request's time. Without scarcity no move may wait. */
+export function moveWaitMsOf({ settings, remoteSites }: Plan): number {
+  return isScarce(remoteSites) ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
+}
+
 const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
+
+/** What a plan changes about the demand. */
+export interface PromptAllowances {
+  /** Factor by which all work takes longer. */
+  slowness?: number;
+  /** False if queues are so short that a healthy cluster turns tasks away, or lets them wait for their next try. */
+  judgesTasks?: boolean;
+  /** See `isLogSlow`. */
+  mayBeOverloaded?: boolean;
+  /** Time after which a move to or from a site is answered while it waits for room, ms. */
+  moveWaitMs?: number;
+}
 
 /**
  * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try
@@ -41,22 +56,14 @@ const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'dea
 export class Prompt implements Checker {
   readonly name = 'eventually-prompt';
   readonly #nowMs: () => number;
-  readonly #slowness: number;
-  readonly #judgesTasks: boolean;
-  readonly #mayBeOverloaded: boolean;
+  readonly #allowances: PromptAllowances;
   /** By request, when it was sent, ms. */
   readonly #askedMs = new Map<string, number>();
   #isHealthy = false;
 
-  /**
-   * `slowness`: factor by which all work takes longer. `judgesTasks`: false if queues are so short that a healthy
-   * cluster turns tasks away, or lets them wait for their next try. `mayBeOverloaded`: see `isLogSlow`.
-   */
-  constructor(nowMs: () => number, slowness = 1, judgesTasks = true, mayBeOverloaded = false) {
-    this.#mayBeOverloaded = mayBeOverloaded;
+  constructor(nowMs: () => number, allowances: PromptAllowances = {}) {
     this.#nowMs = nowMs;
-    this.#slowness = slowness;
-    this.#judgesTasks = judgesTasks;
+    this.#allowances = allowances;
   }
 
   /** The cluster is healthy from now on. */
@@ -71,7 +78,7 @@ export class Prompt implements Checker {
   }
 
   asked(_node: NodeId, request: string, operation: Operation): void {
-    if (operation.type === 'task' && !this.#judgesTasks) return;
+    if (operation.type === 'task' && this.#allowances.judgesTasks === false) return;
     // Some clients have no patience, and a move may take longer.
     const isPatient = !('ttlMs' in operation) || operation.ttlMs >= promptMs;
     // No client waits for the webhook's sender, whose request runs into its deadline if the node no longer leads.
@@ -82,12 +89,13 @@ export class Prompt implements Checker {
     const askedMs = this.#askedMs.get(request);
     if (askedMs === undefined) return;
     this.#askedMs.delete(request);
+    const { slowness = 1, mayBeOverloaded, moveWaitMs = 0 } = this.#allowances;
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
-    if (!outcome.ok && retried.has(outcome.error.code) && !(this.#mayBeOverloaded && overload.has(outcome.error.code)))
+    if (!outcome.ok && retried.has(outcome.error.code) && !(mayBeOverloaded && overload.has(outcome.error.code)))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
-    const waitsMs = type === 'siteMove' ? moveAnswerMs : 0;
-    if (tookMs > waitsMs + promptMs * this.#slowness)
+    const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
+    if (tookMs > waitsMs + promptMs * slowness)
       throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }
 }

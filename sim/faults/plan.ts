@@ -244,6 +244,9 @@ export interface Wishes {
   takeOver?: boolean;
 }
 
+/** Whether a cluster may have no place for an agent that moves or is ordered. */
+export const isScarce = (sites: RemoteSites | undefined): boolean => (sites?.tight ?? sites?.roamerNeeds) !== undefined;
+
 export const faultsMinutesDefault = 0.2;
 export const nodesMax = 200;
 const strikesMax = 20_000;

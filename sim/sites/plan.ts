@@ -8,6 +8,7 @@ import {
   calmPlan,
   drawPlan,
   gap,
+  isScarce,
   lineBreaks,
   type Plan,
   type RemoteSites,
@@ -16,7 +17,7 @@ import {
   withoutQuotas,
 } from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
-import { drawScarcity, isScarce } from './room.ts';
+import { drawScarcity } from './room.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 

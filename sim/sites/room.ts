@@ -51,9 +51,6 @@ export function drawScarcity(
   return { roamerNeeds: random.pick(needs.filter(({ resources }) => !(resources && sites.variesRuntimes))) };
 }
 
-/** Whether a cluster may have no place for an agent that moves or is ordered. */
-export const isScarce = ({ tight, roamerNeeds }: RemoteSites): boolean => (tight ?? roamerNeeds) !== undefined;
-
 /** The request that fills a cluster with room for `replicas` agents. The fillers that wait take any room that gets free. */
 export const filling = (replicas: number): Operation => ({
   type: 'setGroup',

@@ -34,8 +34,8 @@ export class NamedSimulation extends Simulation {
 
 /**
  * A site has its own number of nodes, so it drops home's settings for bootstrapping. Only home deploys agents with
- * extensions or constraints, tallies, fillers of limits and restored copies, since the checkers take agents of the same name in two
- * clusters for one agent.
+ * extensions or constraints, tallies, fillers of limits and restored copies, since the checkers take agents of the same
+ * name in two clusters for one agent.
  */
 function planOfSite(ofHome: Plan, nodes: number): Plan {
   const { extensions, ...plan } = ofHome;

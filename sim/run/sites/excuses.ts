@@ -5,6 +5,7 @@ import { partlyReached } from '../../checkers/partly-reached.ts';
 import { livingOutside } from '../../clients/demand.ts';
 import { deploymentFor } from '../../clients/extensions/extensions.ts';
 import { setOf } from '../../clients/placement/picky-sets.ts';
+import { isScarce } from '../../faults/plan.ts';
 import type { LoggedMoves, MoveEvent } from '../../sites/logged-moves.ts';
 import { envoyAt } from '../../sites/operators.ts';
 import type { Parting } from '../../sites/parting.ts';
@@ -72,6 +73,7 @@ export class Excuses {
    */
   #lacksRoom(agent: string): boolean {
     const { all, brokenSite } = this.#init;
+    if (all.majorities.size === 0 && !isScarce(all.home.plan.remoteSites)) return false;
     const places = all.clusters.filter(({ ledger }) => ledger.agents.has(agent));
     const [cluster, other] = places.length > 1 ? places.filter((place) => place !== brokenSite()) : places;
     if (cluster === undefined || other !== undefined) return false;
@@ -119,8 +121,8 @@ export class Excuses {
 
   /**
    * The last events of the moves that have not ended and have no excuse. Only a parting may leave the end of a move
-   * unknown, and only the move of an agent without its state may wait, or one that is decided and has to tell that over a broken
-   * line.
+   * unknown, and only the move of an agent without its state may wait, or one that is decided and has to tell that over
+   * a broken line.
    */
   openMoves(): string[] {
     const { moves, parted, brokenSite } = this.#init;

@@ -2,7 +2,8 @@ import type { Report } from '../../../node/core/interface/effect.ts';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { filler, onEntry } from '../../checkers/anytime/sites/sites-checker.ts';
-import { judgeMove } from '../../checkers/eventually-moved.ts';
+import { type EndedMove, judgeMove } from '../../checkers/eventually-moved.ts';
+import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Callers } from '../../sites/callers.ts';
 import { roamers, type SitesOperators } from '../../sites/operators.ts';
@@ -32,7 +33,7 @@ export class RoomDemands {
   readonly #init: RoomDemandsInit;
   readonly #random: Random;
   /** What home's log has said of the move that is judged. */
-  #seen: { wasSealed: boolean; reason: string | undefined } = { wasSealed: false, reason: undefined };
+  #seen: Pick<EndedMove, 'agent' | 'wasSealed' | 'reason'> = { agent: '', wasSealed: false, reason: undefined };
   /** The migrations within the clusters that were under way at some time during that move. */
   #migrations: Migration[] = [];
 
@@ -41,7 +42,8 @@ export class RoomDemands {
     const { world } = init.all.home;
     this.#random = world.random.fork('room');
     world.watch(
-      onEntry(({ kind, details: { phase, reason } }) => {
+      onEntry(({ kind, details: { agent, phase, reason } }) => {
+        if (agent !== this.#seen.agent) return;
         if (kind === 'siteMoveAdvanced' && phase === 'sealing') this.#seen.wasSealed = true;
         if (kind === 'siteMoveAborted') this.#seen.reason = String(reason);
       }),
@@ -75,7 +77,7 @@ export class RoomDemands {
     const isHealthy = (node: string): boolean => all.nodesOf(target).includes(node);
     const places = this.#placesFor(agent, target);
     const hadRoom = places.length > 0;
-    this.#seen = { wasSealed: false, reason: undefined };
+    this.#seen = { agent, wasSealed: false, reason: undefined };
     this.#migrations = this.#migrations.filter(({ isOver }) => !isOver);
     callers.poke();
     operators.move(agent, target);
@@ -83,7 +85,7 @@ export class RoomDemands {
     settle();
     const keptRoom = places.some(isHealthy) && this.#placesFor(agent, target, this.#migrations).some(isHealthy);
     const hasArrived = target.ledger.agents.has(agent);
-    const violation = judgeMove({ agent, target: target.name, hadRoom, keptRoom, hasArrived, ...this.#seen });
+    const violation = judgeMove({ target: target.name, hadRoom, keptRoom, hasArrived, ...this.#seen });
     if (violation !== undefined) throw all.home.world.failure(violation.message, violation);
   }
 
@@ -130,6 +132,7 @@ export class RoomDemands {
     if (home.ledger.agents.has(agent) === (target === home)) this.#expectMove(agent, target === home ? site : home);
     if (home.ledger.agents.has(agent) === (target === home)) return;
     home.world.act('phase', 'world', `${target.name} loses its room for ${agent}, and gets it back`);
+    const hadRoom = this.#placesFor(agent, target).length > 0;
     const { take, giveBack } = this.#requestsAt(target, agent, tight?.agentsMax);
     const send = (requests: Operation[]): void => requests.forEach((request) => operators.ask(target, request));
     if (random.chance(0.4)) {
@@ -146,6 +149,9 @@ export class RoomDemands {
     for (const name of ordered) operators.order(target.name, { kind: 'delete', name });
     settle();
     if (!target.ledger.agents.has(agent)) this.#expectMove(agent, target);
+    if (!hadRoom || target.ledger.agents.has(agent)) return;
+    const what = `${agent} did not move to ${target.name}, which has got its room back: ${this.#seen.reason}`;
+    throw home.world.failure(what, new Violation(checker, what));
   }
 
   /** A tight cluster is filled. In another one, the nodes that could take the roamer are drained. */

@@ -10,10 +10,10 @@ const done: Outcome = { ok: true, result: [] };
 function ask(
   tookMs: number,
   outcome = done,
-  { isHealthy = true, operation = status, slowness = 1, isLogSlow = false } = {},
+  { isHealthy = true, operation = status, slowness = 1, isLogSlow = false, moveWaitMs = 0 } = {},
 ): void {
   let nowMs = 0;
-  const checker = new Prompt(() => nowMs, slowness, true, isLogSlow);
+  const checker = new Prompt(() => nowMs, { slowness, mayBeOverloaded: isLogSlow, moveWaitMs });
   if (isHealthy) checker.begin();
   checker.asked('n1', 'q1', operation);
   nowMs = tookMs;
@@ -39,8 +39,9 @@ test('a healthy cluster answers soon', () => {
   expect(() => ask(20_000)).toThrow('n1 answers the request q1 (status) after 20000 ms');
   ask(19_000, done, { slowness: 4 });
   const operation: Operation = { type: 'siteMove', agent: 'a' };
-  ask(10_100, done, { operation });
-  expect(() => ask(20_000, done, { operation })).toThrow('(siteMove) after 20000 ms');
+  ask(10_100, done, { operation, moveWaitMs: 10_000 });
+  expect(() => ask(10_100, done, { operation })).toThrow('(siteMove) after 10100 ms');
+  expect(() => ask(10_100, done, { moveWaitMs: 10_000 })).toThrow('(status) after 10100 ms');
 });
 
 test('requests from before the cluster was healthy, or with a short deadline, may fail', () => {
