@@ -92,9 +92,12 @@ export class Prompt implements Checker {
     const { slowness = 1, mayBeOverloaded, moveWaitMs = 0 } = this.#allowances;
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
-    if (!outcome.ok && retried.has(outcome.error.code) && !(mayBeOverloaded && overload.has(outcome.error.code)))
-      throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
+    // A drain may change the leader while a move waits. The next one waits anew, and the request's time may run out.
+    const isExcused = (code: ErrorCode): boolean =>
+      (waitsMs > 0 && code === 'outcomeUnknown') || (mayBeOverloaded === true && overload.has(code));
+    if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error.code))
+      throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > waitsMs + promptMs * slowness)
       throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
   }

@@ -35,6 +35,13 @@ test('a slow log excuses a full backlog, and no unknown leader', () => {
   expect(() => ask(10, refusal(errors.leaderUnknown({})), { isLogSlow: true })).toThrow('with leaderUnknown');
 });
 
+test('only a move that may wait for room may have an unknown outcome', () => {
+  const operation: Operation = { type: 'siteMove', agent: 'a' };
+  const unknown = refusal(errors.outcomeUnknown({ what: 'migration' }));
+  ask(2_000, unknown, { operation, moveWaitMs: 1_000 });
+  expect(() => ask(2_000, unknown, { operation })).toThrow('with outcomeUnknown');
+});
+
 test('a healthy cluster answers soon', () => {
   expect(() => ask(20_000)).toThrow('n1 answers the request q1 (status) after 20000 ms');
   ask(19_000, done, { slowness: 4 });
