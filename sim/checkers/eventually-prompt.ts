@@ -27,11 +27,11 @@ export function slownessOf({ settings, processor }: Plan): number {
  * Whether the log commits only a few entries a second: one in each message, among nodes that wait for a slow processor. The
  * moves of a drain then fill its backlog, and requests wait behind them beyond their deadlines.
  */
-export const isLogSlow = ({ settings, processor }: Plan): boolean =>
+const isLogSlow = ({ settings, processor }: Plan): boolean =>
   settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
 
 /** A move that waits for room is answered after two thirds of a request's time. Without scarcity no move may wait. */
-export function moveWaitMsOf({ settings, remoteSites }: Plan): number {
+function moveWaitMsOf({ settings, remoteSites }: Plan): number {
   return isScarce(remoteSites) ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
 }
 
@@ -48,6 +48,12 @@ export interface PromptAllowances {
   /** Time after which a move to or from a site is answered while it waits for room, ms. */
   moveWaitMs?: number;
 }
+
+export const allowancesOf = (plan: Plan): PromptAllowances => ({
+  slowness: slownessOf(plan),
+  mayBeOverloaded: isLogSlow(plan),
+  moveWaitMs: moveWaitMsOf(plan),
+});
 
 /**
  * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try

@@ -22,7 +22,7 @@ import { expectFinished } from '../checkers/eventually-finished.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
 import { expectMajorityProgress } from '../checkers/eventually-progress.ts';
-import { isLogSlow, moveWaitMsOf, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
+import { allowancesOf, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { Admissions } from '../clients/access/admissions.ts';
@@ -207,12 +207,7 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, {
-      slowness: slownessOf(plan),
-      judgesTasks: !limits.areQueuesShort,
-      mayBeOverloaded: isLogSlow(plan),
-      moveWaitMs: moveWaitMsOf(plan),
-    });
+    this.#prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.healing = new Healing(world);
     const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.healing, this.#connected];
