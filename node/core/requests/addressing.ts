@@ -3,7 +3,7 @@ import type { Context } from '../interface/context.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import { textHash } from '../primitives/text-hash.ts';
-import { isAnswering } from '../state-machine/agent-silence.ts';
+import { isActive, isAnswering } from '../state-machine/agent-silence.ts';
 import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
@@ -63,7 +63,7 @@ export class Addressing {
   readonly #loads: LoadBoard;
   readonly #waitingFor: WaitingFor;
   readonly #byType = new Map<string, string[]>();
-  /** The agents of each type that answer, according to the log up to an index. */
+  /** The result of `#answeringOf` for each type, according to the log up to an index. */
   readonly #answeringAgents = new Map<string, { index: number; agents: string[] }>();
   readonly #recent: RecentChoices;
 
@@ -176,11 +176,21 @@ export class Addressing {
     return agent !== undefined && isAnswering(this.#state, agent);
   }
 
+  #isActive(id: string): boolean {
+    const agent = this.#state.agents.get(id);
+    return agent !== undefined && isActive(this.#state, agent);
+  }
+
+  /**
+   * The agents of a type that answer, or else those that have their state and a host. A message keeps its receiver, and
+   * a crash loop may be nearly over, while lost holders may never return.
+   */
   #answeringOf(type: string, agents: readonly string[]): readonly string[] {
     const { index } = this.#state;
     const known = this.#answeringAgents.get(type);
     if (known?.index === index) return known.agents;
-    const answering = agents.filter((id) => this.#isAnswering(id));
+    let answering = agents.filter((id) => this.#isAnswering(id));
+    if (answering.length === 0) answering = agents.filter((id) => this.#isActive(id));
     this.#answeringAgents.set(type, { index, agents: answering });
     return answering;
   }

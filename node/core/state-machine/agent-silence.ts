@@ -8,7 +8,7 @@ import { nameOf } from './member-name.ts';
 import { hasRecoveryQuorum } from './sealing.ts';
 
 /** Whether the agent's latest placement became active, and its host has not died or restarted since. */
-const isActive = (state: ClusterState, { placement, active }: AgentRecord): boolean =>
+export const isActive = (state: ClusterState, { placement, active }: AgentRecord): boolean =>
   placement !== undefined && active?.epoch === placement.epoch && state.stands(placement);
 
 /** Whether the agent should answer tasks now, according to the log. */

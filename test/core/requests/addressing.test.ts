@@ -154,3 +154,9 @@ describe('addresses of messages', () => {
     for (const agent of Object.keys(many)) expect(first.filter((one) => one === agent).length).toBeGreaterThan(20);
   });
 });
+
+test('if no agent of a type answers, one in a crash loop comes before those that wait for their state', () => {
+  const { change, chosen } = addressing(many, {});
+  for (const id of Object.keys(many)) change(id, id === 'c7' ? { crashLoop } : { placement: elsewhere });
+  expect(chosen()).toEqual({ c7: 300 });
+});
