@@ -135,7 +135,7 @@ export class Addressing {
    */
   #leastBusy(type: string, agents: readonly string[], unsent: Unsent): string | undefined {
     const some = this.#drawRow(agents);
-    let answering: readonly string[] = some.filter((id) => this.#isAnswering(id));
+    let answering: readonly string[] = this.#filter(some, isAnswering);
     // Only in this case all agents of the type are checked, which may be thousands.
     if (answering.length === 0) answering = this.#drawRow(this.#answeringOf(type, agents));
     if (answering.length === 0) return some[0];
@@ -171,14 +171,11 @@ export class Addressing {
     return load === undefined ? known : Math.max(known, Math.floor(load.queueDepth / Math.max(1, load.agents)));
   }
 
-  #isAnswering(id: string): boolean {
-    const agent = this.#state.agents.get(id);
-    return agent !== undefined && isAnswering(this.#state, agent);
-  }
-
-  #isActive(id: string): boolean {
-    const agent = this.#state.agents.get(id);
-    return agent !== undefined && isActive(this.#state, agent);
+  #filter(ids: readonly string[], holds: typeof isActive): string[] {
+    return ids.filter((id) => {
+      const agent = this.#state.agents.get(id);
+      return agent !== undefined && holds(this.#state, agent);
+    });
   }
 
   /**
@@ -189,8 +186,8 @@ export class Addressing {
     const { index } = this.#state;
     const known = this.#answeringAgents.get(type);
     if (known?.index === index) return known.agents;
-    let answering = agents.filter((id) => this.#isAnswering(id));
-    if (answering.length === 0) answering = agents.filter((id) => this.#isActive(id));
+    let answering = this.#filter(agents, isAnswering);
+    if (answering.length === 0) answering = this.#filter(agents, isActive);
     this.#answeringAgents.set(type, { index, agents: answering });
     return answering;
   }
