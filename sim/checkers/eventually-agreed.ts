@@ -15,7 +15,7 @@ export interface Picture {
   wanted: readonly string[];
   /** Agents that need not run, since their replicas are on nodes that stay broken, or no node can take them. */
   excused?: readonly string[];
-  /** Agents of the owners, which home does not see. */
+  /** Agents that a site's owner has deployed, which the site does not report to home. */
   unseen?: readonly string[];
   /** Descriptions of intents, moves and events that are still under way. */
   underWay: readonly string[];

@@ -30,14 +30,14 @@ export function slownessOf({ settings, processor }: Plan): number {
 const isLogSlow = ({ settings, processor }: Plan): boolean =>
   settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
 
-/** A move that waits for room is answered after two thirds of a request's time. Without scarcity no move may wait. */
+/** The leader answers an unfinished move after two thirds of the request timeout. Only lack of room excuses that. */
 function moveWaitMsOf({ settings, remoteSites }: Plan): number {
   return isScarce(remoteSites) ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
 }
 
 const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
 
-/** What a plan changes about the demand. */
+/** The delays and errors that a plan's settings make legitimate. */
 export interface PromptAllowances {
   /** Factor by which all work takes longer. */
   slowness?: number;
@@ -99,7 +99,7 @@ export class Prompt implements Checker {
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
     const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
-    // A drain may change the leader while a move waits. The next one waits anew, and the request's time may run out.
+    // A drain may change the leader while a move waits. The new leader restarts the wait, so the request may time out.
     const isExcused = (code: ErrorCode): boolean =>
       (waitsMs > 0 && code === 'outcomeUnknown') || (mayBeOverloaded === true && overload.has(code));
     if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error.code))

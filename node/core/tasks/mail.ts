@@ -415,9 +415,9 @@ export class Mail {
   /**
    * Whether a queued task of the agent's own is still needed. A timer may have been cancelled or reset since its task
    * was queued. If the step that set it was lost, another host may have given its id to a timer with another task or
-   * time. An answer may have been received by another instance: one of `changeable` counts only if this instance has
-   * got it as well. Another host may also have delivered the answer before the deduplication window began; then the
-   * message is no longer in the mailbox.
+   * time. A reply may come from an earlier instance. If it has an error that a retry can change, it is valid only if this
+   * instance got the same error. Another host may also have delivered the answer before the deduplication window
+   * began; then the message is no longer in the mailbox.
    */
   isWanted(task: string, payload: Uint8Array): boolean {
     const message = answeredBy(task);
