@@ -1,10 +1,8 @@
 import type { BackupSummary } from '../../backup/summary.ts';
-import { bytesText, tableOf } from './output.ts';
+import { bytesText, plural, tableOf } from './output.ts';
 import { printable } from './printable.ts';
 
 const namedMax = 10;
-
-const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 function named(names: readonly string[]): string {
   const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
@@ -28,12 +26,7 @@ export function backupText(summary: BackupSummary): string {
   const unstarted = contents.agents - agents.length - missing.length;
   const types = contents.types.map(({ name, version, agents }) => [printable(name), `${version}`, `${agents}`]);
   const { groups, values, tokens, accounts } = contents;
-  const others = [
-    counted(groups, 'group'),
-    counted(values, 'key'),
-    counted(tokens, 'token'),
-    counted(accounts, 'account'),
-  ];
+  const others = [plural(groups, 'group'), plural(values, 'key'), plural(tokens, 'token'), plural(accounts, 'account')];
   return [
     printable(`Backup of cluster ${cluster} at log index ${index}, written by Conclave ${release}`),
     `Taken      ${new Date(takenMs).toISOString()}`,

@@ -20,6 +20,8 @@ export const exitCodes = { ok: 0, failed: 1, usage: 2, unreachable: 3, unconfirm
 /** Colors are for terminals only, and off for users who set NO_COLOR (no-color.org). */
 export const colors = createColors(process.stdout.isTTY === true && !process.env['NO_COLOR']);
 
+export const plural = (count: number, one: string, more = `${one}s`): string => `${count} ${count === 1 ? one : more}`;
+
 const widthOf = (text: string): number => stripVTControlCharacters(text).length;
 
 /** Columns of the terminal. A file or pipe has no limit, and neither has a terminal that says 0. */

@@ -1,13 +1,11 @@
 import type { planJson } from '../../api/json/plan-json.ts';
-import { bytesText, colors, tableOf } from './output.ts';
+import { bytesText, colors, plural, tableOf } from './output.ts';
 import { printable } from './printable.ts';
 
 export type PlanJson = ReturnType<typeof planJson>;
 
 /** Largest number of rows in a table; "--json" has all of them. */
 const rowsMax = 40;
-
-const plural = (count: number, one: string, more = `${one}s`): string => `${count} ${count === 1 ? one : more}`;
 
 function cutTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const more = rows.length > rowsMax ? [`and ${rows.length - rowsMax} more: --json has all of them`] : [];

@@ -1,6 +1,6 @@
 import type * as Simulator from '../../../sim/main.ts';
 import type { Outcome } from '../../../sim/run/job.ts';
-import { colors, tableOf } from './output.ts';
+import { colors, plural, tableOf } from './output.ts';
 
 type Violation = NonNullable<Outcome['verdict']['violation']>;
 
@@ -18,20 +18,21 @@ export function faultsText({ faults, ambientKinds, faultNames }: typeof Simulato
 }
 
 export function nodesText({ nodes, remoteSites }: Outcome['plan']): string {
-  return `${nodes} nodes${remoteSites ? ` at home, sites of ${remoteSites.nodes.join(' and ')}` : ''}`;
+  return `${plural(nodes, 'node')}${remoteSites ? ` at home, sites of ${remoteSites.nodes.join(' and ')}` : ''}`;
 }
 
 /** Summarizes a run in one line. */
 export function summaryText({ verdict, plan }: Outcome): string {
   const { counts, virtualMs, steps, hash } = verdict;
+  const counted = (name: string, one: string): string => plural(counts[name] ?? 0, one);
   const parts = [
     nodesText(plan),
     `${seconds(virtualMs)} s of virtual time`,
-    `${counts['faults'] ?? 0} faults`,
-    `${counts['acknowledged'] ?? 0} tasks acknowledged`,
-    ...(plan.remoteSites ? [`${counts['intents']} intents`, `${counts['moves']} moves`] : []),
+    counted('faults', 'fault'),
+    `${counted('acknowledged', 'task')} acknowledged`,
+    ...(plan.remoteSites ? [counted('intents', 'intent'), counted('moves', 'move')] : []),
     ...(plan.flows ? [`${counts['runs']} runs of flows`, `${counts['tries']} tries of their steps`] : []),
-    `${counts['terms'] ?? 0} terms`,
+    counted('terms', 'term'),
     `${steps} steps, hash ${hash}`,
   ];
   return parts.join(' · ');

@@ -4,7 +4,8 @@ import { type FleetNode, openFleet } from '../local-cluster/fleet.ts';
 import { othersText } from '../local-cluster/home.ts';
 import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused } from '../output/command-error.ts';
-import { clientOf, commandOf, failed, ok, type Phase, plural, skipped, someOf, type Trial } from './phase.ts';
+import { plural } from '../output/output.ts';
+import { clientOf, commandOf, failed, ok, type Phase, skipped, someOf, type Trial } from './phase.ts';
 
 const stateText = ({ name, state, exitCode }: FleetNode): string =>
   state === 'running'

@@ -1,5 +1,6 @@
 import type { FullAgent } from '../../api/json/views.ts';
 import { CallRefused, CommandRefused } from '../output/command-error.ts';
+import { plural } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
 import {
   clientOf,
@@ -8,7 +9,6 @@ import {
   type NodeJson,
   ok,
   type Phase,
-  plural,
   settled,
   skipped,
   someOf,

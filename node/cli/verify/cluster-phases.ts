@@ -1,5 +1,6 @@
 import { greet, reachMembers } from '../client/greeting.ts';
 import { CallRefused } from '../output/command-error.ts';
+import { plural } from '../output/output.ts';
 import {
   clientOf,
   commandOf,
@@ -7,7 +8,6 @@ import {
   type NodeJson,
   ok,
   type Phase,
-  plural,
   settled,
   someOf,
   type Trial,

@@ -64,8 +64,6 @@ export function commandOf({ options: { name }, fleet }: Trial, words: string): s
   return `"conclave ${words}${fleet === undefined || name === 'conclave' ? '' : ` --name ${name}`}"`;
 }
 
-export const plural = (count: number, one: string): string => `${count} ${one}${count === 1 ? '' : 's'}`;
-
 const itemsNamedMax = 5;
 
 /** Joins the first items and counts the others, so that a verdict stays short in a large cluster. */

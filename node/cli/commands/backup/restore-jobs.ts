@@ -3,6 +3,7 @@ import type { RestoreJson } from '../../../api/routes/backup/restore-routes.ts';
 import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
 import type { OpenedBackup } from '../../../restore/opened-backup.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../output/command-error.ts';
+import { plural } from '../../output/output.ts';
 import type { StatusLine } from '../../output/status-line.ts';
 import type { Restoring, Waiting } from './restoring.ts';
 
@@ -32,7 +33,7 @@ export interface Job {
   run(cluster: Restoring): Promise<Done>;
 }
 
-const counted = (count: number): string => `${count} agent${count === 1 ? '' : 's'}`;
+const counted = (count: number): string => plural(count, 'agent');
 
 function waitingLines(waiting: readonly Waiting[]): string[] {
   if (waiting.length === 0) return [];
