@@ -5,7 +5,7 @@ import { ConsensusSimulation } from './simulation.ts';
 
 /** Runs a plan with consensus alone, to its end or to the first violation. */
 export function runConsensusPlan(plan: Plan, simulation = new ConsensusSimulation(plan)): Verdict {
-  const { world, commands, leaders, director } = simulation;
+  const { world, commands, leaders } = simulation;
   let violation: Broken | undefined;
   try {
     simulation.run();
@@ -15,7 +15,7 @@ export function runConsensusPlan(plan: Plan, simulation = new ConsensusSimulatio
   const counts = {
     acknowledged: commands.acknowledgedCount,
     terms: leaders.terms,
-    faults: director.counts.values().reduce((sum, count) => sum + count, 0),
+    faults: world.trace.faultCount,
     decisions: commands.length,
   };
   return verdictOf(plan.seed, world, counts, violation);

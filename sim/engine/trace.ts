@@ -36,6 +36,8 @@ export class Trace {
   #lastNode: TracedNode | undefined;
   readonly #words = new Map<string, number>();
   #steps = 0;
+  /** Number of faults so far, in all worlds that share this trace. */
+  faultCount = 0;
   /** Called with the number of each step and the hash after it, to compare two runs. */
   onStep: ((step: number, hash: number) => void) | undefined;
 

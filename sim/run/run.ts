@@ -12,11 +12,11 @@ export function runPlan(plan: Plan, simulation = new Simulation(plan)): Verdict 
     if (error instanceof ScenarioMistake) throw error;
     violation = brokenBy(error, simulation.world);
   }
-  const { world, oracle, director, ledger } = simulation;
+  const { world, oracle, ledger } = simulation;
   const counts = {
     acknowledged: oracle.acknowledgedCount(),
     terms: simulation.leaders.terms,
-    faults: [...director.counts.values()].reduce((sum, count) => sum + count, 0),
+    faults: world.trace.faultCount,
     decisions: ledger.raftIndexOf(ledger.index),
     undecided: simulation.linearizable.undecided.length,
     ...simulation.flows?.counts,

@@ -192,6 +192,7 @@ export class World {
   /** Records an action of the world in the trace and reports it to the observers. */
   act(kind: WorldAct['kind'], node: NodeId | 'world', text: string): void {
     this.trace.fault(this.nowMs, node, text);
+    if (kind === 'fault') this.trace.faultCount += 1;
     for (const acted of this.#observers.acted) acted({ kind, node, text });
   }
 

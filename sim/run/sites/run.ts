@@ -16,7 +16,7 @@ export function runSitesPlan(plan: Plan, simulation = new SitesSimulation(plan))
   const counts = {
     acknowledged: callers.oracle.acknowledgedCount(),
     terms: sum(all.clusters.map(({ ledger }) => ledger.term)),
-    faults: simulation.strikeCount + sum(all.clusters.flatMap(({ director }) => [...director.counts.values()])),
+    faults: world.trace.faultCount,
     decisions: sum(all.clusters.map(({ ledger }) => ledger.raftIndexOf(ledger.index))),
     intents: events.get('intentAccepted') ?? 0,
     moves: events.get('siteMoveCommitted') ?? 0,

@@ -50,8 +50,6 @@ export class SitesSimulation {
   readonly callers: Callers;
   /** Number of entries of home's log, by the kind of their event. */
   readonly events = new Map<string, number>();
-  /** Number of strikes of lines and aimed strikes so far. */
-  strikeCount = 0;
   onProgress: ((virtualMs: number) => void) | undefined;
   readonly #settings: RemoteSites;
   readonly #operators: SitesOperators;
@@ -181,7 +179,6 @@ export class SitesSimulation {
   }
 
   #strike({ kind, lastsMs, draw }: SitesStrike): void {
-    this.strikeCount += 1;
     sitesFaults[kind as SitesFaultKind].strike({
       all: this.all,
       operators: this.#operators,

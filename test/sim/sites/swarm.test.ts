@@ -97,8 +97,9 @@ test.each(['home', 'site'] as const)('a restored cluster takes over from a lost 
   expect(() => read(text.replace(`"lost": "${lost}"`, '"lost": "all"'))).toThrow('It is damaged: plan.remoteSites');
 });
 
-test('the count of decisions leaves out the log indexes that an arriving agent skips', () => {
+test('the counts of a run have the faults of its later phases, and no log index that an arriving agent skips', () => {
   const plan = drawSitesPlan('5', { minutes: 0.05, faults: [], takeOver: true });
   const { counts, steps } = runSitesPlan(plan);
+  expect(counts['faults']).toBeGreaterThan(0);
   expect(counts['decisions']).toBeLessThan(steps);
 });
