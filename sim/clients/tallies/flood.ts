@@ -27,6 +27,8 @@ const timedChance = 0.005;
 /** An unscheduled flood has to end before the unreachable part of the branch returns, so its load is light. */
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
+/** Most tasks under way beyond the room in the agent's queue. A short queue would take minutes to drain more. */
+const excessTasks = 200;
 /** Number of tasks beyond the deduplication window, which evict older results. */
 const evictingTasks = 256;
 /** Probability that the next request repeats an earlier task. */
@@ -42,7 +44,7 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
   if (!random.chance(timedChance)) return quick;
   return {
     atMs: Math.round(random.between(0, faultsMs)),
-    underWayMax: random.pick([quick.underWayMax, taskLimits.agentQueueMax + 200]),
+    underWayMax: random.pick([quick.underWayMax, taskLimits.agentQueueMax + excessTasks]),
     paddingBytes: random.pick([0, (2 * limits.resultsBytesMax) / taskLimits.resultsMax]),
   };
 }
@@ -88,6 +90,11 @@ export class Flood {
     return this.#underWay === 0;
   }
 
+  /** Number of the flood's tasks that this agent has acknowledged, apart from provisional answers. */
+  acknowledgedBy(agent: string): number {
+    return agent === this.#agent ? this.#answers.size : 0;
+  }
+
   /** Waits for the time or the event of the flood, which goes to one of these agents. */
   begin(agents: readonly string[]): void {
     const world = this.#world;
@@ -129,7 +136,8 @@ export class Flood {
     if (this.#agent !== undefined || this.#stoppedMs !== undefined) return;
     this.#agent = agent;
     this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${this.#tasksMax} tasks`);
-    while (this.#underWay < this.#settings.underWayMax) this.#send(agent, ++this.#sent);
+    const underWayMax = Math.min(this.#settings.underWayMax, this.#limits.values.agentQueueMax + excessTasks);
+    while (this.#underWay < underWayMax) this.#send(agent, ++this.#sent);
   }
 
   #send(agent: string, number: number): void {

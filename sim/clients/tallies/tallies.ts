@@ -216,7 +216,11 @@ export class Tallies {
         const id = `tally-${++this.#count}`;
         this.#ask(agent, { id }, (branch) => done(this.#tasks.get(id)?.answered !== undefined && branch === undefined));
       };
-      return [demandOf(`${agent} acknowledges a task`, attempt, isOwed), this.#merges(agent, majority, isOwed)];
+      // A full queue promises no client its turn, so there the answers to a flood count as well.
+      const flooded = (): number => (this.#limits.areQueuesShort ? (this.#flood?.acknowledgedBy(agent) ?? 0) : 0);
+      const before = flooded();
+      const isOpen = (): boolean => isOwed() && flooded() === before;
+      return [demandOf(`${agent} acknowledges a task`, attempt, isOpen), this.#merges(agent, majority, isOwed)];
     });
   }
 
