@@ -45,7 +45,8 @@ export function expectMajorityProgress(init: MajorityProgressInit): void {
   const stay = (forMs: number): void =>
     expectSteady(world, leaders, majority.nodes, forMs, { isExcused: () => reasons.isGiven, removed });
 
-  const first = new Round(init, init.withinMs, 'first');
+  // Slow steps delay the queues that the faults have left, but not the recovery before them.
+  const first = new Round(init, init.withinMs * Math.min(init.slowness, 2), 'first');
   while (first.isOpen('a majority is healed')) world.runFor(lookEveryMs);
 
   // The time has to span several election timeouts under every profile.
