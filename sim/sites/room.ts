@@ -47,8 +47,11 @@ export function drawScarcity(
     return { tight: { cluster, agentsMax: Math.max(2, Math.ceil(majorityAgents / majorityOf(nodes))) } };
   }
   if (plan.picky || plan.nodes < 3) return {};
-  // The oracle does not know what the crews reserve.
-  return { roamerNeeds: random.pick(needs.filter(({ resources }) => !(resources && sites.variesRuntimes))) };
+  // The oracle does not know what the crews reserve. Ordered agents of the built-in type have no limit for each node, so
+  // they may be placed beside a roamer.
+  const isJudged = ({ resources, perNodeMax }: Needs): boolean =>
+    !(resources && sites.variesRuntimes) && !(perNodeMax && sites.movesBuiltinType);
+  return { roamerNeeds: random.pick(needs.filter(isJudged)) };
 }
 
 /** The request that fills a cluster with room for `replicas` agents. The fillers that wait take any room that gets free. */
