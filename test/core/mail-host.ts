@@ -34,6 +34,8 @@ export class Host implements MailHost {
   readonly deadlinesMs: number[] = [];
   settled = 0;
   mayAcknowledge = true;
+  /** False: the agent is at a site, and the receivers are not. */
+  mayReach = true;
   /** The agent completes none of its tasks. */
   isBusy = false;
 
@@ -42,7 +44,11 @@ export class Host implements MailHost {
     this.sequence = sequence;
     this.mail = new Mail(this.context, { agent, sender: `${agent}:7` }, this, {
       resolve: (to: Address) =>
-        typeof to === 'string' ? [to] : 'topic' in to && to.topic !== 'nothing' ? ['x', 'y'] : [],
+        typeof to === 'string'
+          ? [to].filter(() => this.mayReach)
+          : 'topic' in to && to.topic !== 'nothing'
+            ? ['x', 'y']
+            : [],
       ask: (operation, done) => void this.asked.push({ operation, done }),
       mayAcknowledge: () => this.mayAcknowledge,
     });

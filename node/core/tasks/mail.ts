@@ -18,7 +18,7 @@ import {
   type Unsent,
   withoutTraces,
 } from '../model/mailbox.ts';
-import { answeredBy, answeredLateBy, isReplyTask, messageId, replyIdOf } from '../model/message-id.ts';
+import { answeredBy, answeredLateBy, isReplyTask, messageId, readMessageId, replyIdOf } from '../model/message-id.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField } from '../model/trace-context.ts';
 import { parseExactly } from '../primitives/exact-json.ts';
@@ -120,6 +120,8 @@ interface Tries {
   endMs: number | undefined;
   sinceMs: number | undefined;
   notBeforeMs: number;
+  /** Whether an earlier try, of this instance or of another one, may have reached the receiver. */
+  mayHaveArrived: boolean;
 }
 
 /**
@@ -147,6 +149,8 @@ export class Mail {
   readonly #marks: MessageMarks;
   readonly #drops: MessageDrops;
   #evicted: readonly string[] = noIds;
+  /** The first step in which this instance has made messages. Another instance may have sent those of earlier steps. */
+  #ownFrom: number | undefined;
 
   /** `sender`: the name from `senderOf`. */
   constructor(
@@ -188,6 +192,7 @@ export class Mail {
   ): Mailbox | string | NoRoom {
     const left = this.over(over);
     if (outputs.send.length === 0 && outputs.timers.length === 0) return left;
+    this.#ownFrom ??= sequence;
     const messages = [...left.letters];
     let timers = [...left.timers];
     for (const [i, setting] of outputs.timers.entries()) timers = this.#set(timers, setting, `${sequence}-${i}`, trace);
@@ -467,14 +472,16 @@ export class Mail {
     this.#forget(messages, timers);
   }
 
-  #triesOf({ id, time }: AgentMessage): Tries {
+  #triesOf({ id, sequence, time }: AgentMessage): Tries {
     const { nowMs, wallMs } = this.#context;
     let tries = this.#tries.get(id);
     if (tries === undefined) {
       // As for timers: the wall clock tells a new host how much time was left, and no host waits longer than the full
       // time.
       const endMs = time && nowMs + Math.min(time.ttlMs, Math.max(0, time.untilMs - wallMs));
-      tries = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs };
+      const isOwn =
+        sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY) && readMessageId(id)?.sender === this.#sender;
+      tries = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs, mayHaveArrived: !isOwn };
       this.#tries.set(id, tries);
     }
     return tries;
@@ -541,6 +548,7 @@ export class Mail {
       if (!this.#inFlight.delete(id)) return;
       this.#count(agent, -1);
       const { nowMs, settings } = this.#context;
+      tries.mayHaveArrived ||= mayHaveArrived(outcome);
       if (outcome.ok || final.has(outcome.error.code)) this.#end(message, outcome);
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
@@ -566,10 +574,14 @@ export class Mail {
    * Stores the outcome of a message. If nobody asked for the answer, a failure is reported to operators, since no agent
    * learns of it.
    */
-  #end(message: AgentMessage, outcome: Outcome<'task'>): void {
+  #end(message: AgentMessage, last: Outcome<'task'>): void {
     const { id, to, reply } = message;
+    const code = errorCodeOf(last);
+    if (code === 'siteRefuses' || (code === 'agentUnknown' && to !== '')) this.#undelivered.add(message);
+    // The receiver lives on behind such a refusal. A sender that took it at its word might have the work done twice.
+    const isShutOut = code === 'siteRefuses' || (code === 'agentUnknown' && !this.#mayReach(to));
+    const outcome = isShutOut && this.#tries.get(id)?.mayHaveArrived ? unknownAfter(code, message) : last;
     this.#answers.set(id, outcome);
-    if (this.#foundNoReceiver(message) || errorCodeOf(outcome) === 'siteRefuses') this.#undelivered.add(message);
     // With `resultDropped` the task was done, and only its result is no longer known.
     if (outcome.ok || reply !== undefined || outcome.error.code === 'resultDropped') return;
     this.#drops.report({ task: id, to, ...outcome.error });
@@ -630,6 +642,7 @@ export class Mail {
    * host.
    */
   clear(): void {
+    this.#ownFrom = undefined;
     this.#marks.clear();
     this.#undelivered.clear();
     for (const kept of this.#deliveryState) if (kept.size > 0) kept.clear();
@@ -638,6 +651,18 @@ export class Mail {
 
 const errorCodeIn = (reply: Uint8Array): unknown =>
   (parseExactly(fromBytes(reply)) as { error?: { code?: unknown } }).error?.code;
+
+/** Whether the try that has this outcome may have reached the receiver. */
+function mayHaveArrived(outcome: Outcome<'task'>): boolean {
+  if (outcome.ok) return true;
+  const { code, details } = outcome.error;
+  if (code === 'siteUnreachable' || code === 'siteRefuses') return details['mayHaveHappened'] === true;
+  return code !== 'agentUnknown' && code !== 'backlogFull';
+}
+
+function unknownAfter(code: string, { to }: AgentMessage): Outcome<'task'> {
+  return refusal(errors.outcomeUnknown({ what: `message to "${to}", whose repetition was refused with ${code},` }));
+}
 
 function expired({ id, to, time }: AgentMessage): Outcome<'task'> {
   const what = `Task "${id}" of agent "${to}"`;

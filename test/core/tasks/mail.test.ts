@@ -461,3 +461,43 @@ test.each([errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agen
     expect(next.mail.isWanted(id, payload)).toBe(false);
   },
 );
+
+describe('a site that shuts a message out', () => {
+  const cut = (mayHaveHappened: boolean) => errors.siteUnreachable({ site: 'eu-1', sinceMs: 0, mayHaveHappened });
+  const refused = (mayHaveHappened = false) => errors.siteRefuses({ site: 'eu-1', reason: 'no', mayHaveHappened });
+  const sender = (): Host => {
+    const host = new Host();
+    host.step('t1', { send: [{ to: 'b', task: 1, reply: 1 }] });
+    return host;
+  };
+  const replyAfter = (host: Host, ...tries: Error[]): unknown => {
+    for (const [at, error] of tries.entries()) {
+      host.mail.pump(1);
+      host.answer(at, failed(error));
+      Object.assign(host.context, { nowMs: host.context.nowMs + defaultSettings.retryIntervalMs });
+    }
+    host.mail.pump(1);
+    host.mail.pump(1);
+    return host.given[0]?.[1];
+  };
+
+  test.each([
+    ['siteRefuses', 'its only try', [refused()]],
+    ['siteRefuses', 'a try that never left', [cut(false), refused()]],
+    ['outcomeUnknown', 'a try without an answer', [cut(true), cut(false), refused()]],
+    ['outcomeUnknown', 'a try that was repeated on the way', [refused(true)]],
+  ])('gives the reply %s after %s', (code, _, tries) => {
+    expect(replyAfter(sender(), ...tries)).toMatchObject({ error: { code } });
+  });
+
+  test('leaves the outcome unknown if an earlier host may have sent the message', () => {
+    expect(replyAfter(new Host(sender().mailbox, 1), refused())).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  });
+
+  test.each([
+    ['agentUnknown', 'was never sent', sender],
+    ['outcomeUnknown', 'has moved there with its sender', () => new Host(sender().mailbox, 1)],
+  ])('gives the reply %s if the receiver is out of reach and the message %s', (code, _, create) => {
+    expect(replyAfter(Object.assign(create(), { mayReach: false }))).toMatchObject({ error: { code } });
+  });
+});
