@@ -10,9 +10,11 @@ export interface CounterState {
   counts: Record<string, number>;
   /** Version whose format the state has; 1 when omitted. */
   form?: number;
+  /** The error codes of the replies that were counted though they failed, by serial. */
+  errors?: Record<string, string>;
 }
 
-interface CounterTask extends Derived {
+export interface CounterTask extends Derived {
   serial: unknown;
   /** Probability that the task crashes the instance that runs it. */
   poison?: number;
@@ -21,8 +23,8 @@ interface CounterTask extends Derived {
   /** An agent sent the task, to another agent or to itself. */
   isMail?: boolean;
   /** Set in the answer to a message that this agent sent to another agent. */
-  reply?: { serial: number };
-  ok?: boolean;
+  reply?: { serial: number; countsError?: true };
+  error?: { code: string; message: string };
 }
 
 const encoder = new TextEncoder();
@@ -63,6 +65,7 @@ function withoutForm(state: Uint8Array): CounterState {
 class CounterInstance implements Running {
   #total = 0;
   readonly #counts: CounterState['counts'] = {};
+  #errors: CounterState['errors'];
   state: Uint8Array;
   token: number;
 
@@ -85,9 +88,10 @@ class CounterInstance implements Running {
     this.#form = code.migrates ? version : 1;
     if (breaks() === 'start' && state === undefined) throw new Error('init failed: it is broken');
     if (state !== undefined) {
-      const { total, counts, form } = JSON.parse(decoder.decode(state)) as CounterState;
+      const { total, counts, form, errors } = JSON.parse(decoder.decode(state)) as CounterState;
       this.#form = formAfterStart(code, breaks(), version, { ...(form !== undefined && { form }) }, change);
       this.#total = total;
+      this.#errors = errors;
       Object.assign(this.#counts, counts);
     }
     this.state = this.#encode();
@@ -103,18 +107,19 @@ class CounterInstance implements Running {
 
   handle(payload: Uint8Array): Answer {
     const task = JSON.parse(decoder.decode(payload)) as CounterTask;
-    const { poison, send, timer } = task;
+    const { poison, send, timer, reply, error } = task;
     if (isOfClient(task)) {
       if (this.#breaks() === 'refuses') return { ok: false, value: refusal('it takes no task'), state: this.state };
       this.#break();
     }
     // The answer to a message names the serial to count here.
-    const serial = task.reply?.serial ?? task.serial;
+    const serial = reply?.serial ?? task.serial;
     const isFatal = poison !== undefined && this.#context.random() < poison;
     if (isFatal && (poison === 1 || !this.#isMended())) throw new Error('it cannot take this');
-    if (typeof serial !== 'number' || task.ok === false) {
+    if (typeof serial !== 'number' || (error !== undefined && !reply?.countsError)) {
       return { ok: false, value: refusal('serial must be a number'), state: this.state };
     }
+    if (error !== undefined) this.#errors = { ...this.#errors, [serial]: error.code };
     this.#total += 1;
     this.#counts[serial] = (this.#counts[serial] ?? 0) + 1;
     this.state = this.#encode();
@@ -135,7 +140,7 @@ class CounterInstance implements Running {
   /** Encodes the changing total last, so that a task changes only little of a growing state. */
   #encode(): Uint8Array {
     const form = this.#form > 1 ? { form: this.#form } : {};
-    return encoder.encode(JSON.stringify({ ...form, counts: this.#counts, total: this.#total }));
+    return encoder.encode(JSON.stringify({ ...form, errors: this.#errors, counts: this.#counts, total: this.#total }));
   }
 }
 
@@ -147,11 +152,11 @@ const refusal = (reason: string): Uint8Array => encoder.encode(JSON.stringify({ 
 function outputsOf(serial: number, { send, timer }: CounterTask): Uint8Array {
   const outputs: AgentOutputs = { send: [], timers: [] };
   if (send !== undefined) {
-    const { to, serial: counted, reply } = send;
+    const { to, serial: counted, reply, countsError } = send;
     outputs.send.push({
       to,
       task: { serial: counted, isMail: true },
-      ...(reply !== undefined && { reply: { serial: reply } }),
+      ...(reply !== undefined && { reply: { serial: reply, ...(countsError && { countsError }) } }),
     });
   }
   if (timer !== undefined) {

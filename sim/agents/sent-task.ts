@@ -9,8 +9,8 @@ export interface Client {
 
 /** Further tasks that a task causes, with the serials that they count. */
 export interface Derived {
-  /** Sends a task to another agent. `reply`: the serial that the answer counts at the sender. */
-  send?: { to: string; serial: number; reply?: number };
+  /** Sends a task to another agent. `reply`: the serial that the answer counts at the sender, an error only with `countsError`. */
+  send?: { to: string; serial: number; reply?: number; countsError?: true };
   timer?: { afterMs: number; serial: number };
 }
 

@@ -77,6 +77,8 @@ export interface RemoteSites {
   roamerNeeds?: Needs;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
   brokenLine?: LineBreak;
+  /** Probability that a task makes its agent send a message or set a timer; without it, none does. */
+  messageChance?: number;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */
   takeOver?: TakeOverSettings;
 }

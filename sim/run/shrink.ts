@@ -106,6 +106,7 @@ const simpler: readonly Candidate[] = [
   ...(
     [
       'takeOver',
+      'messageChance',
       'brokenLine',
       'leavesMinority',
       'movesBuiltinType',

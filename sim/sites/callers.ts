@@ -5,11 +5,12 @@ import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { excusingRepeats } from '../clients/repeats.ts';
 import { retried } from '../clients/retried.ts';
-import type { ClientLog } from '../clients/workload.ts';
+import type { ClientLog, ClientOutput } from '../clients/workload.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
+import { Messages } from './messages.ts';
 import { envoyAt, roamers } from './operators.ts';
 import type { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
@@ -34,25 +35,34 @@ interface Way {
 export class Callers {
   readonly oracle = new AcknowledgedTasks();
   readonly agents: readonly string[];
+  /** Undefined if the agents send no messages. */
+  readonly messages: Messages | undefined;
   readonly #all: SitesWorld;
   readonly #parting: Parting;
   readonly #log: ClientLog;
+  readonly #limits: LoweredLimits;
   readonly #random: Random;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
+  /** The last tasks send no messages, so that the states come to rest. */
+  #isJudging = false;
 
-  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits) {
+  /** `chance`: probability that a task makes its agent send a message or set a timer. */
+  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, chance?: number) {
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
+    this.#limits = limits;
     this.#random = all.home.world.random.fork('callers');
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
+    const { agents, oracle } = this;
+    this.messages = chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance });
     if (!limits.isLowered('resultsMax')) return;
     // An agent takes its results along when it moves, so one observer follows it through all clusters.
-    const repeats = excusingRepeats(this.agents, limits, this.oracle, log);
+    const repeats = excusingRepeats(agents, limits, oracle, log);
     for (const { world } of all.clusters) world.watch(repeats);
   }
 
@@ -97,7 +107,7 @@ export class Callers {
         'poker',
         agent,
         () => {},
-        () => ({ cluster: this.#ownerOf(agent), name: agent }),
+        () => ({ cluster: this.#parting.ownerOf(agent), name: agent }),
       );
   }
 
@@ -115,22 +125,17 @@ export class Callers {
 
   /** Sends one more task to every agent, reads its state at its present owner, and compares that with all answers. */
   judge(): void {
+    this.#isJudging = true;
     for (const agent of this.agents) {
       this.#openCount += 1;
       const read = (): void =>
-        this.#read('judge', agent, { cluster: this.#ownerOf(agent), name: agent }, (state) => {
+        this.#read('judge', agent, { cluster: this.#parting.ownerOf(agent), name: agent }, (state) => {
           if (state === undefined) return this.#after(500, read);
           this.oracle.judge(agent, state);
           this.#openCount -= 1;
         });
       this.#send('judge', agent, read);
     }
-  }
-
-  /** An agent that a site has when it parts is no longer home's. */
-  #ownerOf(agent: string): Cluster {
-    const { site } = this.#parting;
-    return site?.ledger.agents.has(agent) ? site : this.#all.home;
   }
 
   #after(msMax: number, run: () => void): void {
@@ -160,13 +165,24 @@ export class Callers {
 
   #send(client: string, agent: string, done: () => void, way = (): Way => this.#anyWay(agent)): void {
     const serial = ++this.#serial;
-    const task = { type: 'task', task: `task-${serial}`, payload: toBytes(`{"serial":${serial}}`), ttlMs } as const;
+    const derived = this.#isJudging ? {} : this.messages?.derive(agent, serial);
+    const payload = toBytes(JSON.stringify({ serial, ...derived }));
+    const task = { type: 'task', task: `task-${serial}`, payload, ttlMs } as const;
     this.#unanswered.set(serial, agent);
     this.oracle.asked(agent, serial);
     const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
+    const end = (output: ClientOutput): void => {
+      this.#log.returned(id, output, this.#nowMs);
+      this.#unanswered.delete(serial);
+      done();
+    };
     const attempt = (tries: number, isAside: boolean): void => {
       const { cluster, name } = way();
       this.#ask(cluster, { ...task, agent: name, ...(isAside && { retry: `wish-${tries}` }) }, (outcome) => {
+        if (outcome?.ok === false && outcome.error.code === 'taskFailed' && this.#limits.explains(outcome.error)) {
+          this.oracle.refused(agent, serial);
+          return end({ type: 'failed' });
+        }
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
           const isNowAside = outcome?.error.code === 'taskSetAside';
@@ -175,9 +191,8 @@ export class Callers {
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
-        this.#log.returned(id, { type: 'task', total }, this.#nowMs);
-        this.#unanswered.delete(serial);
-        done();
+        this.messages?.checker.acknowledged({ agent, serial, total, ...derived });
+        end({ type: 'task', total });
       });
     };
     attempt(1, false);
@@ -201,7 +216,7 @@ export class Callers {
   #expectTemporary(cluster: Cluster, agent: string, what: string, outcome: Outcome | undefined): void {
     if (outcome === undefined || outcome.ok || askedAgain.has(outcome.error.code)) return;
     const { home } = this.#all;
-    if (outcome.error.code === 'agentUnknown' && (cluster !== home || this.#ownerOf(agent) !== home)) return;
+    if (outcome.error.code === 'agentUnknown' && (cluster !== home || this.#parting.ownerOf(agent) !== home)) return;
     throw new Violation('workload', `${cluster.name} refused ${what}: ${outcome.error.message}`);
   }
 

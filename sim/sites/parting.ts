@@ -42,6 +42,11 @@ export class Parting {
     return this.#site;
   }
 
+  /** An agent that a site has when it parts is no longer home's. */
+  ownerOf(agent: string): Cluster {
+    return this.#site?.ledger.agents.has(agent) ? this.#site : this.#all.home;
+  }
+
   /** A later request concerns the site of the first one, so a removal and a departure can cross. */
   begin(type: 'siteRemove' | 'homeLeave', wanted: Cluster): void {
     const { home } = this.#all;

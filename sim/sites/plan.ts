@@ -101,6 +101,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
+    ...(random.fork('messages').chance(0.6) && { messageChance: random.fork('share of messages').pick([0.3, 0.9]) }),
     ...drawTakeOver(random.fork('take-over'), wishes),
   };
   if (wishes.faults === undefined)

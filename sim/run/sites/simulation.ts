@@ -79,12 +79,13 @@ export class SitesSimulation {
     this.all = all;
     this.world = all.home.world;
     this.#operators = new SitesOperators(all, settings, plan.workload);
-    this.callers = new Callers(all, this.#operators.parting, this.#linearizable.clients, all.home.limits);
+    const { parting } = this.#operators;
+    this.callers = new Callers(all, parting, this.#linearizable.clients, all.home.limits, settings.messageChance);
     this.#moments = new SitesMoments(all);
     this.#excuses = new Excuses({
       all,
       moves: this.#moves,
-      parting: this.#operators.parting,
+      parting,
       parted: this.#parted,
       brokenSite: () => this.#broken?.site,
     });
@@ -368,6 +369,7 @@ export class SitesSimulation {
       this.#reconcile(settleWithinMs, this.#orderedLate.splice(0));
       this.#room.expectRecovery();
     }
+    callers.messages?.expectDelivered(all.home.patienceMs);
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);

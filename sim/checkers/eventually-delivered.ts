@@ -1,0 +1,143 @@
+import type { Report } from '../../node/core/interface/effect.ts';
+import { fromBytes } from '../../node/core/primitives/text.ts';
+import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
+import type { CounterState, CounterTask } from '../agents/counter.ts';
+import type { Derived } from '../agents/sent-task.ts';
+import { type Observer, Violation } from '../engine/checker.ts';
+import { home } from './anytime/sites/sites-checker.ts';
+
+/** An acknowledged task that made its agent send a message or set a timer. */
+export interface Cause extends Derived {
+  agent: string;
+  serial: number;
+  /** The agent's total after the task, which orders its messages. */
+  total: number;
+}
+
+interface Knowledge {
+  /** The counters that send and receive. */
+  agents: readonly string[];
+  /** Whether a site has begun to part, so that home may no longer know its agents. */
+  hasParting(): boolean;
+  /** Whether a task has run again after its result was forgotten, and so has sent a second message. */
+  isRepeated(agent: string, serial: number): boolean;
+}
+
+type States = ReadonlyMap<string, CounterState>;
+
+/** The errors which tell a sender that its message had no effect. */
+const refusals: ReadonlySet<unknown> = new Set(['agentUnknown', 'siteRefuses']);
+
+/**
+ * The messages and timers of agents that move between home and its sites. Each timer fires and each reply comes. A
+ * message arrives unless its sender or the operators are told otherwise, and never after a later one. A reply says what
+ * really happened. An agent at home reaches every agent of home.
+ */
+export class Delivered {
+  readonly name = 'eventually-delivered';
+  readonly #knowledge: Knowledge;
+  readonly #causes: Cause[] = [];
+  /** Counts what has happened, in place of a clock. */
+  #moment = 0;
+  /** By serial, the moment at which a host first decided to run the task. */
+  readonly #firstRuns = new Map<unknown, number>();
+  /** By agent, the last moment at which it ran at a site. */
+  readonly #lastAway = new Map<string, number>();
+  /** By the serial of a reply, the moment at which the task that asks for it first ran. */
+  readonly #asked = new Map<number, number>();
+  /** By sender, the reports of dropped messages. */
+  readonly #drops = new Map<unknown, Report['details'][]>();
+  /** Agents with a dead-lettered message, reply or timer, which nobody retries. */
+  readonly #deadLettering = new Set<unknown>();
+
+  constructor(knowledge: Knowledge) {
+    this.#knowledge = knowledge;
+  }
+
+  acknowledged(cause: Cause): void {
+    this.#causes.push(cause);
+  }
+
+  at(cluster: string): Observer {
+    return {
+      did: (_node, effect) => {
+        if (effect.type === 'startAgent' && cluster !== home) this.#lastAway.set(effect.agent, ++this.#moment);
+      },
+      decided: (_node, { agent, payload }) => {
+        if (this.#knowledge.agents.includes(agent))
+          this.#onRun(cluster, agent, JSON.parse(fromBytes(payload)) as CounterTask);
+      },
+      reported: (_node, { kind, text, details }) => {
+        const { agent, task, code } = details;
+        if (kind === 'taskSetAside' && String(task).startsWith('~')) this.#deadLettering.add(agent);
+        if (kind !== 'letterDropped' || !this.#knowledge.agents.includes(String(agent))) return;
+        this.#drops.set(agent, [...(this.#drops.get(agent) ?? []), details]);
+        if (cluster === home && code === 'agentUnknown' && !this.#knowledge.hasParting())
+          throw new Violation(this.name, `at home, ${text}`);
+      },
+    };
+  }
+
+  #onRun(cluster: string, agent: string, { serial, send, reply, error }: CounterTask): void {
+    const moment = ++this.#moment;
+    if (typeof serial === 'number' && !this.#firstRuns.has(serial)) this.#firstRuns.set(serial, moment);
+    if (send?.reply !== undefined && !this.#asked.has(send.reply)) this.#asked.set(send.reply, moment);
+    if (cluster !== home) this.#lastAway.set(agent, moment);
+    if (reply === undefined || error?.code !== 'agentUnknown' || this.#knowledge.hasParting()) return;
+    if ((this.#lastAway.get(agent) ?? 0) < (this.#asked.get(reply.serial) ?? 0))
+      throw new Violation(
+        this.name,
+        `${agent} has stayed at home, and gets the reply ${reply.serial}: ${error.message}`,
+      );
+  }
+
+  /** Names a message, reply or timer that has yet to arrive in these states; undefined if there is none. */
+  whatIsMissing(states: States): string | undefined {
+    const lacks = (agent: string, serial: number | undefined): boolean =>
+      serial !== undefined && states.get(agent)?.counts[serial] === undefined && !this.#deadLettering.has(agent);
+    const missing = new Map<string, number[]>();
+    for (const { agent, send, timer } of this.#causes) {
+      if (lacks(agent, timer?.serial)) return `the timer ${timer?.serial} of ${agent}`;
+      if (lacks(agent, send?.reply)) return `the reply ${send?.reply} to the message of ${agent} to ${send?.to}`;
+      if (send === undefined || send.reply !== undefined || !lacks(send.to, send.serial)) continue;
+      // A report does not have the serial of its message, so only the numbers are compared.
+      const serials = [...(missing.get(`${agent} ${send.to}`) ?? []), send.serial];
+      missing.set(`${agent} ${send.to}`, serials);
+      const drops = this.#drops.get(agent) ?? [];
+      const reported = new Set(drops.flatMap(({ to, task }, at) => (to === send.to ? [task ?? at] : []))).size;
+      if (serials.length > reported && drops.length < dropsReportedMax)
+        return `the messages ${serials.join(', ')} of ${agent} to ${send.to}, of which ${reported} are reported as dropped`;
+    }
+    return undefined;
+  }
+
+  /** Checks the replies and the order of the messages, in states from which nothing is missing. */
+  judge(states: States): void {
+    /** By sender and receiver, the last message that has arrived. */
+    const newest = new Map<string, number>();
+    for (const { agent, serial, send } of this.#causes.toSorted((one, other) => one.total - other.total)) {
+      if (send === undefined || this.#knowledge.isRepeated(agent, serial)) continue;
+      const what = `message ${send.serial} of ${agent} to ${send.to}`;
+      const hasArrived = states.get(send.to)?.counts[send.serial] !== undefined;
+      const { counts = {}, errors = {} } = states.get(agent) ?? {};
+      const { reply = -1 } = send;
+      if (counts[reply] !== undefined && errors[reply] === undefined && !hasArrived)
+        throw new Violation(this.name, `${what} was answered, and has had no effect`);
+      // To its sender, an agent of a site that has parted is like a deleted one.
+      const isGone = errors[reply] === 'agentUnknown' && this.#knowledge.hasParting();
+      if (refusals.has(errors[reply]) && hasArrived && !isGone)
+        throw new Violation(this.name, `${what} was refused with ${errors[reply]}, and has taken effect`);
+      // A message with an unknown outcome may still arrive after later ones.
+      if (!hasArrived || errors[reply] !== undefined || this.#mayBeGivenUp(agent, send.to)) continue;
+      const before = newest.get(`${agent} ${send.to}`);
+      if ((this.#firstRuns.get(before) ?? 0) > (this.#firstRuns.get(send.serial) ?? 0))
+        throw new Violation(this.name, `${what} ran before the earlier message ${before}`);
+      newest.set(`${agent} ${send.to}`, send.serial);
+    }
+  }
+
+  #mayBeGivenUp(sender: string, receiver: string): boolean {
+    const drops = this.#drops.get(sender) ?? [];
+    return drops.some(({ to, code }) => to === receiver && !refusals.has(code));
+  }
+}
