@@ -107,6 +107,7 @@ const simpler: readonly Candidate[] = [
     [
       'takeOver',
       'messageChance',
+      'cancelChance',
       'brokenLine',
       'leavesMinority',
       'movesBuiltinType',

@@ -1,5 +1,5 @@
 import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
@@ -8,6 +8,7 @@ import { retried } from '../clients/retried.ts';
 import type { ClientLog, ClientOutput } from '../clients/workload.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
+import type { RemoteSites } from '../faults/plan.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { Messages } from './messages.ts';
@@ -19,8 +20,12 @@ const ttlMs = 3_000;
 /** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
 const clientsPerAgent = 2;
+/** Time between a task and its cancellation, ms: about a trip over a line, a move, or a short cut. */
+const cancelWithinMs = [20, 300, 2_000];
 /** A cut line may heal, and an owner may relent. */
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable', 'siteRefuses'] as const);
+
+type CallerSettings = Pick<RemoteSites, 'messageChance' | 'cancelChance'>;
 
 /** Where a client asks, and the name that the agent has there. */
 interface Way {
@@ -42,6 +47,8 @@ export class Callers {
   readonly #log: ClientLog;
   readonly #limits: LoweredLimits;
   readonly #random: Random;
+  /** Draws whether a client tries to cancel its next task. */
+  readonly #cancels: () => boolean;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
   #serial = 0;
@@ -50,13 +57,15 @@ export class Callers {
   /** The last tasks send no messages, so that the states come to rest. */
   #isJudging = false;
 
-  /** `chance`: probability that a task makes its agent send a message or set a timer. */
-  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, chance?: number) {
+  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
+    const { messageChance: chance, cancelChance = 0 } = settings;
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
     this.#limits = limits;
     this.#random = all.home.world.random.fork('callers');
+    const cancellations = this.#random.fork('cancellations');
+    this.#cancels = () => !this.#isStopped && cancellations.chance(cancelChance);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
     this.messages = chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance });
@@ -171,6 +180,9 @@ export class Callers {
     this.#unanswered.set(serial, agent);
     this.oracle.asked(agent, serial);
     const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
+    const isCancelled = this.#cancels();
+    const isFinal = (error: ErrorBody): boolean =>
+      error.code === 'taskCancelled' ? isCancelled : error.code === 'taskFailed' && this.#limits.explains(error);
     const end = (output: ClientOutput): void => {
       this.#log.returned(id, output, this.#nowMs);
       this.#unanswered.delete(serial);
@@ -179,7 +191,7 @@ export class Callers {
     const attempt = (tries: number, isAside: boolean): void => {
       const { cluster, name } = way();
       this.#ask(cluster, { ...task, agent: name, ...(isAside && { retry: `wish-${tries}` }) }, (outcome) => {
-        if (outcome?.ok === false && outcome.error.code === 'taskFailed' && this.#limits.explains(outcome.error)) {
+        if (outcome?.ok === false && isFinal(outcome.error)) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
         }
@@ -196,6 +208,13 @@ export class Callers {
       });
     };
     attempt(1, false);
+    if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, task.task));
+  }
+
+  /** Asks once, on any way. The answer to the task shows whether that has succeeded. */
+  #cancel(agent: string, task: string): void {
+    const { cluster, name } = this.#anyWay(agent);
+    if (!this.#isStopped) this.#ask(cluster, { type: 'taskCancel', agent: name, task, ttlMs }, () => {});
   }
 
   #read(client: string, agent: string, { cluster, name }: Way, done: (state: CounterState | undefined) => void): void {

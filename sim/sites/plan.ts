@@ -102,6 +102,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
     ...(random.fork('messages').chance(0.6) && { messageChance: random.fork('share of messages').pick([0.3, 0.9]) }),
+    ...(random.fork('cancellations').chance(0.4) && { cancelChance: 0.5 }),
     ...drawTakeOver(random.fork('take-over'), wishes),
   };
   if (wishes.faults === undefined)

@@ -80,7 +80,7 @@ export class SitesSimulation {
     this.world = all.home.world;
     this.#operators = new SitesOperators(all, settings, plan.workload);
     const { parting } = this.#operators;
-    this.callers = new Callers(all, parting, this.#linearizable.clients, all.home.limits, settings.messageChance);
+    this.callers = new Callers(all, parting, this.#linearizable.clients, all.home.limits, settings);
     this.#moments = new SitesMoments(all);
     this.#excuses = new Excuses({
       all,
