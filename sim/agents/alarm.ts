@@ -1,6 +1,8 @@
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { Program } from '../engine/program.ts';
 
+export const alarmName = 'alarm';
+
 export interface AlarmTask {
   /** Added to `done`; a task without an id leaves no trace. */
   id?: number;

@@ -73,6 +73,8 @@ export interface RemoteSites {
   variesRuntimes?: true;
   /** One cluster whose nodes take few agents. Home has the index 0. */
   tight?: { cluster: number; agentsMax: number };
+  /** The index of the one cluster whose limits the plan's fillers fill; home when omitted. */
+  filled?: number;
   /** What the agents that move require of a node; nothing when omitted. */
   roamerNeeds?: Needs;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */

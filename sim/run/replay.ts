@@ -160,6 +160,7 @@ function areSites(sites: RemoteSites | null): boolean {
   if (typeof messageChance !== 'number' || typeof cancelChance !== 'number') return false;
   if (tight !== undefined && !(isCount(tight?.cluster, 2) && isCount(tight.agentsMax, 100) && tight.agentsMax > 0))
     return false;
+  if (!isCount(sites.filled ?? 0, 2)) return false;
   if (roamerNeeds !== undefined && !Array.isArray(roamerNeeds?.capabilities)) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
   const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(

@@ -113,6 +113,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   // The short queue of that window would hide the other limits.
   const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
+  if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
   // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
   return calmPlan(seed, {
@@ -135,7 +136,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   });
 }
 
-/** Some runs keep the lowered limits on keys, tasks, requests or messages. All clusters have them, and home is filled. */
+/** Some runs keep the lowered limits on keys, tasks, requests or messages. All clusters have them, and one is filled. */
 function drawQuotasKept(
   random: Random,
   { fillers, settings }: Plan,

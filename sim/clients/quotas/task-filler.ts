@@ -4,7 +4,7 @@ import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
-import { type AlarmTask, alarm, readAlarm } from '../../agents/alarm.ts';
+import { type AlarmTask, alarmName as agent, alarm, readAlarm } from '../../agents/alarm.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
@@ -30,7 +30,6 @@ export interface TaskFillerSettings {
 }
 
 const name = 'eventually-room';
-const agent = 'alarm';
 /** The limits that all agents at a node share. One agent may take half of what the others leave free. */
 const shared: readonly string[] = ['tasksPendingMax', 'tasksPendingBytesMax', 'hostQueueBytesMax'];
 /** Bounds of the size of a timer in a mailbox, without its padding. */

@@ -34,12 +34,12 @@ export class NamedSimulation extends Simulation {
 
 /**
  * A site has its own number of nodes, so it drops home's settings for bootstrapping. Only home deploys agents with
- * extensions or constraints, tallies, fillers of limits and restored copies, since the checkers take agents of the same
+ * extensions or constraints, tallies and restored copies, since the checkers take agents of the same
  * name in two clusters for one agent.
  */
 function planOfSite(ofHome: Plan, nodes: number): Plan {
   const { extensions, ...plan } = ofHome;
-  for (const part of ['expect', 'growsTo', 'picky', 'tallies', 'backups', 'fillers'] as const) delete plan[part];
+  for (const part of ['expect', 'growsTo', 'picky', 'tallies', 'backups'] as const) delete plan[part];
   return { ...plan, nodes, ...(extensions && { extensions: { ...extensions, deployments: [] } }) };
 }
 
@@ -61,10 +61,10 @@ export function createClusters(
     .slice(0, sizes.length)
     .map(([name, idPrefix], at) => {
       const nodes = sizes[at] as number;
-      const own = at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes);
-      const { tight } = plan.remoteSites ?? {};
+      const { fillers, ...own } = at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes);
+      const { tight, filled = 0 } = plan.remoteSites ?? {};
       const agentsMax = tight?.cluster === at ? tight.agentsMax : plan.agentsMax;
-      return new NamedSimulation(name, { ...own, agentsMax }, known, {
+      return new NamedSimulation(name, { ...own, agentsMax, ...(fillers && filled === at && { fillers }) }, known, {
         timeline,
         trace,
         idPrefix,

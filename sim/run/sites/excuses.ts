@@ -29,11 +29,12 @@ export class Excuses {
     this.#init = init;
   }
 
-  /** Whether an agent never leaves home, and home's own checkers decide if it has to run. */
-  isJudgedAtHome(agent: string): boolean {
-    const { plan, tallies, restoredCopies, participantsAgents } = this.#init.all.home;
+  /** Whether an agent never leaves its cluster, whose own checkers decide if it has to run. */
+  isJudgedInPlace(agent: string): boolean {
+    const { home, clusters } = this.#init.all;
+    const { plan, tallies, restoredCopies } = home;
     if (plan.extensions && deploymentFor(plan.extensions, agent)) return true;
-    if (plan.fillers && participantsAgents.includes(agent)) return true;
+    if (clusters.some((cluster) => cluster.plan.fillers && cluster.participantsAgents.includes(agent))) return true;
     if (plan.picky && setOf(plan.picky, agent)) return true;
     return restoredCopies.includes(agent) || tallies?.agents.includes(agent) === true;
   }

@@ -111,7 +111,7 @@ export class SitesSimulation {
         operators: this.#operators,
         moves: this.#moves,
         parted: this.#parted.atHome,
-        isJudgedAtHome: (agent) => this.#excuses.isJudgedAtHome(agent),
+        isJudgedInPlace: (agent) => this.#excuses.isJudgedInPlace(agent),
       });
     for (const { name, world } of all.clusters)
       for (const observer of this.#checkers.map((checker) => checker.at(name)))
@@ -394,7 +394,7 @@ export class SitesSimulation {
         })),
       wanted: [...this.callers.agents, ...ordered],
       excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
-        (agent) => this.#excuses.isUnreachable(agent) || this.#excuses.isJudgedAtHome(agent),
+        (agent) => this.#excuses.isUnreachable(agent) || this.#excuses.isJudgedInPlace(agent),
       ),
       unseen: all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()].filter(isFiller)),
       parted: this.#parted.atHome,

@@ -26,7 +26,7 @@ export interface TakeOverInit {
   moves: LoggedMoves;
   parted: NonNullable<Picture['parted']>;
   /** Whether an agent never leaves home, and may need nodes that a new home lacks. */
-  isJudgedAtHome(agent: string): boolean;
+  isJudgedInPlace(agent: string): boolean;
 }
 
 /** Above the serials of all other clients. */
@@ -364,7 +364,7 @@ export class TakeOver {
   /** `inDoubt`: agents that may be anywhere. */
   #awaitAgreed(inDoubt: readonly string[] = []): void {
     const { home, clusters } = this.#all;
-    const { parted, isJudgedAtHome } = this.#init;
+    const { parted, isJudgedInPlace } = this.#init;
     const look = () => ({
       clusters: clusters.map(({ name, ledger, world }) => ({
         name,
@@ -372,7 +372,7 @@ export class TakeOver {
         running: world.instances().map(({ agent }) => agent),
       })),
       wanted: [...this.#agents.keys()],
-      excused: [...inDoubt, ...[...home.ledger.agents.keys()].filter(isJudgedAtHome)],
+      excused: [...inDoubt, ...[...home.ledger.agents.keys()].filter(isJudgedInPlace)],
       parted,
       underWay: this.#moves.open.map(({ text }) => text),
     });

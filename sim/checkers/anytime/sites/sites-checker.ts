@@ -1,4 +1,6 @@
 import type { Report } from '../../../../node/core/interface/effect.ts';
+import { alarmName } from '../../../agents/alarm.ts';
+import { mailerName } from '../../../agents/mailer.ts';
 import type { Observer } from '../../../engine/checker.ts';
 
 /** The name of the cluster that the sites belong to. */
@@ -9,7 +11,9 @@ export const ownAgent = 'counter';
 
 /** The group, and the type, of the agents with which an owner fills a tight cluster. */
 export const filler = 'filler';
-export const isFiller = (agent: unknown): boolean => String(agent).startsWith(`${filler}-`);
+/** Whether an owner has deployed the agent to fill a cluster, or one of its limits. */
+export const isFiller = (agent: unknown): boolean =>
+  String(agent).startsWith(`${filler}-`) || agent === alarmName || agent === mailerName;
 
 /** A checker of several clusters. */
 export interface SitesChecker {
