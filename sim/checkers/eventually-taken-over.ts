@@ -18,20 +18,23 @@ const outcomes: Readonly<Record<string, string>> = {
 };
 
 /**
- * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. An intent takes effect
- * once in the history that is left, and home learns its outcome.
+ * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. A task or an intent takes
+ * effect once in the history that is left, and home learns its outcome.
  */
 export class TakenOver {
   readonly name = 'eventually-taken-over';
   /** By agent and serial, the period of each acknowledged task: 0 before the watch, 1 before the backup, 2 later. */
   readonly #tasks = new Map<string, Map<string, number>>();
   #period = 1;
+  /** By agent, the counts of its last state that was judged. */
+  readonly #counts = new Map<string, CounterState['counts']>();
   /** By the id of an intent, the site that has carried it out, and how. */
   readonly #decided = new Map<string, { site: string; outcome: string }>();
   readonly #settled = new Map<string, string>();
 
   /** Notes the state of an agent when the watch begins. */
   began(agent: string, counts: CounterState['counts']): void {
+    this.#counts.set(agent, counts);
     this.#tasks.set(agent, new Map(Object.keys(counts).map((serial) => [serial, 0])));
   }
 
@@ -77,6 +80,13 @@ export class TakenOver {
       if (real === undefined || real !== known)
         return `intent ${id} of the backup is ${real ?? 'not carried out'} at its site, and ${known ?? 'missing'} at home`;
     }
+    return undefined;
+  }
+
+  /** Names a task that has taken effect once more since the watch began; undefined if there is none. */
+  repeatedTask(agent: string, counts: CounterState['counts']): string | undefined {
+    for (const [serial, times] of Object.entries(counts))
+      if (times > (this.#counts.get(agent)?.[serial] ?? 1)) return `${agent} counted serial ${serial} ${times} times`;
     return undefined;
   }
 

@@ -94,6 +94,8 @@ export interface TakeOverSettings {
   nodes: number;
   /** Time for which the old cluster goes on after its backup, ms. */
   goesOnMs: number;
+  /** Whether a minority of the new cluster fails during the restore, and stays broken until the links are back. */
+  losesMinority?: true;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

@@ -86,6 +86,8 @@ interface OldCluster {
   consequences: Consequences | undefined;
   /** Whether a minority of the new cluster fails during the restore. */
   losesMinority: boolean;
+  /** Further demands on the other nodes, while that minority stays broken. */
+  inMajority?(majority: readonly NodeId[]): void;
   /** Whether the new cluster takes over its sites, or its link to home. */
   isTakenOver?: boolean;
   /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
@@ -123,6 +125,7 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
     cluster.awaitMajority(majority);
     awaitEnd();
     cluster.expectProgress(majority, [new Load(world, wanted).demanding(wanted)]);
+    old.inMajority?.(majority);
     cluster.expectFinished(majority, wanted);
   } else {
     world.runFor(plan.faultsMs);

@@ -153,7 +153,8 @@ function drawTakeOver(random: Random, { nodes, faults: chosen, takeOver }: Wishe
   const isDrawn = random.chance(takeOverChance) && chosen === undefined;
   if (!isDrawn && !takeOver) return {};
   const lost = random.pick(['home', 'site'] as const);
-  return { takeOver: { lost, nodes: nodes ?? random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) } };
+  const settings = { lost, nodes: nodes ?? random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) };
+  return { takeOver: { ...settings, ...(settings.nodes >= 3 && random.chance(0.5) && { losesMinority: true }) } };
 }
 
 function withoutFlood(tallies: TallySettings): TallySettings {

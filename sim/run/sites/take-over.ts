@@ -4,6 +4,7 @@ import { toBytes } from '../../../node/core/primitives/text.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { onEntry, ownAgent } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed, type Picture } from '../../checkers/eventually-agreed.ts';
+import { awaitSettled } from '../../checkers/eventually-settled.ts';
 import { type Fate, TakenOver } from '../../checkers/eventually-taken-over.ts';
 import { backupOf } from '../../clients/backup/backup-operator.ts';
 import type { Backup } from '../../clients/backup/restorer.ts';
@@ -25,7 +26,7 @@ export interface TakeOverInit {
   operators: SitesOperators;
   moves: LoggedMoves;
   parted: NonNullable<Picture['parted']>;
-  /** Whether an agent never leaves home, and may need nodes that a new home lacks. */
+  /** Whether an agent never leaves its cluster, and may need nodes that a new one lacks. */
   isJudgedInPlace(agent: string): boolean;
 }
 
@@ -217,8 +218,9 @@ export class TakeOver {
     world.watch(observer);
   }
 
-  #restore({ ledger }: NamedSimulation, backup: Backup, replacement: NamedSimulation): void {
+  #restore({ name, ledger }: NamedSimulation, backup: Backup, replacement: NamedSimulation): void {
     const { agents, sites, siteMoves, skipped } = backup.state;
+    const { losesMinority = false } = this.#init.settings;
     // Home ends its own moves. A copy that is sealed at a site stays so.
     const runs = (agent: string): boolean => {
       const { sealedFor } = agents.get(agent) ?? {};
@@ -234,10 +236,18 @@ export class TakeOver {
       counters: [ownAgent, ...staying].filter(runs),
       index: ledger.raftIndexOf(ledger.index) + skipped,
       consequences: undefined,
-      losesMinority: false,
+      losesMinority,
+      inMajority: (majority) => {
+        this.#all.majorities.set(replacement, majority);
+        this.#expectLinks(name);
+        this.#all.majorities.clear();
+      },
       isTakenOver: true,
       mayRepeat: () => false,
     });
+    // Until a healed node has caught up with the log, it may take a line for cut.
+    const excused = (): string[] => [...replacement.ledger.agents.keys()];
+    if (losesMinority) awaitSettled(replacement.world, { wanted: [], excused }, this.#withinMs);
   }
 
   // ---- afterwards ----
@@ -301,10 +311,14 @@ export class TakeOver {
       const { serial, task } = this.#nextTask(agent);
       this.#all.carryOut(this.#all.home, task);
       const counts = this.#read(agent);
-      const wrong = this.#checker.lostTask(agent, fate, counts);
+      // A short deduplication window may have dropped the result of a task that a node repeats.
+      const repeated = this.#init.all.home.limits.isLowered('resultsMax')
+        ? undefined
+        : this.#checker.repeatedTask(agent, counts);
+      const wrong = this.#checker.lostTask(agent, fate, counts) ?? repeated;
       if (wrong !== undefined) throw this.#failure(wrong);
       // From here on the agent may lose nothing.
-      this.#checker.began(agent, { ...counts, [serial]: 1 });
+      this.#checker.began(agent, { [serial]: 1, ...counts });
     }
   }
 

@@ -40,3 +40,11 @@ test('a site may carry out an intent again only if its backup lacks it', () => {
   checker.siteLost('eu-1', []);
   checker.atSite('eu-1', applied);
 });
+
+test('no task may take effect once more after the watch has begun', () => {
+  const checker = new TakenOver();
+  checker.began('a', { 1: 2 });
+  expect(checker.repeatedTask('a', { 1: 2, 2: 1 })).toBeUndefined();
+  expect(checker.repeatedTask('a', { 1: 3 })).toBe('a counted serial 1 3 times');
+  expect(checker.repeatedTask('a', { 2: 2 })).toBe('a counted serial 2 2 times');
+});
