@@ -713,6 +713,7 @@ export class Node {
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
+    isAtSite: () => this.#decisions.state.home.record !== undefined,
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));

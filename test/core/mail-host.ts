@@ -34,7 +34,8 @@ export class Host implements MailHost {
   readonly deadlinesMs: number[] = [];
   settled = 0;
   mayAcknowledge = true;
-  /** False: the agent is at a site, and the receivers are not. */
+  isAtSite = false;
+  /** False: the agent belongs to home, and the receivers are not at its site. */
   mayReach = true;
   /** The agent completes none of its tasks. */
   isBusy = false;
@@ -51,6 +52,7 @@ export class Host implements MailHost {
             : [],
       ask: (operation, done) => void this.asked.push({ operation, done }),
       mayAcknowledge: () => this.mayAcknowledge,
+      isAtSite: () => this.isAtSite,
     });
   }
 

@@ -30,6 +30,8 @@ export interface InstanceEvents {
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */
   mayAcknowledge(): boolean;
+  /** Whether this cluster is a site of a home. */
+  isAtSite(): boolean;
   /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }

@@ -62,6 +62,8 @@ export interface MailCarrier {
    * come from steps that were given up.
    */
   mayAcknowledge(): boolean;
+  /** Whether this cluster is a site of a home. */
+  isAtSite(): boolean;
 }
 
 /** Errors that settle a message for good. After any other error the message is sent again. */
@@ -76,6 +78,17 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'bodyMalformed',
   'siteRefuses',
   'siteAnswerInvalid',
+]);
+
+/** Errors which say that a try had no effect. */
+const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'agentUnknown',
+  'agentNotReady',
+  'backlogFull',
+  'leaderUnknown',
+  'notMember',
+  'siteRefuses',
+  'siteUnreachable',
 ]);
 
 /** Final errors after which the same message may still take effect, if another instance sends it again. */
@@ -314,6 +327,7 @@ export class Mail {
     const { answerTo } = aside ?? {};
     const outcome = answerTo === undefined ? undefined : outcomeOfRetry(step, this.#agent);
     if (answerTo === undefined || outcome === undefined) return mailbox;
+    this.#ownFrom ??= sequence;
     const about = { task: step.task, agent: this.#agent, answer: replyOf(outcome) };
     const message = { ...lateAnswer(about, { answerTo }, sequence), ...traceField(trace) };
     const after = fitted(mailboxOf({ ...mailbox, letters: [...mailbox.letters, message] }));
@@ -479,8 +493,9 @@ export class Mail {
       // As for timers: the wall clock tells a new host how much time was left, and no host waits longer than the full
       // time.
       const endMs = time && nowMs + Math.min(time.ttlMs, Math.max(0, time.untilMs - wallMs));
-      const isOwn =
-        sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY) && readMessageId(id)?.sender === this.#sender;
+      // A branch may have sent the messages that its merge brings. A late answer has no sender in its id.
+      const { sender = this.#sender } = readMessageId(id) ?? {};
+      const isOwn = sender === this.#sender && sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY);
       tries = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs, mayHaveArrived: !isOwn };
       this.#tries.set(id, tries);
     }
@@ -548,7 +563,7 @@ export class Mail {
       if (!this.#inFlight.delete(id)) return;
       this.#count(agent, -1);
       const { nowMs, settings } = this.#context;
-      tries.mayHaveArrived ||= mayHaveArrived(outcome);
+      if (!outcome.ok && mayHaveArrived(outcome.error)) tries.mayHaveArrived = true;
       if (outcome.ok || final.has(outcome.error.code)) this.#end(message, outcome);
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
@@ -578,13 +593,20 @@ export class Mail {
     const { id, to, reply } = message;
     const code = errorCodeOf(last);
     if (code === 'siteRefuses' || (code === 'agentUnknown' && to !== '')) this.#undelivered.add(message);
-    // The receiver lives on behind such a refusal. A sender that took it at its word might have the work done twice.
-    const isShutOut = code === 'siteRefuses' || (code === 'agentUnknown' && !this.#mayReach(to));
-    const outcome = isShutOut && this.#tries.get(id)?.mayHaveArrived ? unknownAfter(code, message) : last;
+    const outcome = last.ok || !this.#hidesArrival(message, last.error) ? last : unknownAfter(last.error, message);
     this.#answers.set(id, outcome);
     // With `resultDropped` the task was done, and only its result is no longer known.
     if (outcome.ok || reply !== undefined || outcome.error.code === 'resultDropped') return;
     this.#drops.report({ task: id, to, ...outcome.error });
+  }
+
+  /**
+   * Whether a refusal would hide that an earlier try may have taken effect, so that the sender might have the work done
+   * twice. An unknown agent took its effects with it, except at a site: there it may live on at home.
+   */
+  #hidesArrival({ id }: AgentMessage, { code }: ErrorBody): boolean {
+    if (!refusals.has(code) || (code === 'agentUnknown' && !this.#carrier.isAtSite())) return false;
+    return this.#tries.get(id)?.mayHaveArrived === true;
   }
 
   /**
@@ -652,16 +674,15 @@ export class Mail {
 const errorCodeIn = (reply: Uint8Array): unknown =>
   (parseExactly(fromBytes(reply)) as { error?: { code?: unknown } }).error?.code;
 
-/** Whether the try that has this outcome may have reached the receiver. */
-function mayHaveArrived(outcome: Outcome<'task'>): boolean {
-  if (outcome.ok) return true;
-  const { code, details } = outcome.error;
-  if (code === 'siteUnreachable' || code === 'siteRefuses') return details['mayHaveHappened'] === true;
-  return code !== 'agentUnknown' && code !== 'backlogFull';
-}
+/** Whether the try that has this error may have reached the receiver. */
+const mayHaveArrived = ({ code, details }: ErrorBody): boolean =>
+  !refusals.has(code) || details['mayHaveHappened'] === true;
 
-function unknownAfter(code: string, { to }: AgentMessage): Outcome<'task'> {
-  return refusal(errors.outcomeUnknown({ what: `message to "${to}", whose repetition was refused with ${code},` }));
+/** Keeps the cause of the refusal, without its word that nothing was changed. */
+function unknownAfter({ message: refused }: ErrorBody, { to }: AgentMessage): Outcome<'task'> {
+  const { error } = refusal(errors.outcomeUnknown({ what: `message to "${to}"` }));
+  const [cause] = refused.split('. ');
+  return { ok: false, error: { ...error, message: `${cause}. ${error.message}` } };
 }
 
 function expired({ id, to, time }: AgentMessage): Outcome<'task'> {

@@ -42,6 +42,7 @@ class Stage {
         void this.answers.push({ task, value: fromBytes(value), refusal: refusal ?? '' }),
       progress: () => {},
       resolve: () => [],
+      isAtSite: () => false,
       ask: () => {},
       mayAcknowledge: () => true,
       patience: () => 1,

@@ -38,6 +38,7 @@ function recovering(planned = false) {
     answer: () => {},
     progress: () => {},
     resolve: () => [],
+    isAtSite: () => false,
     ask: () => {},
     mayAcknowledge: () => true,
     patience: () => 1,

@@ -484,6 +484,7 @@ describe('a site that shuts a message out', () => {
   test.each([
     ['siteRefuses', 'its only try', [refused()]],
     ['siteRefuses', 'a try that never left', [cut(false), refused()]],
+    ['siteRefuses', 'a try that found no leader', [errors.leaderUnknown({}), refused()]],
     ['outcomeUnknown', 'a try without an answer', [cut(true), cut(false), refused()]],
     ['outcomeUnknown', 'a try that was repeated on the way', [refused(true)]],
   ])('gives the reply %s after %s', (code, _, tries) => {
@@ -491,13 +492,34 @@ describe('a site that shuts a message out', () => {
   });
 
   test('leaves the outcome unknown if an earlier host may have sent the message', () => {
-    expect(replyAfter(new Host(sender().mailbox, 1), refused())).toMatchObject({ error: { code: 'outcomeUnknown' } });
+    const message = expect.stringMatching(
+      /^The site "eu-1" refuses: no. It is no longer known whether the message to "b"/,
+    );
+    expect(replyAfter(new Host(sender().mailbox, 1), refused())).toMatchObject({
+      error: { code: 'outcomeUnknown', message },
+    });
+  });
+
+  test('leaves the outcome unknown if the line stays cut after a try without an answer', () => {
+    const host = sender();
+    replyAfter(host, cut(true));
+    Object.assign(host.context, { nowMs: limits.taskTtlMsMax });
+    host.answer(1, failed(cut(false)));
+    expect(host.given).toMatchObject([[expect.any(String), { error: { code: 'outcomeUnknown' } }]]);
+  });
+
+  test.each([
+    ['outcomeUnknown', 'at a site, from which it may have moved home', true],
+    ['agentUnknown', 'in any other cluster', false],
+  ])('gives a new host the reply %s if the receiver is missing %s', (code, _, isAtSite) => {
+    const host = Object.assign(new Host(sender().mailbox, 1), { isAtSite });
+    expect(replyAfter(host, errors.agentUnknown({ agent: 'b' }))).toMatchObject({ error: { code } });
   });
 
   test.each([
     ['agentUnknown', 'was never sent', sender],
     ['outcomeUnknown', 'has moved there with its sender', () => new Host(sender().mailbox, 1)],
   ])('gives the reply %s if the receiver is out of reach and the message %s', (code, _, create) => {
-    expect(replyAfter(Object.assign(create(), { mayReach: false }))).toMatchObject({ error: { code } });
+    expect(replyAfter(Object.assign(create(), { isAtSite: true, mayReach: false }))).toMatchObject({ error: { code } });
   });
 });
