@@ -1,6 +1,5 @@
 import type { Report } from '../../node/core/interface/effect.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
-import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
 import type { CounterState, CounterTask } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { type Observer, Violation } from '../engine/checker.ts';
@@ -12,6 +11,8 @@ export interface Cause extends Derived {
   serial: number;
   /** The agent's total after the task, which orders its messages. */
   total: number;
+  /** What the reply must say, if nothing disturbs the message. */
+  expected?: 'ok' | 'agentUnknown';
 }
 
 interface Knowledge {
@@ -19,6 +20,8 @@ interface Knowledge {
   agents: readonly string[];
   /** Whether a site has begun to part, so that home may no longer know its agents. */
   hasParting(): boolean;
+  /** Whether an agent has stayed at a site that has parted. */
+  hasParted(agent: string): boolean;
   /** Whether a task has run again after its result was forgotten, and so has sent a second message. */
   isRepeated(agent: string, serial: number): boolean;
 }
@@ -105,7 +108,7 @@ export class Delivered {
       missing.set(`${agent} ${send.to}`, serials);
       const drops = this.#drops.get(agent) ?? [];
       const reported = new Set(drops.flatMap(({ to, task }, at) => (to === send.to ? [task ?? at] : []))).size;
-      if (serials.length > reported && drops.length < dropsReportedMax)
+      if (serials.length > reported)
         return `the messages ${serials.join(', ')} of ${agent} to ${send.to}, of which ${reported} are reported as dropped`;
     }
     return undefined;
@@ -115,7 +118,7 @@ export class Delivered {
   judge(states: States): void {
     /** By sender and receiver, the last message that has arrived. */
     const newest = new Map<string, number>();
-    for (const { agent, serial, send } of this.#causes.toSorted((one, other) => one.total - other.total)) {
+    for (const { agent, serial, send, expected } of this.#causes.toSorted((one, other) => one.total - other.total)) {
       if (send === undefined || this.#knowledge.isRepeated(agent, serial)) continue;
       const what = `message ${send.serial} of ${agent} to ${send.to}`;
       const hasArrived = states.get(send.to)?.counts[send.serial] !== undefined;
@@ -123,8 +126,11 @@ export class Delivered {
       const { reply = -1 } = send;
       if (counts[reply] !== undefined && errors[reply] === undefined && !hasArrived)
         throw new Violation(this.name, `${what} was answered, and has had no effect`);
-      // To its sender, an agent of a site that has parted is like a deleted one.
-      const isGone = errors[reply] === 'agentUnknown' && this.#knowledge.hasParting();
+      const outcome = errors[reply] ?? 'ok';
+      if (expected !== undefined && outcome !== expected)
+        throw new Violation(this.name, `${what} ended with ${outcome} in healthy clusters, and not with ${expected}`);
+      // After a parting, the agents of the other side are like deleted ones.
+      const isGone = errors[reply] === 'agentUnknown' && [agent, send.to].some(this.#knowledge.hasParted);
       if (refusals.has(errors[reply]) && hasArrived && !isGone)
         throw new Violation(this.name, `${what} was refused with ${errors[reply]}, and has taken effect`);
       // A message with an unknown outcome may still arrive after later ones.

@@ -18,7 +18,7 @@ interface Asked {
   mayBeGone?: boolean;
 }
 
-interface Sender {
+export interface Sender {
   agent: string;
   serial: number;
 }

@@ -11,7 +11,7 @@ import type { Random } from '../engine/random.ts';
 import type { RemoteSites } from '../faults/plan.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
-import { Messages } from './messages.ts';
+import { Messages, type Outputs } from './messages.ts';
 import { envoyAt, roamers } from './operators.ts';
 import type { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
@@ -41,7 +41,7 @@ export class Callers {
   readonly oracle = new AcknowledgedTasks();
   readonly agents: readonly string[];
   /** Undefined if the agents send no messages. */
-  readonly messages: Messages | undefined;
+  readonly #messages: Messages | undefined;
   readonly #all: SitesWorld;
   readonly #parting: Parting;
   readonly #log: ClientLog;
@@ -54,8 +54,8 @@ export class Callers {
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
-  /** The last tasks send no messages, so that the states come to rest. */
-  #isJudging = false;
+  /** Draws what the next task makes its agent do. */
+  #drawOutputs = (agent: string, serial: number): Outputs => this.#messages?.draw(agent, serial) ?? {};
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
     const { messageChance: chance, cancelChance = 0 } = settings;
@@ -68,7 +68,7 @@ export class Callers {
     this.#cancels = () => !this.#isStopped && cancellations.chance(cancelChance);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
-    this.messages = chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance });
+    this.#messages = chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance });
     if (!limits.isLowered('resultsMax')) return;
     // An agent takes its results along when it moves, so one observer follows it through all clusters.
     const repeats = excusingRepeats(agents, limits, oracle, log);
@@ -132,9 +132,19 @@ export class Callers {
     return () => isAcknowledged;
   }
 
+  /** Every agent sends a last message, and then all messages are judged. The clusters must be healthy and at rest. */
+  judgeMessages(withinMs: number): void {
+    const messages = this.#messages;
+    if (messages === undefined) return;
+    this.#drawOutputs = (agent, serial) => messages.drawProbe(agent, serial);
+    this.poke();
+    this.#drawOutputs = () => ({});
+    this.#all.home.world.runUntil(() => this.isIdle, withinMs, 'an answer to every task', 'eventually-progress');
+    messages.expectDelivered(withinMs);
+  }
+
   /** Sends one more task to every agent, reads its state at its present owner, and compares that with all answers. */
   judge(): void {
-    this.#isJudging = true;
     for (const agent of this.agents) {
       this.#openCount += 1;
       const read = (): void =>
@@ -174,7 +184,8 @@ export class Callers {
 
   #send(client: string, agent: string, done: () => void, way = (): Way => this.#anyWay(agent)): void {
     const serial = ++this.#serial;
-    const derived = this.#isJudging ? {} : this.messages?.derive(agent, serial);
+    const outputs = this.#drawOutputs(agent, serial);
+    const { expected: _, ...derived } = outputs;
     const payload = toBytes(JSON.stringify({ serial, ...derived }));
     const task = { type: 'task', task: `task-${serial}`, payload, ttlMs } as const;
     this.#unanswered.set(serial, agent);
@@ -203,7 +214,7 @@ export class Callers {
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
-        this.messages?.checker.acknowledged({ agent, serial, total, ...derived });
+        this.#messages?.checker.acknowledged({ agent, serial, total, ...outputs });
         end({ type: 'task', total });
       });
     };

@@ -1,13 +1,14 @@
 import type { Results } from '../../node/core/interface/operation.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
+import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
-import { Delivered } from '../checkers/eventually-delivered.ts';
+import { type Cause, Delivered } from '../checkers/eventually-delivered.ts';
 import { ttlMs } from '../clients/patient-client.ts';
 import type { ClientLog } from '../clients/workload.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
-import type { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
+import type { AcknowledgedTasks, Sender } from '../oracle/acknowledged-tasks.ts';
 import type { Parting } from './parting.ts';
 import type { SitesWorld } from './sites-world.ts';
 
@@ -21,8 +22,13 @@ export interface MessagesInit {
   chance: number;
 }
 
+/** What a task makes its agent do, and what the checker may expect of that. */
+export type Outputs = Derived & Pick<Cause, 'expected'>;
+
 /** Above the serials of the callers' tasks, and below those of a take-over. */
 const firstSerial = 1_000_000;
+/** Messages of one agent without a reply. A host reports only a few drops, and a repeated task may add to them. */
+const unansweredMax = dropsReportedMax - 2;
 const timerMsMax = 3_000;
 const pollMs = 500;
 
@@ -31,6 +37,7 @@ export class Messages {
   readonly checker: Delivered;
   readonly #init: MessagesInit;
   readonly #random: Random;
+  readonly #unansweredCounts = new Map<string, number>();
   #serial = firstSerial;
 
   constructor(init: MessagesInit) {
@@ -40,26 +47,45 @@ export class Messages {
     this.checker = new Delivered({
       agents,
       hasParting: () => parting.site !== undefined,
+      hasParted: (agent) => parting.ownerOf(agent) !== all.home,
       isRepeated: (agent, serial) => oracle.mayRepeat(agent, serial),
     });
     for (const { name, world } of all.clusters) world.watch(this.checker.at(name));
   }
 
   /** Draws what the task with this serial makes its agent do. */
-  derive(agent: string, cause: number): Derived {
-    const { all, agents, oracle, log, chance } = this.#init;
+  draw(agent: string, cause: number): Outputs {
     const random = this.#random;
-    const serialAt = (owner: string): number => {
-      const serial = ++this.#serial;
-      oracle.asked(owner, serial, { agent, serial: cause });
-      log.unknown(log.called(owner, 'mail', { type: 'task', serial }, all.home.world.nowMs));
-      return serial;
-    };
-    if (!random.chance(chance)) return {};
-    if (random.chance(0.2)) return { timer: { afterMs: random.below(timerMsMax), serial: serialAt(agent) } };
-    const to = random.pick(agents);
-    const reply = random.chance(0.6) && { reply: serialAt(agent), countsError: true as const };
-    return { send: { to, serial: serialAt(to), ...reply } };
+    if (!random.chance(this.#init.chance)) return {};
+    const by = { agent, serial: cause };
+    if (random.chance(0.2)) return { timer: { afterMs: random.below(timerMsMax), serial: this.#serialAt(agent, by) } };
+    const to = random.pick(this.#init.agents);
+    const unanswered = this.#unansweredCounts.get(agent) ?? 0;
+    if (unanswered >= unansweredMax || random.chance(0.75)) return this.#question(to, by);
+    this.#unansweredCounts.set(agent, unanswered + 1);
+    return { send: { to, serial: this.#serialAt(to, by) } };
+  }
+
+  /** Draws a message for healthy clusters in which no agent moves, where its outcome is known in advance. */
+  drawProbe(agent: string, cause: number): Outputs {
+    const { all, parting, agents } = this.#init;
+    const to = this.#random.pick(agents);
+    const [source, target] = [agent, to].map((one) => all.clusters.find(({ ledger }) => ledger.agents.has(one)));
+    const isReached = source === target || (source === all.home && target !== parting.site);
+    return { ...this.#question(to, { agent, serial: cause }), expected: isReached ? 'ok' : 'agentUnknown' };
+  }
+
+  #question(to: string, by: Sender): Derived {
+    return { send: { to, serial: this.#serialAt(to, by), reply: this.#serialAt(by.agent, by), countsError: true } };
+  }
+
+  /** Returns a new serial, which `owner` may count because of the task `by`. */
+  #serialAt(owner: string, by: Sender): number {
+    const { all, oracle, log } = this.#init;
+    const serial = ++this.#serial;
+    oracle.asked(owner, serial, by);
+    log.unknown(log.called(owner, 'mail', { type: 'task', serial }, all.home.world.nowMs));
+    return serial;
   }
 
   /** Waits until all messages, replies and timers have arrived, and judges them. Every task must have its answer. */

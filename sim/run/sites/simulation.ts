@@ -369,7 +369,11 @@ export class SitesSimulation {
       this.#reconcile(settleWithinMs, this.#orderedLate.splice(0));
       this.#room.expectRecovery();
     }
-    callers.messages?.expectDelivered(all.home.patienceMs);
+    if (this.#settings.messageChance !== undefined) {
+      // The owners must have relented.
+      this.#awaitOperators(settleWithinMs);
+      callers.judgeMessages(all.home.patienceMs);
+    }
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);

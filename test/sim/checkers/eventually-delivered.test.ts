@@ -7,7 +7,8 @@ import { bytes, report } from './planted.ts';
 /** A checker that knows of these messages from a to b, in this order. */
 function checkerOf(...sends: { serial: number; reply?: number }[]) {
   const known = { hasParting: false };
-  const checker = new Delivered({ agents: ['a', 'b'], hasParting: () => known.hasParting, isRepeated: () => false });
+  const hasParting = (): boolean => known.hasParting;
+  const checker = new Delivered({ agents: ['a', 'b'], hasParting, hasParted: hasParting, isRepeated: () => false });
   for (const [at, send] of sends.entries())
     checker.acknowledged({ agent: 'a', serial: at, total: at, send: { to: 'b', ...send } });
   const run = (cluster: string, agent: string, task: object): void =>
@@ -77,4 +78,11 @@ test('a sender may miss an agent of home only from a site, or after a parting', 
   run('home', 'a', reply);
   known.hasParting = true;
   drop('home', 'agentUnknown');
+});
+
+test('an undisturbed message must have the expected outcome', () => {
+  const { checker } = checkerOf();
+  checker.acknowledged({ agent: 'a', serial: 1, total: 1, send: { to: 'b', serial: 10, reply: 11 }, expected: 'ok' });
+  checker.judge(states([11], [10]));
+  expect(() => checker.judge(states([11], [10], { 11: 'outcomeUnknown' }))).toThrow('and not with ok');
 });
