@@ -16,6 +16,7 @@ const changing: ReadonlySet<string> = new Set([
   'agentDeleted',
   'groupSet',
   'homeLeft',
+  'sitesRestored',
 ]);
 
 /** Number of tasks that wait for an agent, as far as this node knows. */

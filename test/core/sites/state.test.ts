@@ -237,5 +237,14 @@ describe("a site's log", () => {
     for (const key of ['a', 'b', 'c', 'd'])
       for (const from of ['web-1', 'mine'])
         expect(to.resolve({ type: 'trading', key }, undefined, from)).toEqual([from]);
+    // A restored site takes all agents for the owner's, until its take-over.
+    const { home } = pair.site.state;
+    const tie = home.encode();
+    home.load(undefined);
+    to.forget();
+    to.resolve({ type: 'trading', key: 'a' }, undefined, 'mine');
+    home.load(tie);
+    to.onApplied('sitesRestored');
+    for (const key of 'abcdefgh') expect(to.resolve({ type: 'trading', key }, undefined, 'mine')).toEqual(['mine']);
   });
 });
