@@ -714,6 +714,10 @@ export class Node {
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
     isAtSite: () => this.#decisions.state.home.record !== undefined,
+    isRestored: (agent) => {
+      const { restore, agents } = this.#decisions.state;
+      return restore !== undefined && agents.get(agent)?.origin?.id === restore.id;
+    },
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));

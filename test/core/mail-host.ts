@@ -35,6 +35,7 @@ export class Host implements MailHost {
   settled = 0;
   mayAcknowledge = true;
   isAtSite = false;
+  isRestored = false;
   /** False: the agent belongs to home, and the receivers are not at its site. */
   mayReach = true;
   /** The agent completes none of its tasks. */
@@ -53,6 +54,7 @@ export class Host implements MailHost {
       ask: (operation, done) => void this.asked.push({ operation, done }),
       mayAcknowledge: () => this.mayAcknowledge,
       isAtSite: () => this.isAtSite,
+      isRestored: () => this.isRestored,
     });
   }
 

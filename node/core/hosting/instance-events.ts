@@ -32,6 +32,8 @@ export interface InstanceEvents {
   mayAcknowledge(): boolean;
   /** Whether this cluster is a site of a home. */
   isAtSite(): boolean;
+  /** Whether the agent came with the restore of this whole cluster. */
+  isRestored(agent: string): boolean;
   /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }

@@ -64,6 +64,8 @@ export interface MailCarrier {
   mayAcknowledge(): boolean;
   /** Whether this cluster is a site of a home. */
   isAtSite(): boolean;
+  /** Whether the agent came with the restore of this whole cluster. */
+  isRestored(agent: string): boolean;
 }
 
 /** Errors that settle a message for good. After any other error the message is sent again. */
@@ -120,6 +122,8 @@ export const isOwnTask = (task: string): boolean => isTimerTask(task) || isReply
 /** Most messages in flight, in total and to one agent: a receiver that does not answer does not hold up the others. */
 const inFlightMax = 256;
 const inFlightToMax = 16;
+/** Time for which a message of a backup waits for an unknown receiver, ms. */
+export const takeOverWithinMs = 30_000;
 const noIds: readonly string[] = [];
 const none: ErrorBody = {
   code: 'agentUnknown',
@@ -493,9 +497,7 @@ export class Mail {
       // As for timers: the wall clock tells a new host how much time was left, and no host waits longer than the full
       // time.
       const endMs = time && nowMs + Math.min(time.ttlMs, Math.max(0, time.untilMs - wallMs));
-      // A branch may have sent the messages that its merge brings. A late answer has no sender in its id.
-      const { sender = this.#sender } = readMessageId(id) ?? {};
-      const isOwn = sender === this.#sender && sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY);
+      const isOwn = !this.#isOfAnother(id) && sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY);
       tries = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs, mayHaveArrived: !isOwn };
       this.#tries.set(id, tries);
     }
@@ -564,12 +566,23 @@ export class Mail {
       this.#count(agent, -1);
       const { nowMs, settings } = this.#context;
       if (!outcome.ok && mayHaveArrived(outcome.error)) tries.mayHaveArrived = true;
-      if (outcome.ok || final.has(outcome.error.code)) this.#end(message, outcome);
+      if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - sinceMs)) this.#end(message, outcome);
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
       else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
     };
     this.#carrier.ask({ type: 'task', ...body, ...answerTo }, done, trace);
+  }
+
+  /** A restored agent starts before its cluster can take over the sites, where a receiver of the backup may be. */
+  #isFinal({ id }: AgentMessage, { code }: ErrorBody, triedMs: number): boolean {
+    const isEarly = code === 'agentUnknown' && triedMs < takeOverWithinMs;
+    return final.has(code) && !(isEarly && this.#isOfAnother(id) && this.#carrier.isRestored(this.#agent));
+  }
+
+  /** Whether the message was made before a restore or a move, or in a branch. A late answer has no sender in its id. */
+  #isOfAnother(id: string): boolean {
+    return (readMessageId(id)?.sender ?? this.#sender) !== this.#sender;
   }
 
   /**

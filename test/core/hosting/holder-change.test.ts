@@ -43,6 +43,7 @@ class Stage {
       progress: () => {},
       resolve: () => [],
       isAtSite: () => false,
+      isRestored: () => false,
       ask: () => {},
       mayAcknowledge: () => true,
       patience: () => 1,

@@ -39,6 +39,7 @@ function recovering(planned = false) {
     progress: () => {},
     resolve: () => [],
     isAtSite: () => false,
+    isRestored: () => false,
     ask: () => {},
     mayAcknowledge: () => true,
     patience: () => 1,
