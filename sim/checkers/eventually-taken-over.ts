@@ -17,6 +17,31 @@ const outcomes: Readonly<Record<string, string>> = {
   intentUnknown: 'unknown',
 };
 
+/** The serials of a task at home, of its message to an agent at a site, and of the reply. */
+export interface MessageToSite {
+  cause: number;
+  to: string;
+  serial: number;
+  reply: number;
+}
+
+/**
+ * A message that the history at home has sent gets its reply, and only a site's owner may keep it from its receiver.
+ * `receiver` is undefined if that agent was restored, and may lack messages that it has answered.
+ */
+export function wrongMessage(
+  { cause, to, serial, reply }: MessageToSite,
+  sender: CounterState,
+  receiver: CounterState | undefined,
+): string | undefined {
+  if (sender.counts[cause] === undefined) return undefined;
+  if (sender.counts[reply] === undefined) return `message ${serial} to ${to} has no reply`;
+  const error = sender.errors?.[reply];
+  if (error === 'agentUnknown') return `message ${serial} did not find ${to}`;
+  const isLost = error === undefined && receiver !== undefined && receiver.counts[serial] === undefined;
+  return isLost ? `${to} lacks message ${serial}, which it has answered` : undefined;
+}
+
 /**
  * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. A task or an intent takes
  * effect once in the history that is left, and home learns its outcome.

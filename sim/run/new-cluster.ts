@@ -88,8 +88,8 @@ interface OldCluster {
   losesMinority: boolean;
   /** Further demands on the other nodes, while that minority stays broken. */
   inMajority?(majority: readonly NodeId[]): void;
-  /** Whether the new cluster takes over its sites, or its link to home. */
-  isTakenOver?: boolean;
+  /** Time after the restore at which the new cluster takes over its sites or its link to home, if it does, ms. */
+  takeOverAfterMs?: number;
   /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
   mayRepeat(agent: string, serial: number): boolean;
 }
@@ -107,7 +107,10 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   const random = world.random.fork('restorer');
   const restorer = new Restorer(world, random, () => majority);
   const onEnd = (error?: ErrorBody): void => void ends.push(error);
-  restorer.cluster(backup, (error) => (error || !old.isTakenOver ? onEnd(error) : restorer.takeOver(backup, onEnd)));
+  restorer.cluster(backup, (error) => {
+    if (error || old.takeOverAfterMs === undefined) onEnd(error);
+    else world.timeline.after(old.takeOverAfterMs, () => restorer.takeOver(backup, onEnd));
+  });
   const awaitEnd = (): void => {
     world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
     if (ends[0] !== undefined) throw fail(`the restore was refused: ${ends[0].message}`);

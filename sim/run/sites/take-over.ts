@@ -19,6 +19,7 @@ import type { SitesWorld } from '../../sites/sites-world.ts';
 import type { World } from '../../world/world.ts';
 import { restoreInto } from '../new-cluster.ts';
 import { createReplacement, type NamedSimulation } from './clusters.ts';
+import { PendingMessages } from './pending-messages.ts';
 
 export interface TakeOverInit {
   all: SitesWorld<NamedSimulation>;
@@ -59,6 +60,8 @@ export class TakeOver {
   readonly #reported = new Set<string>();
   /** The sites that have connected since the loss. */
   readonly #linked = new Set<unknown>();
+  /** Undefined if the run's agents send no messages. */
+  readonly #messages: PendingMessages | undefined;
   #serial = firstSerial;
   #isLost = false;
 
@@ -68,6 +71,7 @@ export class TakeOver {
     this.#moves = init.moves;
     this.#world = init.all.home.world;
     this.#random = this.#world.random.fork('take-over');
+    this.#messages = init.all.home.plan.remoteSites?.messageChance ? new PendingMessages() : undefined;
   }
 
   /** The observer of a checker that knows only one history of each cluster, while a restore begins a second one. */
@@ -98,6 +102,8 @@ export class TakeOver {
     for (const agent of inDoubt) this.#keepOneCopy(agent);
     this.#awaitAgreed();
     this.#expectStates();
+    const wrong = this.#messages?.whatStaysWrong(this.#all, [envoyAt(lost.name)], this.#withinMs);
+    if (wrong !== undefined) throw this.#failure(wrong);
     this.#expectOrders();
     for (const agent of roamers.filter((each) => this.#agents.has(each))) this.#expectMoves(agent, lost.name);
     this.#expectStates();
@@ -122,6 +128,8 @@ export class TakeOver {
     }
     for (const cluster of places) this.#watch(cluster);
     for (const agent of this.#agents.keys()) this.#keepBusy(agent);
+    const envoys = this.#sites.map(({ name }) => envoyAt(name));
+    this.#messages?.begin(this.#all, envoys, () => !this.#isLost);
     operators.begin();
     this.#world.runFor(random.between(0, busyMsMax));
     // Intents then wait in the backup, whether the site has had them or not.
@@ -242,7 +250,8 @@ export class TakeOver {
         this.#expectLinks(name);
         this.#all.majorities.clear();
       },
-      isTakenOver: true,
+      // The restored agents run meanwhile, and send their messages.
+      takeOverAfterMs: this.#messages ? this.#random.pick([0, 300, 2_000]) : 0,
       mayRepeat: () => false,
     });
     // Until a healed node has caught up with the log, it may take a line for cut.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TakenOver } from '../../../sim/checkers/eventually-taken-over.ts';
+import { TakenOver, wrongMessage } from '../../../sim/checkers/eventually-taken-over.ts';
 import { report } from './planted.ts';
 
 const applied = report(1, 'intentApplied', { intentId: 'x' });
@@ -47,4 +47,17 @@ test('no task may take effect once more after the watch has begun', () => {
   expect(checker.repeatedTask('a', { 1: 2, 2: 1 })).toBeUndefined();
   expect(checker.repeatedTask('a', { 1: 3 })).toBe('a counted serial 1 3 times');
   expect(checker.repeatedTask('a', { 2: 2 })).toBe('a counted serial 2 2 times');
+});
+
+test('a message that home has sent must find its receiver, and get its reply', () => {
+  const message = { cause: 1, to: 'envoy', serial: 2, reply: 3 };
+  const state = (counts = {}, errors = {}) => ({ total: 0, counts, errors });
+  const answered = { 1: 1, 3: 1 };
+  expect(wrongMessage(message, state(), state())).toBeUndefined();
+  expect(wrongMessage(message, state({ 1: 1 }), state())).toContain('has no reply');
+  expect(wrongMessage(message, state(answered, { 3: 'agentUnknown' }), state())).toContain('did not find envoy');
+  expect(wrongMessage(message, state(answered, { 3: 'siteRefuses' }), state())).toBeUndefined();
+  expect(wrongMessage(message, state(answered), state())).toContain('envoy lacks message 2');
+  expect(wrongMessage(message, state(answered), undefined)).toBeUndefined();
+  expect(wrongMessage(message, state(answered), state({ 2: 1 }))).toBeUndefined();
 });
