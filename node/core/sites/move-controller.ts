@@ -24,7 +24,7 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../state-machine/sites/move-apply.ts';
 import { intentsOf } from '../state-machine/sites/site-apply.ts';
-import { versionOf, versionWith } from '../state-machine/type-version.ts';
+import { capabilitiesAt, versionOf, versionWith } from '../state-machine/type-version.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { MoveEnds, type Reply } from './move-ends.ts';
 import { whyUnplaceable } from './move-room.ts';
@@ -230,12 +230,19 @@ export class MoveController {
     return { agent: { ...restoredAgentOf(record, step), together: undefined }, code };
   }
 
-  /** The agent as it left home, with home's own code under the number that the checkpoint has for it. */
+  /**
+   * The agent as it left home, with home's own code under the number that the checkpoint has for it. After an upgrade at
+   * the site, the agent requires the image of that code.
+   */
   #moverIn(work: Work, { version, homeVersion }: Omit<MoveSource, 'step'>): Mover | undefined {
-    const { type = '', moved } = this.#state.sites.ofAgent(work.move.agent)?.agent ?? {};
-    const code = restoredCodeOf(this.#state, { type, version: homeVersion });
-    if (moved === undefined || code === undefined) return void this.#abort(work, 'home no longer has its code');
-    return { agent: moved.agent, code: { ...code, version } };
+    const { type: name = '', moved } = this.#state.sites.ofAgent(work.move.agent)?.agent ?? {};
+    const type = this.#state.types.get(name);
+    const code = restoredCodeOf(this.#state, { type: name, version: homeVersion });
+    if (moved === undefined || type === undefined || code === undefined)
+      return void this.#abort(work, 'home no longer has its code');
+    const left = { version: moved.version, capabilities: moved.agent.capabilities };
+    const capabilities = capabilitiesAt(type, left, homeVersion);
+    return { agent: { ...moved.agent, capabilities }, code: { ...code, version } };
   }
 
   /** Finds home's version of the code that the site reports. Home runs no code of a site, so it aborts without one. */

@@ -42,7 +42,11 @@ export function versionWith(type: TypeRecord, isSame: (code: TypeCode) => boolea
 }
 
 /** The capabilities that an agent requires of its node once it runs a version of its type. */
-export function capabilitiesAt(type: TypeRecord, agent: AgentRecord, version: number): string[] {
+export function capabilitiesAt(
+  type: TypeRecord,
+  agent: Pick<AgentRecord, 'version' | 'capabilities'>,
+  version: number,
+): string[] {
   const before = codeOf(type, versionOf(agent));
   const after = codeOf(type, version);
   if (before === undefined || after === undefined || isSameRuntime(before, after)) return agent.capabilities;

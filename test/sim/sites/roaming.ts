@@ -1,9 +1,7 @@
 import type { Operation, Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
-import type { Allowance } from '../../../node/core/model/sites/allowance.ts';
 import type { MovePhase } from '../../../node/core/model/sites/move.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { CounterState } from '../../../sim/agents/counter.ts';
-import type { Program } from '../../../sim/engine/program.ts';
 import { deployment } from '../cluster.ts';
 import { type Place, Sites } from '../sites.ts';
 
@@ -37,10 +35,7 @@ export class Roaming {
   #asked: { state: string; outcome?: Outcome | undefined } | undefined;
   #nextMs = 0;
 
-  constructor(
-    seed: string,
-    options: { sites?: 1 | 2; nodes?: number; allow?: Partial<Allowance>; programs?: Record<string, Program> } = {},
-  ) {
+  constructor(seed: string, options: ConstructorParameters<typeof Sites>[1] = {}) {
     const allow = { code: true, movesIn: true, movesOut: true, ...options.allow };
     this.sites = new Sites(seed, { sites: 1, ...options, allow }).begin();
     this.home = this.sites.home;
