@@ -71,6 +71,8 @@ export interface RemoteSites {
   movesBuiltinType?: true;
   /** Whether home orders agents of all runtimes and with resources, and the owners change what they allow of these. */
   variesRuntimes?: true;
+  /** Mean time between two upgrades of the type of the agents that move, ms; none when omitted. */
+  upgradeEveryMs?: number;
   /** One cluster whose nodes take few agents. Home has the index 0. */
   tight?: { cluster: number; agentsMax: number };
   /** The index of the one cluster whose limits the plan's fillers fill; home when omitted. */

@@ -163,8 +163,8 @@ function areSites(sites: RemoteSites | null): boolean {
     return false;
   if (!isCount(sites.filled ?? 0, 2)) return false;
   if (roamerNeeds !== undefined && !Array.isArray(roamerNeeds?.capabilities)) return false;
-  const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs } = sites;
-  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs].every(
+  const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs = 1 } = sites;
+  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,
   );
   return areTimes && nodes.length === 2 && nodes.every((count) => isCount(count, nodesMax) && count > 0);

@@ -113,6 +113,7 @@ const simpler: readonly Candidate[] = [
       'movesBuiltinType',
       'hasBuiltinType',
       'variesRuntimes',
+      'upgradeEveryMs',
       'tight',
       'roamerNeeds',
     ] as const

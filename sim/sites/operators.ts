@@ -86,7 +86,7 @@ export class SitesOperators {
   /** May be called again after `stop`. */
   begin(): void {
     this.#isStopped = false;
-    const { intentEveryMs, allowanceEveryMs, moveEveryMs } = this.#settings;
+    const { intentEveryMs, allowanceEveryMs, moveEveryMs, upgradeEveryMs } = this.#settings;
     this.#repeat('intents', intentEveryMs, (random, done) => {
       const { name } = random.pick(this.#all.sites).cluster;
       this.order(name, this.#drawOrder(random, name), done);
@@ -99,6 +99,20 @@ export class SitesOperators {
       this.#repeat('built-in type', intentEveryMs, (random, done) => this.#tryBuiltin(random, done));
     if (this.#settings.variesRuntimes)
       this.#repeat('runtimes', Math.min(intentEveryMs, 500), (random, done) => this.#tryRuntime(random, done));
+    if (upgradeEveryMs !== undefined)
+      this.#repeat('upgrades', upgradeEveryMs, (random, done) => this.#upgradeRoamers(random, done));
+  }
+
+  /**
+   * Upgrades the roamers' type at home and at most sites, so that the clusters number its versions differently. No version
+   * migrates, since a counter names the format of its state by that number.
+   */
+  #upgradeRoamers(random: Random, done: () => void): void {
+    const source = sourceOf({ serial: random.below(3), migrates: false, reverses: false, breaks: undefined });
+    const upgrade = { agentType: 'roamer', source, settleMs: 200 };
+    for (const { cluster } of this.#all.sites)
+      if (random.chance(0.7)) this.order(cluster.name, { kind: 'upgrade', ...upgrade });
+    this.ask(this.#all.home, { type: 'upgrade', ...upgrade, request: `upgrade-${++this.#requestCount}` }, done);
   }
 
   /** An owner allows other runtimes or resources, or home orders a crew of any runtime that may reserve some. */

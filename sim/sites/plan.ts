@@ -109,6 +109,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     Object.assign(remoteSites, drawScarcity(random.fork('room'), { ...taken, nodes }, remoteSites));
   if (isScarce(remoteSites))
     remoteSites.strikes.push(...drawRoomStrikes(random.fork('room strikes'), ordinary.faultsMs));
+  Object.assign(remoteSites, drawUpgrades(random.fork('upgrades of roamers'), remoteSites));
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   // The short queue of that window would hide the other limits.
@@ -146,6 +147,13 @@ function drawQuotasKept(
   // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
   const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
+}
+
+/** A rollout, or code that only one side has, keeps a roamer in its place. So no run that demands moves has upgrades. */
+function drawUpgrades(random: Random, sites: RemoteSites): Pick<RemoteSites, 'upgradeEveryMs'> {
+  const demandsMoves = sites.leavesMinority || sites.takeOver || isScarce(sites);
+  if (demandsMoves || sites.movesBuiltinType || !random.chance(0.5)) return {};
+  return { upgradeEveryMs: random.pick([1_500, 5_000]) };
 }
 
 function drawTakeOver(random: Random, { nodes, faults: chosen, takeOver }: Wishes): Pick<RemoteSites, 'takeOver'> {
