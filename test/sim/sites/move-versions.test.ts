@@ -1,0 +1,47 @@
+import { expect, test } from 'vitest';
+import { counter } from '../../../sim/agents/counter.ts';
+import type { Program } from '../../../sim/engine/program.ts';
+import { needs } from '../../core/sites/pair.ts';
+import { Roaming, roamer } from './roaming.ts';
+
+/** Home's first version has the source `roamer`. `changes` lists the starts from a state of another version. */
+function withVersions(seed: string) {
+  const changes = new Set<string>();
+  const version = (source: string): Program => ({
+    start(context, state, change) {
+      if (change !== undefined) changes.add(`${context.agent} ${change.to > change.from ? 'up' : 'down'} to ${source}`);
+      return counter.start({ ...context, version: 1 }, state);
+    },
+  });
+  const roaming = new Roaming(seed, { nodes: 1, programs: { roamer: { ...counter, version } } });
+  const { home, site, sites } = roaming;
+  const isSettled = (): boolean => site.result({ type: 'agentType', agentType: 'roamer' }).rollout === undefined;
+  const deployAt = (source: string): void => {
+    const order = { kind: 'deploy', ...needs, agentType: 'roamer', source, group: 'team', replicas: 1 } as const;
+    home.result({ type: 'siteOrder', site: 'eu-1', order });
+    sites.runFor(1_000);
+  };
+  const upgradeAt = (source: string): void => {
+    const order = { kind: 'upgrade', agentType: 'roamer', source, settleMs: 100 } as const;
+    home.result({ type: 'siteOrder', site: 'eu-1', order });
+    sites.runFor(1_000);
+    sites.poll(isSettled);
+  };
+  return { roaming, changes, deployAt, upgradeAt };
+}
+
+test("older code moves to a site that keeps home's order, and is migrated by an upgrade there", () => {
+  const { roaming, changes, upgradeAt } = withVersions('in order');
+  roaming.deploy('second', { source: 'new' });
+  expect([roaming.move('eu-1', 'second'), roaming.move('eu-1')]).toEqual(['ok', 'ok']);
+  upgradeAt('new');
+  expect([...changes]).toEqual([`${roamer} up to new`]);
+});
+
+test('an upgrade to a changed copy migrates older code that has got the higher number at a site', () => {
+  const { roaming, changes, deployAt, upgradeAt } = withVersions('unknown');
+  deployAt('new');
+  expect([roaming.move('eu-1'), roaming.view(roamer, roaming.site).version]).toEqual(['ok', 2]);
+  upgradeAt('new, changed');
+  expect([...changes].sort()).toEqual([`${roamer} up to new, changed`, 'team-1 up to new, changed']);
+});
