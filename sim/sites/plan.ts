@@ -20,10 +20,22 @@ import { type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './room.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
+/** Further faults that may meet the seal of a move. The other operators would change what the callers rely on. */
+const kinds: readonly FaultKind[] = [
+  'agentCrash',
+  'agentMemory',
+  'agentHang',
+  'agentSlow',
+  'agentLong',
+  'crashLoop',
+  'migrate',
+  'lead',
+  'drain',
+];
 
-/** The faults of a single cluster that a run with sites has. Its operators and agents are those of its own clients. */
+/** The faults of a single cluster that a run with sites has. */
 export const faultsWithSites: readonly (FaultKind | AmbientKind)[] = [
-  ...faultKinds.filter((kind) => groups.includes(faults[kind].group)),
+  ...faultKinds.filter((kind) => groups.includes(faults[kind].group) || kinds.includes(kind)),
   ...(Object.keys(ambientKinds) as AmbientKind[]),
 ];
 

@@ -55,7 +55,7 @@ export const operatorFaults = {
       world.timeline.after(random.pick([1, 10, 30, 60, 120, 400]) * random.between(0.5, 1.5), () => {
         if (world.host(entryNode).state === 'off') return;
         world.act('fault', 'world', `an operator cancels the move of ${agent}`);
-        world.request(entryNode, { type: 'cancelMigration', agent });
+        world.request(entryNode, { type: 'cancelMigration', agent, unseal: false });
       });
     },
     { everyMsMin: 1_500, everyMsMax: 15_000 },

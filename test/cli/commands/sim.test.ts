@@ -40,7 +40,7 @@ describe('one run of the simulator', () => {
   });
 
   test.each(['--sites', '--consensus'])('%s warns of faults that no seed can draw', async (option) => {
-    const { code, out, err } = await sim('--seed', '7', option, '--minutes', '0.01', '--faults', 'agentCrash');
+    const { code, out, err } = await sim('--seed', '7', option, '--minutes', '0.01', '--faults', 'regroup');
     expect(code).toBe(0);
     expect(err).toContain(`None of the chosen faults occurs with ${option}`);
     expect(out).not.toContain('Try another seed');
