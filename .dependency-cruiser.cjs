@@ -207,10 +207,10 @@ module.exports = {
     },
     {
       name: 'restore-knows-core-and-backup',
-      comment: 'A bundle of the command line that decodes what a backup has of the core.',
+      comment: 'A bundle of the command line that decodes what a backup has of the core, and the journals of flows.',
       severity: 'error',
       from: { path: '^node/restore/' },
-      to: { path: ours, pathNot: '^node/(restore|backup|core)/' },
+      to: { path: ours, pathNot: '^node/(restore|backup|core|flows/journal)/' },
     },
     {
       name: 'only-main-wires',

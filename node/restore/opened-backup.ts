@@ -2,13 +2,16 @@ import type { BackupHeader, BackupRecord } from '../backup/records.ts';
 import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
+import { nodeCodeOf } from '../core/model/flows/node-code.ts';
 import { putCommand } from '../core/model/gateway/secret.ts';
+import { decodeMailbox } from '../core/model/mailbox.ts';
 import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
 import { joined } from '../core/primitives/bytes.ts';
 import type { Fields } from '../core/primitives/plain-json.ts';
 import { toJson } from '../core/primitives/text.ts';
 import {
   type BackupIndex,
+  type Declaration,
   declarationOf,
   declarationsOf,
   lacksCheckpoint,
@@ -21,6 +24,7 @@ import {
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
+import { journalOfCopy } from '../flows/journal/copy.ts';
 import { checkpointsIn } from './checkpoints.ts';
 
 /** A file has the right checksums, but this program cannot restore what is in it. */
@@ -166,7 +170,17 @@ export class OpenedBackup {
       const above = cluster === source.cluster ? source.index : indexAfterBackup(source, Date.now());
       return stepOf({ ...declaration, above, replaces });
     };
-    const bytes = Checkpoint.encode(as === name ? checkpoint : withoutMessages(checkpoint));
+    const bytes = Checkpoint.encode(as === name ? checkpoint : this.#copyOf(checkpoint, declaration.code, as));
     return { id: declaration.id, type: record.type, checkpoint: bytes, step };
+  }
+
+  /** The same file always gives the same bytes, because a restore that is resumed sends only the rest of them. */
+  #copyOf(original: Checkpoint, { type, source }: Declaration['code'], agent: string): Checkpoint {
+    const copy = withoutMessages(original);
+    if (nodeCodeOf(source) !== 'flows') return copy;
+    const { length } = decodeMailbox(copy.state);
+    const init = { agent, type, nowMs: () => this.#index.source.takenMs };
+    const journal = decoded('the journal of the agent', () => journalOfCopy(copy.state.subarray(0, length), init));
+    return { ...copy, state: joined([journal, copy.state.subarray(length)]) };
   }
 }
