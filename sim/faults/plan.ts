@@ -121,6 +121,8 @@ export interface FlowSettings {
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;
+  /** Number of nodes of a new cluster that gets a backup with unfinished runs; no backup is taken when omitted. */
+  newNodes?: number;
 }
 
 /** Load and limits of a run of consensus alone. */

@@ -45,6 +45,11 @@ export type FactOf<T extends Fact['type']> = Extract<Fact, { type: T }>;
 /** Has a method for each kind of fact that it judges, and throws a `Violation` at the fact that breaks a guarantee. */
 export type FlowChecker = { readonly name: string } & { [T in Fact['type']]?: (fact: FactOf<T>) => void };
 
+/** Gives a fact to each checker that judges its kind. */
+export function tellAll(checkers: readonly FlowChecker[], fact: Fact): void {
+  for (const checker of checkers) (checker[fact.type] as ((fact: Fact) => void) | undefined)?.(fact);
+}
+
 export const marksIn = (text: string): string[] => text.match(/<\d+>/g) ?? [];
 
 /** The value that a user sends for an event. */

@@ -9,6 +9,7 @@ import type { Random } from '../engine/random.ts';
 import { type FlowSettings, gap } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { Approvers } from './approvers.ts';
+import { FlowBackups } from './backups.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
 import { FiredOnce } from './checkers/fired-once.ts';
@@ -20,9 +21,10 @@ import { StaysForgotten } from './checkers/stays-forgotten.ts';
 import { StepOnce } from './checkers/step-once.ts';
 import { WithinBudget } from './checkers/within-budget.ts';
 import { ExecutorRealm, type SimExecutor } from './executor.ts';
-import type { Fact, FlowChecker, Place } from './facts.ts';
+import { type Fact, type FlowChecker, type Place, tellAll } from './facts.ts';
 import { flowProgram, sourceOfVersion } from './program.ts';
 import { FlowRequests } from './requests.ts';
+import type { Inheritance } from './restored-flows.ts';
 import { RunUser, type UserParts } from './run-user.ts';
 import type { Script } from './script.ts';
 import { Scripts } from './scripts.ts';
@@ -49,7 +51,15 @@ const parked: Script = {
 export class Flows {
   readonly agents: string[];
   /** What the verdict shows. */
-  readonly counts = { runs: 0, tries: 0, answersReused: 0, retries: 0, forgotten: 0, executorCrashes: 0 };
+  readonly counts = {
+    runs: 0,
+    tries: 0,
+    answersReused: 0,
+    retries: 0,
+    forgotten: 0,
+    executorCrashes: 0,
+    restoredRuns: 0,
+  };
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which users wait longer between their runs. */
   thinkFactor = 1;
@@ -61,6 +71,8 @@ export class Flows {
   readonly #schedule = new FiredOnce();
   readonly #results: RightResult;
   readonly #approvers: Approvers[];
+  readonly #backups: FlowBackups;
+  readonly #code: string;
   readonly #users = new Set<RunUser>();
   readonly #executors = new Map<SimExecutor, Place>();
   /** The node on which each agent was started last. */
@@ -87,6 +99,8 @@ export class Flows {
     this.#random = random;
     this.#parts = { world, settings, random, requests: new FlowRequests(client, unique), services, note };
     this.#approvers = this.agents.map((agent) => new Approvers(this.#parts, agent));
+    this.#backups = new FlowBackups(world, random.fork('backups'), this.agents);
+    this.#code = code;
     this.#checkers = [
       new DurableFirst(disks),
       new StepOnce(),
@@ -129,6 +143,7 @@ export class Flows {
 
   stop(): void {
     this.#isStopping = true;
+    this.#backups.stop();
   }
 
   /** A run that starts now must end. It calls another run only if all agents can run, since any of them may get that. */
@@ -164,7 +179,7 @@ export class Flows {
     const counted = countedAs[fact.type];
     if (counted !== undefined) this.counts[counted] += 1;
     if ('at' in fact) this.#readClock(fact.at.node);
-    for (const checker of this.#checkers) (checker[fact.type] as ((fact: Fact) => void) | undefined)?.(fact);
+    tellAll(this.#checkers, fact);
     if (fact.type !== 'produced') return;
     const { root } = this.#scripts.of(fact.step);
     for (const user of this.#users) if (user.script.id === root) user.onProduced(fact.step);
@@ -177,10 +192,11 @@ export class Flows {
 
   // ---- faults ----
 
-  /** Crashes executors and upgrades the type, beside the faults of the plan. */
+  /** Crashes executors, upgrades the type and takes backups, beside the faults of the plan. */
   disturbUntil(untilMs: number): void {
     const world = this.#world;
-    const { crashEveryMs, upgradeEveryMs } = this.#parts.settings;
+    const { crashEveryMs, upgradeEveryMs, newNodes } = this.#parts.settings;
+    if (newNodes !== undefined) this.#backups.takeUntil(untilMs);
     const repeat = (name: string, everyMs: number | undefined, strike: (random: Random) => void): void => {
       const random = this.#random.fork(name);
       if (everyMs === undefined || everyMs < 1) return;
@@ -236,6 +252,24 @@ export class Flows {
     const what = missing();
     if (what !== undefined) throw world.failure(what, new Violation('eventually-right-result', what));
     for (const approvers of this.#approvers) approvers.stop();
+  }
+
+  /** What a new cluster gets; undefined unless a backup has unfinished runs. */
+  inheritance(): Inheritance | undefined {
+    const { busiest } = this.#backups;
+    const { settings, services } = this.#parts;
+    return (
+      busiest && {
+        ...busiest,
+        type,
+        agents: this.agents,
+        settings,
+        code: this.#code,
+        scripts: this.#scripts,
+        services,
+        results: this.#results,
+      }
+    );
   }
 
   /**

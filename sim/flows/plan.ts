@@ -34,6 +34,7 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
 function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
   const crashEveryMs = random.pick([0, 700, 3_000]);
   const upgradeEveryMs = random.pick([0, 0, 4_000]);
+  const restore = random.fork('restore');
   return {
     agents: random.pick([1, 2, 3, 3]),
     holders: random.pick([1, 2, 3, 3, 3]),
@@ -46,5 +47,6 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     raceChance: random.fork('races').pick([0, 0.5]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
+    ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
   };
 }

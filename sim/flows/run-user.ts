@@ -60,6 +60,13 @@ export class RunUser {
     });
   }
 
+  /** Takes up a run that a restore has brought back. `isRetried`: it was retried before the backup. */
+  resume(isRetried: boolean): void {
+    this.#isRetried = isRetried;
+    this.#follow(false);
+    this.sendEvents();
+  }
+
   /** A step of the run, or of one that it called, has a result or a piece, which a cancellation may now overtake. */
   onProduced(step: string): void {
     const { random, settings } = this.#parts;

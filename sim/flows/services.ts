@@ -40,6 +40,14 @@ export class Services {
     this.#init = init;
   }
 
+  /** The same services for a new cluster. No mark occurs again, and no step fails by chance more often than it may. */
+  continued(random: Random, note: ServicesInit['note']): Services {
+    const services = new Services({ ...this.#init, random, note });
+    services.#marks = this.#marks;
+    for (const [step, tries] of this.#flakyTries) services.#flakyTries.set(step, tries);
+    return services;
+  }
+
   mark(): string {
     return `<${++this.#marks}>`;
   }

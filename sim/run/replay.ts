@@ -104,6 +104,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';
+  const { newNodes = 1 } = plan.flows ?? {};
+  if (!isCount(newNodes, nodesMax) || newNodes < 1) return `plan.flows.newNodes: 1 to ${nodesMax}`;
   for (const part of [
     'network',
     'disk',

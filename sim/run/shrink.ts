@@ -179,6 +179,11 @@ const simpler: readonly Candidate[] = [
   ({ gateways, ...plan }) => gateways && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
+  (plan) => {
+    if (plan.flows?.newNodes === undefined) return undefined;
+    const { newNodes: _, ...flows } = plan.flows;
+    return { ...plan, flows };
+  },
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),

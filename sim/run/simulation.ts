@@ -68,6 +68,7 @@ import { settingsOfStart, valuesOf } from '../faults/mixed-settings.ts';
 import { type Plan, worldOf } from '../faults/plan.ts';
 import { staggerReturn } from '../faults/staggered-return.ts';
 import { Flows } from '../flows/flows.ts';
+import { RestoredFlows } from '../flows/restored-flows.ts';
 import { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { Eligibility } from '../oracle/eligibility.ts';
@@ -340,6 +341,28 @@ export class Simulation {
       losesMinority: plan.backups?.losesMinority === true,
       mayRepeat: (agent, serial) => oracle.mayRepeat(agent, serial),
     });
+  }
+
+  /** Restores a backup with unfinished runs of flows into a cluster of its own, where they must end. */
+  #restoreFlows(): void {
+    const { world, plan, ledger, flows } = this;
+    const old = flows?.inheritance();
+    const nodes = plan.flows?.newNodes;
+    if (flows === undefined || old === undefined || nodes === undefined) return;
+    const { backup } = old;
+    world.act('phase', 'world', `the flows of index ${backup.source.index} are restored on ${nodes} new nodes`);
+    const fresh = new Simulation(newClusterPlan(plan, nodes, world));
+    fresh.#isMended = true;
+    const restored = new RestoredFlows(fresh.world, old);
+    restoreInto(fresh, {
+      backup,
+      counters: [],
+      index: ledger.raftIndexOf(ledger.index),
+      consequences: undefined,
+      losesMinority: false,
+      mayRepeat: () => false,
+    });
+    flows.counts.restoredRuns = restored.judge(settleWithinMs);
   }
 
   /** The names that the restored copies of counters may have. */
@@ -773,6 +796,7 @@ export class Simulation {
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
+    this.#restoreFlows();
     this.#prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();

@@ -30,6 +30,17 @@ export class RightResult implements FlowChecker {
     this.#scripts = scripts;
   }
 
+  /** The checker for a new cluster with a backup of this one. The backup may lack answers that were kept here. */
+  continued(): RightResult {
+    const next = new RightResult(this.#scripts);
+    next.latestMs = this.latestMs;
+    for (const [action, value] of this.#values) next.#values.set(action, value);
+    for (const [mark, step] of this.#producers) next.#producers.set(mark, step);
+    for (const [action, askedMs] of this.#askedMs) next.#askedMs.set(action, askedMs);
+    for (const [run, { paid }] of this.#tokens) next.#tokens.set(run, { paid, kept: 0 });
+    return next;
+  }
+
   produced({ step, value }: FactOf<'produced'>): void {
     this.#producers.set(value, step);
   }

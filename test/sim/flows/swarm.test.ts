@@ -29,16 +29,16 @@ test.each(readdirSync(regressions))('a run with flows that once failed: %s', (na
   expect(ok, `${found} Now: ${violation?.checker}: ${violation?.what}`).toBe(true);
 });
 
-test('a run with flows has crashes, retries and reused answers, and its replay file repeats it', () => {
+test('a run with flows has crashes, retries, reused answers and a restore, and its replay file repeats it', () => {
   const drawn = drawFlowsPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
-  const often = { agents: 1, users: 6, cancelChance: 0.5, crashEveryMs: 500, finishedBytesMax: 3_000 };
+  const often = { agents: 1, users: 6, cancelChance: 0.5, crashEveryMs: 500, finishedBytesMax: 3_000, newNodes: 3 };
   const plan = { ...drawn, faultsFromStart: false, flows: { ...drawn.flows, ...often } } as Plan;
   const simulation = new Simulation(plan, [], {}, undefined, code);
   // The command line watches every run like this.
   simulation.world.watch(new Marks(simulation.world));
   const { violation, hash, steps, counts } = runPlan(plan, simulation);
   expect(violation).toBeUndefined();
-  for (const what of ['runs', 'executorCrashes', 'retries', 'answersReused', 'forgotten'])
+  for (const what of ['runs', 'executorCrashes', 'retries', 'answersReused', 'forgotten', 'restoredRuns'])
     expect(counts[what], what).toBeGreaterThan(0);
   const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash, steps, footprints: '' });
   expect(runFlowsPlan(readReplay(text, { version: '1', hash: 'p' }, false).plan, code).hash).toBe(hash);

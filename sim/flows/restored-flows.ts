@@ -1,0 +1,122 @@
+import type { Run } from '../../node/flows/journal/run.ts';
+import { flowLimits } from '../../node/flows/model/limits.ts';
+import { PatientClient } from '../clients/patient-client.ts';
+import { retried } from '../clients/retried.ts';
+import { Violation } from '../engine/checker.ts';
+import type { FlowSettings } from '../faults/plan.ts';
+import type { World } from '../world/world.ts';
+import { Approvers } from './approvers.ts';
+import type { FlowBackup } from './backups.ts';
+import { BegunOnce } from './checkers/begun-once.ts';
+import { OneAnswer } from './checkers/one-answer.ts';
+import { PaidOnce } from './checkers/paid-once.ts';
+import { RestoredRuns } from './checkers/restored-runs.ts';
+import type { RightResult } from './checkers/right-result.ts';
+import { StepOnce } from './checkers/step-once.ts';
+import { ExecutorRealm, type SimExecutor } from './executor.ts';
+import { type Fact, type FlowChecker, tellAll } from './facts.ts';
+import { flowProgram } from './program.ts';
+import { FlowRequests } from './requests.ts';
+import { RunUser, type UserParts } from './run-user.ts';
+import type { Scripts } from './scripts.ts';
+import type { Services } from './services.ts';
+
+const lookEveryMs = 500;
+
+/** What the flows of a new cluster take over from the cluster of the backup. */
+export interface Inheritance extends FlowBackup {
+  type: string;
+  agents: readonly string[];
+  settings: FlowSettings;
+  /** The bundle of `code.ts`. */
+  code: string;
+  scripts: Scripts;
+  services: Services;
+  results: RightResult;
+}
+
+/** The flows of a backup in a new cluster. Create them before the restore begins. */
+export class RestoredFlows {
+  readonly #old: Inheritance;
+  readonly #parts: UserParts;
+  readonly #results: RightResult;
+  readonly #restored: RestoredRuns;
+  readonly #checkers: readonly FlowChecker[];
+
+  constructor(world: World, old: Inheritance) {
+    const { settings } = old;
+    const random = world.random.fork('flows');
+    let count = 0;
+    // The checkpoints remember the results of the old cluster's tasks by their ids.
+    const unique = (): string => `restored${++count}`;
+    const note = (fact: Fact): void => this.#note(fact);
+    const services = old.services.continued(random.fork('services'), note);
+    const client = new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
+    this.#old = old;
+    this.#parts = { world, settings, random, requests: new FlowRequests(client, unique), services, note };
+    this.#results = old.results.continued();
+    this.#restored = new RestoredRuns(old.runs);
+    this.#checkers = [this.#restored, new StepOnce(), new PaidOnce(), new BegunOnce(), new OneAnswer(), this.#results];
+    const executors = new Map<SimExecutor, string>();
+    const program = flowProgram({
+      ...this.#parts,
+      settings: { ...settings, finishedBytesMax: flowLimits.finishedBytesMax },
+      random: random.fork('executors'),
+      realm: new ExecutorRealm(old.code),
+      unique,
+      onExecutor: (executor, { node }) => void executors.set(executor, node),
+    });
+    world.install(old.type, program);
+    world.watch({ ended: (ended) => executors.forEach((node, executor) => node === ended && executor.close()) });
+    // The time of every world begins at the same date, and a restore comes after its backup.
+    for (const { clock } of world.nodes.map((node) => world.host(node)))
+      clock.step(old.results.latestMs - clock.wallMs(world.nowMs));
+  }
+
+  #note(fact: Fact): void {
+    if ('at' in fact) this.#results.latestMs = Math.max(this.#results.latestMs, fact.at.wallMs);
+    tellAll(this.#checkers, fact);
+  }
+
+  /** After the restore, users come back to their runs. Waits until the unfinished runs have ended, and returns their number. */
+  judge(withinMs: number): number {
+    const { world } = this.#parts;
+    const users = this.#resumeUsers();
+    for (const agent of this.#old.agents) new Approvers(this.#parts, agent).look();
+    const { unfinished, name } = this.#restored;
+    const count = unfinished.size;
+    for (const run of unfinished) this.#awaitEnd(run);
+    const missing = (): string | undefined => {
+      const [[user], [run]] = [users, unfinished];
+      if (user !== undefined) return `${user.script.id} has not succeeded; its last error: ${user.lastError}`;
+      return run && `${run.id} of ${run.agent} has not ended`;
+    };
+    const endMs = world.nowMs + withinMs;
+    while (missing() !== undefined && world.nowMs < endMs) world.runFor(100);
+    const what = missing();
+    if (what !== undefined) throw world.failure(what, new Violation(name, `in the new cluster, ${what}`));
+    return count;
+  }
+
+  /** The users of the runs that have not succeeded. Each leaves the set when it is done. */
+  #resumeUsers(): Set<RunUser> {
+    const users = new Set<RunUser>();
+    for (const { id, agent, end, retries } of this.#old.runs) {
+      // Only a run that a user started has the id of its script.
+      const script = this.#old.scripts.scripts.get(id);
+      if (script === undefined || end?.status === 'succeeded') continue;
+      const user: RunUser = new RunUser(this.#parts, agent, script, () => void users.delete(user));
+      users.add(user);
+      user.resume(retries > 0);
+    }
+    return users;
+  }
+
+  #awaitEnd(run: Run): void {
+    const { world, requests } = this.#parts;
+    requests.query(run.agent, { kind: 'run', run: run.id }, (detail) => {
+      this.#restored.found(run, detail);
+      if (this.#restored.unfinished.has(run)) world.timeline.after(lookEveryMs, () => this.#awaitEnd(run));
+    });
+  }
+}
