@@ -68,7 +68,7 @@ export interface MailCarrier {
   isRestored(agent: string): boolean;
 }
 
-/** Errors that settle a message for good. After any other error the message is sent again. */
+/** Errors that settle a message, with the exception in `#isFinal`. After any other error the message is sent again. */
 const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'taskFailed',
   'taskCancelled',
@@ -123,7 +123,7 @@ export const isOwnTask = (task: string): boolean => isTimerTask(task) || isReply
 const inFlightMax = 256;
 const inFlightToMax = 16;
 /** Time for which a message of a backup waits for an unknown receiver, ms. */
-export const takeOverWithinMs = 30_000;
+export const receiverWaitMs = 30_000;
 const noIds: readonly string[] = [];
 const none: ErrorBody = {
   code: 'agentUnknown',
@@ -566,7 +566,7 @@ export class Mail {
       this.#count(agent, -1);
       const { nowMs, settings } = this.#context;
       if (!outcome.ok && mayHaveArrived(outcome.error)) tries.mayHaveArrived = true;
-      if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - sinceMs)) this.#end(message, outcome);
+      if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - tries.seenMs)) this.#end(message, outcome);
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
       else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
@@ -575,8 +575,8 @@ export class Mail {
   }
 
   /** A restored agent starts before its cluster can take over the sites, where a receiver of the backup may be. */
-  #isFinal({ id }: AgentMessage, { code }: ErrorBody, triedMs: number): boolean {
-    const isEarly = code === 'agentUnknown' && triedMs < takeOverWithinMs;
+  #isFinal({ id }: AgentMessage, { code }: ErrorBody, waitedMs: number): boolean {
+    const isEarly = code === 'agentUnknown' && waitedMs < receiverWaitMs;
     return final.has(code) && !(isEarly && this.#isOfAnother(id) && this.#carrier.isRestored(this.#agent));
   }
 

@@ -5,7 +5,7 @@ import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/m
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
-import { takeOverWithinMs } from '../../../node/core/tasks/mail.ts';
+import { receiverWaitMs } from '../../../node/core/tasks/mail.ts';
 import { dropsReportedMax } from '../../../node/core/tasks/message-drops.ts';
 import { taskTimeMs } from '../../../node/core/tasks/task-time.ts';
 import { done, failed, Host, text } from '../mail-host.ts';
@@ -525,17 +525,20 @@ describe('a site that shuts a message out', () => {
   });
 });
 
-test('a message of a backup waits a while for an unknown receiver, and a new one does not', () => {
+test('the messages of a backup wait once for an unknown receiver, and a new one does not', () => {
   const old = new Host(emptyMailbox, 0, 'a-before-the-restore');
-  old.step('t1', { send: [{ to: 'b', task: 1, reply: 'old' }] });
+  old.step('t1', { send: ['old', 'behind it'].map((reply) => ({ to: 'b', task: 1, reply })) });
   const host = Object.assign(new Host(old.mailbox, 1), { isRestored: true, isBusy: true });
   host.step('t2', { send: [{ to: 'c', task: 2, reply: 'new' }] });
   host.mail.pump(2);
   const unknown = failed(errors.agentUnknown({ agent: 'b' }));
   for (const place of [0, 1]) host.answer(place, unknown);
   expect(host.given.map(([, task]) => task)).toMatchObject([{ reply: 'new' }]);
-  Object.assign(host.context, { nowMs: takeOverWithinMs });
+  Object.assign(host.context, { nowMs: receiverWaitMs });
   host.mail.pump(host.sequence);
   host.answer(2, unknown);
   expect(host.given[1]?.[1]).toMatchObject({ reply: 'old', error: { code: 'agentUnknown' } });
+  for (let times = 0; times < 2; times++) host.mail.pump(host.sequence);
+  host.answer(3, unknown);
+  expect(host.given[2]?.[1]).toMatchObject({ reply: 'behind it' });
 });
