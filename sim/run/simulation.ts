@@ -608,6 +608,8 @@ export class Simulation {
     world.network.calm();
     const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
     this.#connected.await(world, this.ledger.members.size <= fullMeshMax, settleWithinMs);
+    // The leader may declare a node dead until a connection that the last strike has reset is back.
+    if (this.plan.lastStrike !== undefined) this.#settleAll();
     if (this.tallies !== undefined) this.#cutOffTallies(this.tallies);
     this.#prompt.begin();
   }
