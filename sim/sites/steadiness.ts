@@ -18,8 +18,12 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
     const accepted = line.acceptedFrom(healed);
     const terms = (): number => home.ledger.term + ledger.term;
     const before = terms();
+    // A healed node that was asked to stop during the faults may end only now.
+    let hasEnded = false;
+    home.world.watch({ ended: (node) => void (hasEnded ||= node === homeNode) });
     return (): void => {
-      if (line.acceptedFrom(healed) === accepted || terms() > before || !all.nodesOf(home).includes(homeNode)) return;
+      const hasReason = terms() > before || hasEnded || !all.nodesOf(home).includes(homeNode);
+      if (line.acceptedFrom(healed) === accepted || hasReason) return;
       const text = `${name} has opened a new link, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
     };
