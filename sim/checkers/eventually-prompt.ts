@@ -4,6 +4,7 @@ import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import { valuesOf } from '../faults/mixed-settings.ts';
 import { isScarce, type Plan } from '../faults/plan.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
@@ -30,9 +31,14 @@ export function slownessOf({ settings, processor }: Plan): number {
 const isLogSlow = ({ settings, processor }: Plan): boolean =>
   settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
 
-/** The leader answers an unfinished move after two thirds of the request timeout. Only lack of room excuses that. */
-function moveWaitMsOf({ settings, remoteSites }: Plan): number {
-  return isScarce(remoteSites) ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
+/**
+ * The leader answers an unfinished move after two thirds of the request timeout. Lack of room excuses that, and so does a
+ * slow timeout profile: a link that the faults have left silent is then replaced long after the healing.
+ */
+function moveWaitMsOf(plan: Plan): number {
+  const { settings, remoteSites } = plan;
+  const mayWait = isScarce(remoteSites) || valuesOf(plan, 'timeoutProfile').some((name) => name !== 'lan');
+  return mayWait ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
 }
 
 const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
@@ -45,7 +51,7 @@ export interface PromptAllowances {
   judgesTasks?: boolean;
   /** See `isLogSlow`. */
   mayBeOverloaded?: boolean;
-  /** Time after which a move to or from a site is answered while it waits for room, ms. */
+  /** Time after which a move to or from a site is answered while it waits for room or for a link, ms. */
   moveWaitMs?: number;
 }
 
