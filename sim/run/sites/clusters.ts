@@ -1,4 +1,4 @@
-import { counter } from '../../agents/counter.ts';
+import { counter, counterUntil } from '../../agents/counter.ts';
 import { crews } from '../../agents/crews.ts';
 import { builtinCodeOf, builtinType, filler, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
 import { withIdPrefix } from '../../clients/placement/picky-sets.ts';
@@ -89,7 +89,9 @@ export function createReplacement(
   // These settings give the nodes the runtimes and the built-in type that the restored agents need.
   const { remoteSites } = lost.plan;
   const plan = { ...newClusterPlan(lost.plan, nodes, lost.world), ...(remoteSites && { remoteSites }) };
-  const replacement = new NamedSimulation(lost.name, plan, counters, { timeline, trace, idPrefix: 'r' });
+  // The backup may have a broken version of the owner's agent, which has worked since the end of the faults.
+  const programs = { ...counters, counter: counterUntil(() => true) };
+  const replacement = new NamedSimulation(lost.name, plan, programs, { timeline, trace, idPrefix: 'r' });
   shareEvidence([...all.clusters, replacement]);
   return replacement;
 }
