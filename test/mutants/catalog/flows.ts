@@ -71,6 +71,6 @@ export const flows: readonly Mutant[] = [
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: 'end?.isUnhandled || ', to: '' }],
-    foundAfter: 25,
+    foundAfter: 29,
   },
 ];
