@@ -29,6 +29,7 @@ import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
+import type { Backup } from '../clients/backup/restorer.ts';
 import type { Demanding, MajorityWithStates } from '../clients/demand.ts';
 import { Desks } from '../clients/desks.ts';
 import { withCustomStrategies } from '../clients/extensions/custom-strategies.ts';
@@ -321,15 +322,24 @@ export class Simulation {
     operator.begin(agents, world.nowMs + plan.faultsMs);
   }
 
+  #newClusterFor({ source }: Backup, nodes: number): Simulation {
+    this.world.act(
+      'phase',
+      'world',
+      `the backup of index ${source.index} is restored into a new ${nodes}-node cluster`,
+    );
+    const fresh = new Simulation(newClusterPlan(this.plan, nodes, this.world));
+    fresh.#isMended = true;
+    return fresh;
+  }
+
   /** Restores the last backup into a cluster of its own, with the same checkers. */
   #restoreElsewhere(): void {
-    const { world, oracle, plan, ledger } = this;
+    const { oracle, plan, ledger } = this;
     const { last: backup } = this.#backups?.operator ?? {};
     const nodes = plan.backups?.newNodes;
     if (backup === undefined || nodes === undefined) return;
-    world.act('phase', 'world', `the backup of index ${backup.source.index} is restored on ${nodes} new nodes`);
-    const fresh = new Simulation(newClusterPlan(plan, nodes, world));
-    fresh.#isMended = true;
+    const fresh = this.#newClusterFor(backup, nodes);
     const counters = this.workload.agents;
     const consequences = counters.some((agent) => oracle.wentBack(agent)) ? undefined : this.#backups?.consequences;
     const index = ledger.raftIndexOf(ledger.index) + backup.state.skipped;
@@ -350,9 +360,7 @@ export class Simulation {
     const nodes = plan.flows?.newNodes;
     if (flows === undefined || old === undefined || nodes === undefined) return;
     const { backup } = old;
-    world.act('phase', 'world', `the flows of index ${backup.source.index} are restored on ${nodes} new nodes`);
-    const fresh = new Simulation(newClusterPlan(plan, nodes, world));
-    fresh.#isMended = true;
+    const fresh = this.#newClusterFor(backup, nodes);
     const restored = new RestoredFlows(fresh.world, old);
     restoreInto(fresh, {
       backup,
@@ -363,6 +371,7 @@ export class Simulation {
       mayRepeat: () => false,
     });
     flows.counts.restoredRuns = restored.judge(settleWithinMs);
+    world.act('phase', 'world', `the backup's unfinished runs have ended there, ${flows.counts.restoredRuns} in all`);
   }
 
   /** The names that the restored copies of counters may have. */

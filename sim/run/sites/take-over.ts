@@ -180,7 +180,11 @@ export class TakeOver {
   /** Returns the empty cluster that the lines lead to from now on. */
   #lose(lost: NamedSimulation, backup: Backup): NamedSimulation {
     const { settings, operators } = this.#init;
-    this.#world.act('phase', 'world', `${lost.name} is lost for good, and restored on ${settings.nodes} new nodes`);
+    this.#world.act(
+      'phase',
+      'world',
+      `${lost.name} is lost for good, and restored into a new ${settings.nodes}-node cluster`,
+    );
     this.#isLost = true;
     operators.stop();
     const how = this.#random.pick(['noticed', 'silent'] as const);

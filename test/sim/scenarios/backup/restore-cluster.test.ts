@@ -228,7 +228,7 @@ describe('the restore of a whole cluster', () => {
     simulation.world.watch({ acted: ({ text }) => seen.push(text), reported: (_node, { kind }) => seen.push(kind) });
     simulation.run();
     expect(seen).toContain('agentRestored');
-    expect(seen).toContainEqual(expect.stringContaining('is restored on 3 new nodes'));
+    expect(seen).toContainEqual(expect.stringContaining('is restored into a new 3-node cluster'));
   });
 });
 
