@@ -27,6 +27,9 @@ const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable
 
 type CallerSettings = Pick<RemoteSites, 'messageChance' | 'cancelChance'>;
 
+/** Draws the messages and timers that the task with this serial makes its agent produce. */
+type DrawOutputs = (agent: string, serial: number) => Outputs;
+
 /** Where a client asks, and the name that the agent has there. */
 interface Way {
   cluster: Cluster;
@@ -54,8 +57,6 @@ export class Callers {
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
-  /** Draws what the next task makes its agent do. */
-  #drawOutputs = (agent: string, serial: number): Outputs => this.#messages?.draw(agent, serial) ?? {};
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
     const { messageChance: chance, cancelChance = 0 } = settings;
@@ -110,13 +111,14 @@ export class Callers {
   }
 
   /** Sends a task to every agent through its owner alone, so that those at sites get it over the line. */
-  poke(): void {
+  poke(draw?: DrawOutputs): void {
     for (const agent of this.agents)
       this.#send(
         'poker',
         agent,
         () => {},
         () => ({ cluster: this.#parting.ownerOf(agent), name: agent }),
+        draw,
       );
   }
 
@@ -136,9 +138,7 @@ export class Callers {
   judgeMessages(withinMs: number): void {
     const messages = this.#messages;
     if (messages === undefined) return;
-    this.#drawOutputs = (agent, serial) => messages.drawProbe(agent, serial);
-    this.poke();
-    this.#drawOutputs = () => ({});
+    this.poke((agent, serial) => messages.drawProbe(agent, serial));
     this.#all.home.world.runUntil(() => this.isIdle, withinMs, 'an answer to every task', 'eventually-progress');
     messages.expectDelivered(withinMs);
   }
@@ -153,7 +153,7 @@ export class Callers {
           this.oracle.judge(agent, state);
           this.#openCount -= 1;
         });
-      this.#send('judge', agent, read);
+      this.#send('judge', agent, read, undefined, () => ({}));
     }
   }
 
@@ -182,9 +182,15 @@ export class Callers {
     world.timeline.after(ttlMs + silenceMs, end);
   }
 
-  #send(client: string, agent: string, done: () => void, way = (): Way => this.#anyWay(agent)): void {
+  #send(
+    client: string,
+    agent: string,
+    done: () => void,
+    way = (): Way => this.#anyWay(agent),
+    draw?: DrawOutputs,
+  ): void {
     const serial = ++this.#serial;
-    const outputs = this.#drawOutputs(agent, serial);
+    const outputs = draw?.(agent, serial) ?? this.#messages?.draw(agent, serial) ?? {};
     const { expected: _, ...derived } = outputs;
     const payload = toBytes(JSON.stringify({ serial, ...derived }));
     const task = { type: 'task', task: `task-${serial}`, payload, ttlMs } as const;
@@ -222,7 +228,7 @@ export class Callers {
     if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, task.task));
   }
 
-  /** Asks once, on any way. The answer to the task shows whether that has succeeded. */
+  /** Sends one cancellation, through home or a site. The answer to the task shows whether that has succeeded. */
   #cancel(agent: string, task: string): void {
     const { cluster, name } = this.#anyWay(agent);
     if (!this.#isStopped) this.#ask(cluster, { type: 'taskCancel', agent: name, task, ttlMs }, () => {});
