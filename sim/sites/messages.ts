@@ -27,7 +27,10 @@ export type Outputs = Derived & Pick<Cause, 'expected'>;
 
 /** Above the serials of the callers' tasks, and below those of a take-over. */
 const firstSerial = 1_000_000;
-/** Messages of one agent without a reply. A host reports only a few drops, and a repeated task may add to them. */
+/**
+ * Most messages of one agent that ask for no reply. The checker needs a report for each one that is dropped, and hosts
+ * limit these reports. The margin is for tasks that run twice.
+ */
 const unansweredMax = dropsReportedMax - 2;
 const timerMsMax = 3_000;
 const pollMs = 500;
@@ -61,7 +64,7 @@ export class Messages {
     if (random.chance(0.2)) return { timer: { afterMs: random.below(timerMsMax), serial: this.#serialAt(agent, by) } };
     const to = random.pick(this.#init.agents);
     const unanswered = this.#unansweredCounts.get(agent) ?? 0;
-    if (unanswered >= unansweredMax || random.chance(0.75)) return this.#question(to, by);
+    if (unanswered >= unansweredMax || random.chance(0.75)) return this.#messageWithReply(to, by);
     this.#unansweredCounts.set(agent, unanswered + 1);
     return { send: { to, serial: this.#serialAt(to, by) } };
   }
@@ -72,10 +75,10 @@ export class Messages {
     const to = this.#random.pick(agents);
     const [source, target] = [agent, to].map((one) => all.clusters.find(({ ledger }) => ledger.agents.has(one)));
     const isReached = source === target || (source === all.home && target !== parting.site);
-    return { ...this.#question(to, { agent, serial: cause }), expected: isReached ? 'ok' : 'agentUnknown' };
+    return { ...this.#messageWithReply(to, { agent, serial: cause }), expected: isReached ? 'ok' : 'agentUnknown' };
   }
 
-  #question(to: string, by: Sender): Derived {
+  #messageWithReply(to: string, by: Sender): Derived {
     return { send: { to, serial: this.#serialAt(to, by), reply: this.#serialAt(by.agent, by), countsError: true } };
   }
 
@@ -104,7 +107,7 @@ export class Messages {
     }
   }
 
-  /** A string names a state that is refused: a line or an owner's allowance may not be back yet. */
+  /** Returns the reason instead if a read fails: a site may not have reconnected, or may not allow reads again yet. */
   #readStates(): Map<string, CounterState> | string {
     const { all, parting, agents } = this.#init;
     const states = new Map<string, CounterState>();

@@ -20,7 +20,7 @@ import { type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './room.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
-/** Further faults that may meet the seal of a move. The other operators would change what the callers rely on. */
+/** Further faults that can interrupt a move between clusters. Other operator faults would delete or upgrade the agents. */
 const kinds: readonly FaultKind[] = [
   'agentCrash',
   'agentMemory',

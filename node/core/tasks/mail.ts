@@ -691,7 +691,7 @@ const errorCodeIn = (reply: Uint8Array): unknown =>
 const mayHaveArrived = ({ code, details }: ErrorBody): boolean =>
   !refusals.has(code) || details['mayHaveHappened'] === true;
 
-/** Keeps the cause of the refusal, without its word that nothing was changed. */
+/** Turns a refusal into `outcomeUnknown`. The text keeps the cause and drops "Nothing was changed". */
 function unknownAfter({ message: refused }: ErrorBody, { to }: AgentMessage): Outcome<'task'> {
   const { error } = refusal(errors.outcomeUnknown({ what: `message to "${to}"` }));
   const [cause] = refused.split('. ');

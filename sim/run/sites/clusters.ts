@@ -89,7 +89,7 @@ export function createReplacement(
   // These settings give the nodes the runtimes and the built-in type that the restored agents need.
   const { remoteSites } = lost.plan;
   const plan = { ...newClusterPlan(lost.plan, nodes, lost.world), ...(remoteSites && { remoteSites }) };
-  // The backup may have a broken version of the owner's agent, which has worked since the end of the faults.
+  // Faults may have rolled out a counter that fails on purpose. It stopped failing when they ended, and must work here, too.
   const programs = { ...counters, counter: counterUntil(() => true) };
   const replacement = new NamedSimulation(lost.name, plan, programs, { timeline, trace, idPrefix: 'r' });
   shareEvidence([...all.clusters, replacement]);
