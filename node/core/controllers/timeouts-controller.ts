@@ -6,10 +6,10 @@ import type { LogUpgrade } from '../membership/log-upgrade.ts';
 export class TimeoutsController {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
+  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   #hasCompared = false;
 
-  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raise'>) {
+  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>) {
     this.#context = context;
     this.#decisions = decisions;
     this.#logUpgrade = logUpgrade;
@@ -21,7 +21,7 @@ export class TimeoutsController {
     const decisions = this.#decisions;
     const chosen = decisions.state.timeouts?.profile;
     if (chosen === undefined) {
-      if (decisions.isReady() && this.#logUpgrade.raise('timeouts') === undefined)
+      if (decisions.isReady() && this.#logUpgrade.raiseUnasked('timeouts') === undefined)
         decisions.proposeOnce('timeouts', '', { kind: 'timeoutsSet', profile: own });
       return;
     }

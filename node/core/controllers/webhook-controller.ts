@@ -11,12 +11,12 @@ const blockedEveryMs = 3_600_000;
 export class WebhookController {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
+  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   /** When to report that the webhook cannot be turned on, ms; undefined while nothing is in its way. */
   #blockedReportMs: number | undefined;
   #nextLossReportMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raise'>) {
+  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>) {
     this.#logUpgrade = logUpgrade;
     this.#context = context;
     this.#decisions = decisions;
@@ -31,7 +31,7 @@ export class WebhookController {
     const isAbandoned = wallMs - oldestMs > webhookLimits.retryForMs;
     const isDue = wanted !== level && (wanted !== undefined || isAbandoned);
     // An older node keeps no backlog, and would lack it for good, also after its upgrade.
-    const obstacle = isDue ? this.#logUpgrade.raise('webhook') : undefined;
+    const obstacle = isDue ? this.#logUpgrade.raiseUnasked('webhook') : undefined;
     if (isDue && obstacle === undefined) this.#propose({ kind: 'webhookSet', level: wanted });
     this.#reportIfBlocked(obstacle);
     if (!hasLoss || nowMs < this.#nextLossReportMs) return;

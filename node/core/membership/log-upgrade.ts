@@ -2,13 +2,35 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type LogFeature, logVersionFor, logVersion as newestVersion } from '../model/settings.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
-import type { NodeId } from '../wire/message.ts';
+import type { NodeId, Profile } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
 import { logVersionKnownTo } from './member-program.ts';
 
 /** With more members, the limit of log version 1 is near. */
 const manyMembers = 900;
 const namesToldMax = 5;
+/** A node that has left may only be restarting, or get its former program back, for so long, ms. */
+export const mayReturnMs = 600_000;
+
+/** The name under which the admission of a node's start is proposed. It tells which log version the node knows. */
+export const nameOfJoin = ({
+  node,
+  start,
+  profile,
+}: {
+  node: NodeId;
+  start: string;
+  profile?: Profile | undefined;
+}): string => `${profile?.logVersion ?? 1} ${node} ${start}`;
+const versionIn = (nameOfJoin: string): number => Number.parseInt(nameOfJoin, 10);
+
+/** Whether the program of a member does not count. */
+type Excuses = (member: Member) => boolean;
+
+const goneOr =
+  (leaving: NodeId | undefined): Excuses =>
+  ({ membership, node }) =>
+    membership === 'left' || node === leaving;
 
 /**
  * The leader raises the version of the log when a feature needs that and every member's program knows the version, like
@@ -20,6 +42,8 @@ export class LogUpgrade {
   readonly #loads: LoadBoard;
   /** The members whose program may be older than this one. */
   readonly #behind: () => Member[];
+  /** When this node, as the leader, first saw that a member has left. */
+  readonly #leftMs = new WeakMap<Member, number>();
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard) {
     this.#context = context;
@@ -34,8 +58,10 @@ export class LogUpgrade {
   /** Raises the version for a cluster that has grown: it needs snapshots in steps, and soon the higher limits. */
   tick(): void {
     const { agents, members } = this.#decisions.state;
+    for (const member of members.gone())
+      if (member.membership === 'left' && !this.#leftMs.has(member)) this.#leftMs.set(member, this.#context.nowMs);
     const isLarge = agents.size > this.#context.settings.snapshotStepAgents || members.size > manyMembers;
-    if (isLarge) this.raise('largeCluster');
+    if (isLarge) this.raiseUnasked('largeCluster');
   }
 
   /**
@@ -44,23 +70,43 @@ export class LogUpgrade {
    * does not count.
    */
   raise(feature: LogFeature, leaving?: NodeId): string | undefined {
-    const decisions = this.#decisions;
-    const version = logVersionFor[feature];
-    if (decisions.state.logVersion >= version || decisions.isProposed('logVersion', `${version}`)) return undefined;
-    if (decisions.countProposed('memberJoin') > 0 || decisions.state.members.size === 0) return 'a node is joining';
-    const reason = this.whoIsTooOld(feature, leaving);
-    if (reason === undefined) decisions.proposeOnce('logVersion', `${version}`, { kind: 'logVersionRaise', version });
-    return reason;
+    return this.#raise(feature, goneOr(leaving));
+  }
+
+  /**
+   * Like `raise`, where no user has asked for a new feature. That must not shut out a node that is being restarted, so
+   * one that has left still counts for a while.
+   */
+  raiseUnasked(feature: LogFeature): string | undefined {
+    const { nowMs } = this.#context;
+    return this.#raise(feature, (member) => nowMs - (this.#leftMs.get(member) ?? nowMs) >= mayReturnMs);
   }
 
   /** Says which members need an upgrade before the feature can be used; undefined when none does. */
   whoIsTooOld(feature: LogFeature, leaving?: NodeId): string | undefined {
+    return this.#whoIsTooOld(feature, goneOr(leaving));
+  }
+
+  #raise(feature: LogFeature, excuses: Excuses): string | undefined {
+    const decisions = this.#decisions;
+    const version = logVersionFor[feature];
+    if (decisions.state.logVersion >= version || decisions.isProposed('logVersion', `${version}`)) return undefined;
+    const isOlderJoining = decisions
+      .proposed('memberJoin')
+      .values()
+      .some((name) => versionIn(name) < version);
+    if (isOlderJoining || decisions.state.members.size === 0) return 'a node is joining';
+    const reason = this.#whoIsTooOld(feature, excuses);
+    if (reason === undefined) decisions.proposeOnce('logVersion', `${version}`, { kind: 'logVersionRaise', version });
+    return reason;
+  }
+
+  #whoIsTooOld(feature: LogFeature, excuses: Excuses): string | undefined {
     const { logVersion } = this.#decisions.state;
     const version = logVersionFor[feature];
     // A dead member counts, since it may come back with the program that it had.
     const older = this.#behind().filter(
-      (member) =>
-        logVersionKnownTo(member, this.#loads) < version && member.membership !== 'left' && member.node !== leaving,
+      (member) => logVersionKnownTo(member, this.#loads) < version && !excuses(member),
     );
     if (logVersion >= version || older.length === 0) return undefined;
     const names = older.slice(0, namesToldMax).map(({ profile }) => profile.name);

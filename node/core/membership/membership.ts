@@ -15,7 +15,7 @@ import type { Detector } from './detector.ts';
 import { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
-import type { LogUpgrade } from './log-upgrade.ts';
+import { type LogUpgrade, nameOfJoin } from './log-upgrade.ts';
 import type { Peers } from './peers.ts';
 import { type Ring, ringWith } from './ring.ts';
 
@@ -33,8 +33,6 @@ const calmNodesPerCore = 4;
 
 type DisksForJoin = Pick<KnownDisks, 'inJoin' | 'awaitsComparison'>;
 
-const nameOfStart = ({ node, start }: Pick<Joiner, 'node' | 'start'>): string => `${node}/${start}`;
-
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
 
@@ -49,7 +47,7 @@ export class Membership {
   readonly #decisions: Decisions;
   readonly #peers: Peers;
   readonly #hosting: Hosting;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
+  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
@@ -79,7 +77,7 @@ export class Membership {
     decisions: Decisions,
     peers: Peers,
     hosting: Hosting,
-    logUpgrade: Pick<LogUpgrade, 'raise'>,
+    logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
     of: { cluster: () => string; waitsFor: () => readonly string[]; disks: () => DisksForJoin },
   ) {
     this.#context = context;
@@ -218,7 +216,7 @@ export class Membership {
     if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit(join);
     // A node repeats its request until it has read its admission.
     const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
-    if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfStart(join))) return;
+    if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfJoin(join))) return;
     this.#batches.add(join);
     this.#admitBatch();
   }
@@ -233,7 +231,7 @@ export class Membership {
     }
     for (let at = 0; at < joiners.length; at += joinersPerEntryMax) {
       const some = joiners.slice(at, at + joinersPerEntryMax);
-      this.#decisions.proposeForAll('memberJoin', some.map(nameOfStart), { kind: 'membersJoin', joiners: some });
+      this.#decisions.proposeForAll('memberJoin', some.map(nameOfJoin), { kind: 'membersJoin', joiners: some });
     }
   }
 
@@ -246,7 +244,7 @@ export class Membership {
     if (this.#decisions.state.logVersion >= needed) return true;
     const isAnnounced = batch.every(({ growsTo, profile }) => growsTo && (profile?.logVersion ?? 1) >= needed);
     const isLarge = batch.length >= this.#context.settings.fullMeshMax;
-    return isAnnounced && isLarge && this.#logUpgrade.raise('admissionBatches') === undefined;
+    return isAnnounced && isLarge && this.#logUpgrade.raiseUnasked('admissionBatches') === undefined;
   }
 
   #admit(join: MessageOf<'join'>): void {
@@ -255,7 +253,7 @@ export class Membership {
   }
 
   #propose(joiner: Joiner): void {
-    this.#decisions.proposeOnce('memberJoin', nameOfStart(joiner), { kind: 'memberJoin', ...joiner });
+    this.#decisions.proposeOnce('memberJoin', nameOfJoin(joiner), { kind: 'memberJoin', ...joiner });
   }
 
   /** The node of a request, unless it is a member already or may not become one. */

@@ -17,7 +17,7 @@ function leader() {
   const proposeOnce = (_topic: string, _name: string, command: Command) =>
     events.push(applyOnce(state, command, 9).news?.kind);
   const decisions = { state, isReady: () => true, proposeOnce } as unknown as Decisions;
-  const controller = new WebhookController(context as Context, decisions, { raise: () => undefined });
+  const controller = new WebhookController(context as Context, decisions, { raiseUnasked: () => undefined });
   const eventsAt = (atMs: number) => {
     events = [];
     Object.assign(context, { nowMs: atMs, wallMs: atMs });
@@ -49,7 +49,7 @@ test('a webhook that an old member keeps off is reported after half a minute, an
   const context = { settings: { webhookLevel: 'info' }, profile: { name: 'n1' }, out, nowMs: 0, wallMs: 0 };
   const decisions = { state: new ClusterState(), isReady: () => true } as unknown as Decisions;
   const controller = new WebhookController(context as unknown as Context, decisions, {
-    raise: () => 'upgrade n2 first',
+    raiseUnasked: () => 'upgrade n2 first',
   });
   const counts = [0, 29_000, 30_000, 60_000, 3_630_000].map((nowMs) => {
     context.nowMs = nowMs;
