@@ -256,6 +256,7 @@ export class Node {
       loads,
       views,
       preview,
+      keptVersions: manager.keptVersions,
       ask: this.#ask,
       builtinTypes: init.builtinTypes,
     });

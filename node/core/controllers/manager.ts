@@ -47,6 +47,7 @@ import { DrainController } from './drain-controller.ts';
 import { GroupController } from './group-controller.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
+import { KeptVersions } from './kept-versions.ts';
 import { LeaseController } from './lease-controller.ts';
 import { LossDelay } from './loss-delay.ts';
 import { MigrationController, type MoveOrder } from './migration-controller.ts';
@@ -146,6 +147,7 @@ export class Manager {
   readonly deletions: AgentDeletion;
   readonly voters: VoterChanges;
   readonly logUpgrade: LogUpgrade;
+  readonly keptVersions: KeptVersions;
   readonly drains: DrainController;
   readonly migrations: MigrationController;
   readonly rebalancer: Rebalancer;
@@ -189,6 +191,7 @@ export class Manager {
 
     // Which nodes vote, and which keep the states of agents.
     this.logUpgrade = new LogUpgrade(context, decisions, loads);
+    this.keptVersions = new KeptVersions(decisions, this.logUpgrade);
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,

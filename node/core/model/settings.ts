@@ -393,7 +393,8 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
 
 /**
  * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
- * audit of requests. `flows`: also blobs, secrets, model providers and their usage.
+ * audit of requests. `flows`: also blobs, secrets, model providers and their usage. `keptVersions`: deployed code
+ * that its type still keeps has its old number.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -407,6 +408,7 @@ export const logVersionFor = {
   timeouts: 4,
   flows: 5,
   admissionBatches: 6,
+  keptVersions: 7,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

@@ -1,3 +1,4 @@
+import type { KeptVersions } from '../controllers/kept-versions.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { errors, refusal } from '../model/errors.ts';
@@ -6,6 +7,7 @@ import type { Result } from '../state-machine/applied.ts';
 import type { Draft } from '../state-machine/command.ts';
 
 type CodeDraft = Extract<Draft, { kind: 'agentsCreate' | 'groupSet' }> & CodeSpec;
+type RestoreDraft = Extract<Draft, { kind: 'agentsRestore' }>;
 
 /** Maximum number of requests that wait for the code of one type. */
 export const waitingMax = 1_000;
@@ -20,11 +22,13 @@ export const waitingMax = 1_000;
  */
 export class CodeProposals {
   readonly #log: Pick<Decisions, 'propose' | 'state'>;
+  readonly #keptVersions: Pick<KeptVersions, 'expect'>;
   /** By type: the number of commands with code that have no result yet, and the requests that wait for them. */
   readonly #underWay = new Map<string, { count: number; waiting: (() => void)[] }>();
 
-  constructor(log: Pick<Decisions, 'propose' | 'state'>) {
+  constructor(log: Pick<Decisions, 'propose' | 'state'>, keptVersions: Pick<KeptVersions, 'expect'>) {
     this.#log = log;
+    this.#keptVersions = keptVersions;
   }
 
   propose(draft: CodeDraft, isBuiltin: boolean, done: (result: Result) => void): void {
@@ -38,11 +42,16 @@ export class CodeProposals {
   }
 
   /** Proposes a command that brings code for a type, and never waits. */
-  proposeWithCode(type: string, draft: Draft, done: (result: Result) => void): void {
+  proposeWithCode(type: string, draft: CodeDraft | RestoreDraft, done: (result: Result) => void): void {
+    const onResult =
+      draft.kind === 'agentsRestore'
+        ? this.#keptVersions.expect(type, draft.code.source, 'added')
+        : this.#keptVersions.expect(type, draft.source, 'deployed');
     const underWay = this.#underWay.get(type) ?? { count: 0, waiting: [] };
     underWay.count += 1;
     this.#underWay.set(type, underWay);
     this.#log.propose(draft, (result) => {
+      onResult();
       done(result);
       if (--underWay.count === 0) this.#underWay.delete(type);
       // Each of them waits again if the type is still unknown and more code is on its way.

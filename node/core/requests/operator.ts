@@ -76,7 +76,7 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
-    this.codeProposals = new CodeProposals(decisions);
+    this.codeProposals = new CodeProposals(decisions, manager.keptVersions);
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
     this.siteAgents = new SiteAgentRequests(context, decisions, views);

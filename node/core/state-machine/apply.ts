@@ -10,7 +10,7 @@ import { isEventCode, isReported } from '../model/event-codes.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { remoteNeeds } from '../model/registrants/remote-spec.ts';
-import { limits } from '../model/settings.ts';
+import { limits, logVersionFor } from '../model/settings.ts';
 import {
   hasCode,
   isSameCode,
@@ -59,7 +59,7 @@ import { homeAppliers } from './sites/home-apply.ts';
 import { isNeededByMove, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
-import { hasRoom, oldestUnused, pruned, versionOf, whyNotKind, withPresent } from './type-version.ts';
+import { oldestUnused, versionOf, whyNotKind, withAdded, withCode, withPresent } from './type-version.ts';
 
 type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
 
@@ -421,7 +421,7 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
 const isOtherVersion = (known: TypeRecord, code: TypeCode): boolean =>
   known.container === undefined && !isSameCode(known, code);
 
-/** Adds a version of the type for new agents; existing agents keep theirs until they are upgraded. */
+/** Makes the code the type's version for new agents; existing agents keep theirs until they are upgraded. */
 function defineVersion(
   state: ClusterState,
   known: TypeRecord,
@@ -429,27 +429,14 @@ function defineVersion(
   isolation: Isolation | undefined,
   index: number,
 ): Applied | undefined {
-  const { type } = known;
-  if (known.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type }) };
-  const room = pruned(state, known);
-  const max = limits.versionsOfTypeMax;
-  if (!hasRoom(room)) return { ok: false, error: errors.versionsTooMany({ type, max }) };
-  const version = (known.lastVersion ?? versionOf(known)) + 1;
-  const added = {
-    ...room,
-    lastVersion: version,
-    defined: index,
-    others: [...(room.others ?? []), { version, ...code }],
-  };
+  if (known.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type: known.type }) };
+  const keepsNumbers = state.logVersion >= logVersionFor.keptVersions;
+  const found = keepsNumbers ? withCode(state, known, code) : withAdded(state, known, code);
+  if (found instanceof Error) return { ok: false, error: found };
   if (isolation !== undefined && code.interpreter !== undefined)
-    return refuse(`the type ${type} has no threads to share`);
-  const next = withPresent(
-    state,
-    { ...added, ...(isolation !== undefined && { isolation }) },
-    version,
-    versionOf(known),
-  );
-  state.types.set(type, next);
+    return refuse(`the type ${known.type} has no threads to share`);
+  const defined = { ...found.type, defined: index, ...(isolation !== undefined && { isolation }) };
+  state.types.set(known.type, withPresent(state, defined, found.version, versionOf(known)));
   return undefined;
 }
 

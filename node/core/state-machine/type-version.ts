@@ -1,7 +1,8 @@
+import { type ConclaveError, errors } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { limits, logVersionFor } from '../model/settings.ts';
-import { isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
+import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 
@@ -39,6 +40,26 @@ export function hasDroppedCode(type: TypeRecord, before: TypeRecord | undefined)
 export function versionWith(type: TypeRecord, isSame: (code: TypeCode) => boolean): number | undefined {
   if (isSame(type)) return versionOf(type);
   return type.others?.find(isSame)?.version;
+}
+
+/** A type, and the number of one of its versions. */
+export interface TypeWithCode {
+  type: TypeRecord;
+  version: number;
+}
+
+/** The type with one more version, which has the next number and is not the present one. */
+export function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
+  const type = pruned(state, known);
+  if (!hasRoom(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
+  const version = (type.lastVersion ?? versionOf(type)) + 1;
+  return { type: { ...type, lastVersion: version, others: [...(type.others ?? []), { version, ...code }] }, version };
+}
+
+/** The type with a version that has this code: the one that it keeps, or else an added one. */
+export function withCode(state: ClusterState, type: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
+  const version = versionWith(type, (other) => isSameCode(other, code));
+  return version === undefined ? withAdded(state, type, code) : { type, version };
 }
 
 /** The capabilities that an agent requires of its node once it runs a version of its type. */

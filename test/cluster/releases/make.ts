@@ -112,6 +112,14 @@ function joinTogether(): void {
   for (const node of others) rmSync(join(home, name, 'nodes', node), { recursive: true, force: true });
 }
 
+/** Leaves deployments in the log that return to kept code. They are applied anew at each start. */
+async function returnToKeptCode(): Promise<void> {
+  for (const word of ['old', 'new', 'old']) {
+    const source = `export default { init: () => '${word}', handle: () => {} };`;
+    await ask('PUT', '/groups/kept', { type: 'kept', source, replicas: 0 });
+  }
+}
+
 /** So much makes the node compact its log into a snapshot. */
 async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
@@ -124,6 +132,7 @@ try {
   if (version >= 6) joinTogether();
   for (let brought = 2; brought <= version; brought++) await features[brought]?.();
   if (version !== 6) await compact();
+  if (version >= 7) await returnToKeptCode();
   await ask('PUT', '/../kv/last', version);
   const told: Told = {};
   for (const { path, since, pick } of views) if (since <= version) told[path] = pick(await ask('GET', path));

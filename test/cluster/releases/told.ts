@@ -32,4 +32,5 @@ export const views: readonly View[] = [
   { path: '/../secrets', since: 5, pick: whole },
   { path: '/../providers', since: 5, pick: whole },
   { path: '/../usage', since: 5, pick: whole },
+  { path: '/types/kept', since: 7, pick: listed('versions', 'version') },
 ];

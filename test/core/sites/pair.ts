@@ -75,6 +75,7 @@ export class Side {
       loads: new LoadBoard(this.context),
       views: { agent },
       preview: undecided,
+      keptVersions: { expect: () => () => {} },
       ask: (operation, done) => this.#ask(operation, done),
       builtinTypes: new Map([['trading', 'of the site']]),
     });

@@ -237,6 +237,18 @@ describe('versions of a type', () => {
     expect([log.versions(), codeOf(log.type, 1)?.source]).toEqual(['a1 b1 c1 d2 e2', 'v1']);
   });
 
+  test.each([
+    [6, 'a1 b1 c1 d2 e3 f4'],
+    [7, 'a1 b1 c1 d2 e1 f2'],
+  ])('at log version %i, deployments that return to kept code give the versions %s', (version, versions) => {
+    const log = new Log();
+    log.apply({ kind: 'logVersionRaise', version });
+    log.deploy('v2', ['d']);
+    log.deploy('v1', ['e']);
+    log.deploy('v2', ['f']);
+    expect(log.versions()).toBe(versions);
+  });
+
   test('a version is kept if it may have written the state of an agent that did not answer in an older one', () => {
     const log = new Log();
     log.begin('v2');

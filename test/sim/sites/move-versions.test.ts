@@ -38,6 +38,12 @@ test("older code moves to a site that keeps home's order, and is migrated by an 
   expect([...changes]).toEqual([`${roamer} up to new`]);
 });
 
+test('code that home deploys at a site again keeps its number there', () => {
+  const { roaming, deployAt } = withVersions('again');
+  for (const source of ['old', 'new', 'old']) deployAt(source);
+  expect(roaming.site.result({ type: 'agentType', agentType: 'roamer' })).toMatchObject({ version: 1, previous: 2 });
+});
+
 test('an upgrade to a changed copy migrates older code that has got the higher number at a site', () => {
   const { roaming, changes, deployAt, upgradeAt } = withVersions('unknown');
   deployAt('new');

@@ -2,11 +2,11 @@ import { askedBefore } from '../../model/asked-before.ts';
 import { errors } from '../../model/errors.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../../model/rollout.ts';
 import { limits } from '../../model/settings.ts';
-import { isSameCode, runtimeName, runtimeOf } from '../../model/type-capability.ts';
+import { runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
 import type { Command, CommandOf } from '../command.ts';
-import { codeOf, hasRoom, pruned, versionOf, versionWith, whyNotKind, withPresent } from '../type-version.ts';
+import { codeOf, pruned, versionOf, whyNotKind, withCode, withPresent } from '../type-version.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (
@@ -214,16 +214,8 @@ function addVersion(
   }
   const otherKind = whyNotKind(state, known, source);
   if (otherKind !== undefined) return refuse(otherKind);
-  const to = versionWith(known, (other) => isSameCode(other, code));
-  if (to !== undefined) return { type: known, to };
-  const type = pruned(state, known);
-  if (!hasRoom(type))
-    return { ok: false, error: errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax }) };
-  const version = (type.lastVersion ?? versionOf(type)) + 1;
-  return {
-    type: { ...type, lastVersion: version, others: [...(type.others ?? []), { version, ...code }] },
-    to: version,
-  };
+  const found = withCode(state, known, code);
+  return found instanceof Error ? { ok: false, error: found } : { type: found.type, to: found.version };
 }
 
 /**

@@ -4,14 +4,8 @@ import { firstVersion } from '../../model/mailbox.ts';
 import { limits } from '../../model/settings.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import type { TypeCode } from '../../model/version-change.ts';
-import type { ClusterState, TypeRecord } from '../cluster-state.ts';
-import { codeOf, hasRoom, versionOf, versionWith } from '../type-version.ts';
-
-/** A type that has restored code, and the number of that code's version. */
-export interface TypeWithCode {
-  type: TypeRecord;
-  version: number;
-}
+import type { ClusterState } from '../cluster-state.ts';
+import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
 
 /**
  * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number

@@ -27,6 +27,7 @@ const releasedCommands = [
    restoreRecords restoreTies siteCut siteEvent siteEventsLost siteInvite siteLeft siteLink siteMoveAbort siteMoveBegin
    siteMoveCommit siteMoveCopy siteMoveEnd siteMoveSeal siteRedeem siteRemove siteStatus timeoutsSet`,
   'providerDelete providerSet runNote secretDelete secretKeyShare secretPut shareLend usageReport',
+  'membersJoin',
 ];
 const versionOf = new Map(releasedCommands.flatMap((kinds, at) => kinds.split(/\s+/).map((kind) => [kind, at + 1])));
 

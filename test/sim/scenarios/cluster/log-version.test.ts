@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { mayReturnMs } from '../../../../node/core/membership/log-upgrade.ts';
 import { nodeCodeSource } from '../../../../node/core/model/flows/node-code.ts';
 import { type Registration, registrantLimits } from '../../../../node/core/model/registrants/registrant.ts';
 import { Node } from '../../../../node/core/node.ts';
@@ -92,6 +93,32 @@ describe('the version of the log', () => {
     startAs(first, 'new');
     expect(seen.kinds).not.toContain('logVersionRaised');
     expect(ask(listToken).ok).toBe(true);
+    expect(seen.kinds).toContain('logVersionRaised');
+  });
+
+  test('a deployment of kept code does not shut out an old node that has just stopped, but one that stays away', () => {
+    const { world, seen, startAs, ask, first, followers } = oldCluster();
+    for (const node of followers) startAs(node, 'new');
+    startAs(first, 'old');
+    world.stop(first);
+    world.runUntil(() => seen.kinds.has('memberLeft'), 30_000, 'the node has left');
+    world.runFor(2_000);
+    const group = {
+      group: 'g',
+      agentType: 'counter',
+      replicas: 0,
+      strategy: 'least_loaded',
+      capabilities: [],
+      holders: 1,
+    };
+    const versionAfter = (source: string): unknown => {
+      expect(ask({ type: 'setGroup', ...group, source }).ok).toBe(true);
+      return (ask({ type: 'agentType', agentType: 'counter' }) as { result?: { version: number } }).result?.version;
+    };
+    expect(['old', 'new', 'old'].map(versionAfter)).toEqual([1, 2, 3]);
+    expect(seen.kinds).not.toContain('logVersionRaised');
+    world.runFor(mayReturnMs);
+    expect(versionAfter('new')).toBe(2);
     expect(seen.kinds).toContain('logVersionRaised');
   });
 
