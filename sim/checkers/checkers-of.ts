@@ -67,6 +67,7 @@ import { RecalledFirst } from './anytime/tasks/recalled-first.ts';
 import { RetryHasAge } from './anytime/tasks/retry-has-age.ts';
 import { TaskInTime } from './anytime/tasks/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
+import { OneNumber } from './anytime/upgrade/one-number.ts';
 import { ReadableLog } from './anytime/upgrade/readable-log.ts';
 import { Spread } from './eventually-spread.ts';
 
@@ -149,7 +150,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
     ...(plan.registrants?.offers ? [new AsRegistered(plan.workload.remoteSpec)] : []),
     ...quotaCheckers(world, plan),
-    ...(plan.upgrades ? [new ReadableLog(ledger.members)] : []),
+    ...(plan.upgrades ? [new ReadableLog(ledger.members)] : [new OneNumber(ledger)]),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
   ];

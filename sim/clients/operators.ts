@@ -1,7 +1,7 @@
 import type { Operation, OperationOf, Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { anyCode, type CounterCode, sourceOf } from '../agents/counter-code.ts';
+import { anyCode, type CounterCode, codeOf, sourceOf } from '../agents/counter-code.ts';
 import { constraintsOf, type Needs, needsOf } from '../agents/picky.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
@@ -50,6 +50,8 @@ export class Operators {
   #count = 0;
   /** Number of counter versions that operators requested. */
   #versions = 0;
+  /** The sources of those that work, and of the first one. */
+  readonly #soundSources = ['simulated'];
 
   readonly #isTight: boolean;
   #crew: OperationOf<'setGroup' | 'deleteGroup'> | undefined;
@@ -118,7 +120,24 @@ export class Operators {
     return this.#crew;
   }
 
-  deploy(): void {
+  /** Deploys an agent with new code, or with code that the type has had. */
+  deployCode(random: Random): void {
+    const isNew = random.chance(0.5);
+    this.deploy(
+      isNew
+        ? this.#sourceOf({ ...anyCode(random, ++this.#versions), breaks: undefined })
+        : random.pick(this.#soundSources),
+    );
+  }
+
+  #sourceOf(code: CounterCode): string {
+    const source = sourceOf(code);
+    if (code.breaks === undefined) this.#soundSources.push(source);
+    return source;
+  }
+
+  /** After the first upgrade, new agents get the current version by default. */
+  deploy(source = this.#versions === 0 ? 'simulated' : undefined): void {
     const free = Array.from({ length: namesMax }, (_, i) => `extra-${i + 1}`).filter((name) => !this.#busy.has(name));
     if (free.length === 0) return;
     const name = this.#random.pick(free);
@@ -130,8 +149,7 @@ export class Operators {
       type: 'deploy',
       request,
       agentType: 'counter',
-      // After the first upgrade new agents get the current version.
-      ...(this.#versions === 0 && { source: 'simulated' }),
+      ...(source !== undefined && { source }),
       name,
       count: 1,
       strategy: this.#random.pick(deployStrategies),
@@ -141,7 +159,8 @@ export class Operators {
       priority: drawn.pick([0, 5, 9]),
       preempts: drawn.chance(0.5),
     };
-    this.#world.act('fault', 'world', `an operator deploys ${name} with ${holders} holders`);
+    const code = source === undefined || this.#versions === 0 ? '' : ` and the code ${codeOf(source).serial}`;
+    this.#world.act('fault', 'world', `an operator deploys ${name} with ${holders} holders${code}`);
     this.#command(name, { type: 'deploy', request }, operation, (result) => {
       if (result === 'ok') this.#existingAgents.add(name);
     });
@@ -181,7 +200,7 @@ export class Operators {
   /** Without `code`, the previous version is rolled out. */
   #rollOut(code: CounterCode | undefined, rules: { maxFailures: number; settleMs: number }): void {
     const text = code === undefined ? 'the version before' : JSON.stringify(code);
-    const version = code === undefined ? { previous: true as const } : { source: sourceOf(code) };
+    const version = code === undefined ? { previous: true as const } : { source: this.#sourceOf(code) };
     this.#world.act('fault', 'world', `an operator rolls out ${text} with ${JSON.stringify(rules)}`);
     this.ask({ type: 'upgrade', agentType: 'counter', ...version, ...rules });
   }

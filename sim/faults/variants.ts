@@ -7,6 +7,7 @@ import type { Strike } from './strike.ts';
 const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; stream: string }>> = {
   atPlacement: { variant: 'laggingHolder', chance: 0.4, stream: 'lagging holder' },
   bitRot: { variant: 'rottenLog', chance: 0.5, stream: 'rotten log' },
+  deploy: { variant: 'otherCode', chance: 0.3, stream: 'other code' },
   holdersLost: { variant: 'slowClock', chance: 0.4, stream: 'slow clock' },
   lateSwitch: { variant: 'drainedTarget', chance: 0.3, stream: 'drained target' },
   missedMoves: { variant: 'missedDeletion', chance: 0.4, stream: 'missed deletion' },
@@ -15,7 +16,7 @@ const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; strea
 };
 
 /** Variants that deploy, delete or drain. They are left out with `--faults`, `--sites` and `--consensus`. */
-const ofOperators: ReadonlySet<Variant> = new Set(['drainedTarget', 'missedDeletion']);
+const ofOperators: ReadonlySet<Variant> = new Set(['drainedTarget', 'missedDeletion', 'otherCode']);
 
 export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {
   const rule = drawn[kind];

@@ -11,6 +11,8 @@ export type Variant =
   | 'slowClock'
   /** `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
   | 'hangingTasks'
+  /** `deploy`: operators deploy agents with new code, and with code that was deployed or rolled out before. */
+  | 'otherCode'
   /** `lateSwitch`: an operator drains the target just before the switch. */
   | 'drainedTarget'
   /** `lateSwitch`: the old host acknowledges tasks after the target was prepared, and the target's copy lacks them. */

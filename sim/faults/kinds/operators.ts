@@ -19,7 +19,16 @@ const often = { everyMsMin: 700, everyMsMax: 10_000 };
 
 /** Actions of operators, which can come at any moment. */
 export const operatorFaults = {
-  deploy: fault('operator', 'an operator deploys one more agent', ({ operators }) => operators.deploy(), often),
+  deploy: fault(
+    'operator',
+    'an operator deploys one more agent',
+    ({ operators, random, mend, variant }) => {
+      if (variant !== 'otherCode') return operators.deploy();
+      const withinMs = random.pick([5, 100, 2_000]);
+      for (let step = 0; step < 2; step++) mend(random.between(0, withinMs), () => operators.deployCode(random));
+    },
+    often,
+  ),
   remove: fault('operator', 'an operator deletes an agent', ({ operators }) => operators.remove(), often),
   declare: fault(
     'operator',
