@@ -396,7 +396,7 @@ function createHost(
       const hooks = { printed, node: () => host.node, ask: (operation: Operation) => host.ask(operation) };
       const byKind = (events: RunnerEvents) => createRunner(environment, parts, { ...hooks, events }, log, reportEvent);
       const create = (events: RunnerEvents) => gateway.agents.around(events, byKind);
-      const isOfHome = (type: string): boolean => host.node?.isOfHome(type) === true;
+      const isOfHome = (agent: string): boolean => host.node?.isOfHome(agent) === true;
       runner = new BlobRunner({ events, create, blobs, files: codeFiles, isOfHome });
       return runner;
     },

@@ -365,9 +365,9 @@ export class Node {
     return largeCodeInUse(this.#decisions.state);
   }
 
-  /** Whether this cluster is a site, whose home has deployed the type. */
-  isOfHome(agentType: string): boolean {
-    return this.#decisions.state.home.types.has(agentType);
+  /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
+  isOfHome(agent: string): boolean {
+    return this.#decisions.state.home.agents.has(agent);
   }
 
   /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */

@@ -10,7 +10,7 @@ import { instanceKey } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import type { CodeFiles } from './code-files.ts';
 import { InOrder, type Work } from './in-order.ts';
-import { largeReplyIn, needsBlob, storeResult, wholeReply } from './large-results.ts';
+import { largeReplyIn, needsBlob, storeResult, wholeReply, withoutStore } from './large-results.ts';
 
 export interface BlobRunnerInit {
   events: RunnerEvents;
@@ -18,8 +18,8 @@ export interface BlobRunnerInit {
   create(events: RunnerEvents): Runner;
   blobs: Blobs;
   files: Pick<CodeFiles, 'withFile'>;
-  /** Whether another cluster sends the tasks of this type. It could not read this one's blobs. */
-  isOfHome(agentType: string): boolean;
+  /** Whether another cluster sends the tasks of this agent. That cluster could not read this one's blobs. */
+  isOfHome(agent: string): boolean;
   /** The pause before an agent restarts because the store has failed. */
   pauseMs?: number;
 }
@@ -78,13 +78,12 @@ export class BlobRunner implements Runner {
   start(order: StartedInstance): void {
     const { agent, epoch, change } = order;
     this.#forget(this.#byEpoch.get(instanceKey(agent, epoch)));
-    // A branch has no majority, and so no store.
-    const isApart = order.identity !== undefined || this.#init.isOfHome(order.agentType);
     const instance = {
       agent,
       epoch,
       innerEpoch: epoch,
-      keepsLargeResults: !isApart && nodeCodeOf(order.source) === undefined,
+      // A branch has no majority, and so no store.
+      keepsLargeResults: order.identity === undefined && nodeCodeOf(order.source) === undefined,
       replyBytesMax: replyBytesMaxOf(order),
       orders: new InOrder(),
       reports: new InOrder(),
@@ -122,7 +121,10 @@ export class BlobRunner implements Runner {
   #onRan(instance: Instance, ran: Parameters<RunnerEvents['ran']>): Promise<void> | void {
     const { events, blobs } = this.#init;
     const [agent, epoch, task, ok, value, state, outputs] = ran;
-    if (!ok || !instance.keepsLargeResults || !needsBlob(value)) return events.ran(...ran);
+    if (!ok || !needsBlob(value)) return events.ran(...ran);
+    // An agent of home can become the owner's while it runs, so each result asks anew.
+    if (!instance.keepsLargeResults || this.#init.isOfHome(agent))
+      return events.ran(agent, epoch, task, ok, withoutStore(value), state, outputs);
     return storeResult(value, blobs).then(
       (kept) => (this.#has(instance) ? events.ran(agent, epoch, task, ok, kept, state, outputs) : undefined),
       (error) => this.#restart(instance, `the result of task ${task} cannot be stored: ${thrownText(error)}`),

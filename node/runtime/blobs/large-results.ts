@@ -30,6 +30,13 @@ export async function storeResult(result: Uint8Array, blobs: Blobs): Promise<Uin
   }
 }
 
+/**
+ * The value that the core gets for a result that needs a blob and may have none. The core refuses a large one itself, but
+ * it would take an imitated reference for a real one.
+ */
+export const withoutStore = (result: Uint8Array): Uint8Array =>
+  isMarked(result) ? unkept('its result is not JSON') : result;
+
 /** A reply without its result, which is a blob. */
 export interface LargeReply {
   blob: string;

@@ -29,6 +29,7 @@ let orders: Call[];
 let reports: Call[];
 let inner: RunnerEvents;
 let runner: Runner;
+let agentsOfHome: Set<string>;
 
 const names = (calls: Call[]) => calls.map(([name]) => name);
 const until = (calls: Call[], name: string) =>
@@ -37,6 +38,7 @@ const until = (calls: Call[], name: string) =>
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'conclave-code-'));
   [blobs, orders, reports] = [new MemoryBlobs(), [], []];
+  agentsOfHome = new Set();
   runner = new BlobRunner({
     events: noting(reports, ['chunk', 'started', 'ran', 'returned', 'progress', 'failed', 'prepared']),
     create(events) {
@@ -45,7 +47,7 @@ beforeEach(async () => {
     },
     blobs,
     files: new CodeFiles(directory, blobs),
-    isOfHome: (type) => type === 'of-home',
+    isOfHome: (agent) => agentsOfHome.has(agent),
     pauseMs: 0,
   });
 });
@@ -156,10 +158,25 @@ describe('a large result', () => {
     ],
     ['the store is full', errors.blobsFull({ bytesMax: 1 }), order, /at most 65536 are kept while the store .* full/],
     ['the agent is a branch', undefined, { ...order, identity: order }, /at most 65536 are kept$/],
-    ['its tasks come from home', undefined, { ...order, agentType: 'of-home' }, /at most 65536 are kept$/],
   ])('is refused when %s', async (_, error, started, reason) => {
     if (error !== undefined) blobs.put = () => Promise.reject(error);
     expect(whatIsTooLarge(await kept(large, started), 0)).toMatch(reason);
+  });
+
+  it.each([
+    ['is refused', large, /at most 65536 are kept$/],
+    ['cannot be imitated', resultIn(missing), /not JSON/],
+  ])('%s for an agent of home, whatever its type', async (_, result, reason) => {
+    agentsOfHome.add('a');
+    expect(whatIsTooLarge(await kept(result), 0)).toMatch(reason);
+  });
+
+  it("is kept once a running agent of home has become the owner's", async () => {
+    agentsOfHome.add('a');
+    runner.start(order);
+    agentsOfHome.clear();
+    inner.ran('a', 1, 't1', true, large, undefined);
+    expect(blobOfResult((await until(reports, 'ran'))[5] as Uint8Array)).toBeDefined();
   });
 
   it('is refused above 16 MiB', async () => {
