@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
 import type { Fields } from '../../../node/core/primitives/plain-json.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { outcomeFromSite } from '../../../node/core/requests/sites/site-answers.ts';
@@ -18,6 +19,11 @@ test('the result of a task at a site has the names that the client used, and no 
 test('an answer of a site that has another form is an error', () => {
   const values = [{}, { value: '7' }, { value: toBytes('7,"agent":"other"') }, { value: toBytes('7'), branch: 1 }];
   expect(values.map(answered).map(codeOf)).toEqual(Array(4).fill('siteAnswerInvalid'));
+});
+
+test('a result that a site has only as a reference is dropped, and reads no blob of home', () => {
+  const outcome = answered({ value: resultIn(`0:${'a'.repeat(64)}`) });
+  expect(outcome).toEqual(refusal(errors.resultDropped({ agent: 'eu-1:a', task: 't' })));
 });
 
 test("an error of a site that is not about the task leads to another attempt, since home's log decides", () => {

@@ -1,6 +1,7 @@
 import type { Outcome } from '../../interface/operation.ts';
 import { isIndex } from '../../interface/operation-check.ts';
 import { type ErrorCode, errors, refusal } from '../../model/errors.ts';
+import { blobOfResult } from '../../model/flows/blob-references.ts';
 import { beginnings } from '../../model/inspection.ts';
 import { decodeMailbox } from '../../model/mailbox.ts';
 import { type Fields, isObject } from '../../primitives/plain-json.ts';
@@ -64,6 +65,12 @@ const results: Record<CrossingType, Reader> = {
   mailbox: fields({ ...fromHost, mailbox, deliveries: listOf(oneOf(['waiting', 'sent', 'answered'])) }),
 };
 
+/**
+ * Whether a task's result is only the name of a blob, as one that the agent remembers from before its move. Home does not
+ * read that blob, since a site could name any.
+ */
+const isReference = ({ value }: Fields): boolean => value instanceof Uint8Array && blobOfResult(value) !== undefined;
+
 /** Errors of a site that mean the same at home. */
 const passed: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'taskFailed',
@@ -102,6 +109,8 @@ export function outcomeFromSite(
     return passed.has(code) ? outcome : refusal(errors.agentNotReady({ agent }));
   }
   try {
+    if (operation.type === 'task' && isReference(outcome.result.value))
+      return refusal(errors.resultDropped({ agent, task: operation.task }));
     const named = { agent, ...('task' in operation && { task: operation.task }) };
     return { ok: true, result: { ...named, ...(results[type](outcome.result.value) as object) } } as Outcome;
   } catch {
