@@ -1,4 +1,5 @@
 import type { Operation, Outcome } from '../../core/interface/operation.ts';
+import { hashIn } from '../../core/model/flows/blob-references.ts';
 import { toBytes } from '../../core/primitives/text.ts';
 import type { BlobRef } from '../model/value.ts';
 import { blobLimits, removePrefix } from './protocol.ts';
@@ -72,7 +73,7 @@ export class Collector {
     const old = [...this.#uses].filter(([, { touchedMs }]) => nowMs - touchedMs >= blobLimits.keptMs);
     if (old.length === 0) return;
     const references = await this.#ports.references().catch(() => undefined);
-    const used = new Set(references?.map((blob) => blob.slice(-64)));
+    const used = new Set(references?.map(hashIn));
     for (const [hash, use] of old) {
       use.misses = references === undefined || used.has(hash) ? 0 : use.misses + 1;
       if (use.misses >= missesOfGarbage && this.#uses.get(hash) === use) this.#garbage.add(hash);

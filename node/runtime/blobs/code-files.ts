@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { largeCodeOf } from '../../core/model/flows/blob-references.ts';
+import { hashIn, largeCodeOf } from '../../core/model/flows/blob-references.ts';
 import type { TypeCode } from '../../core/model/version-change.ts';
 import { fromBytes } from '../../core/primitives/text.ts';
 import type { Blobs } from '../../flows/model/value.ts';
@@ -8,7 +8,10 @@ import type { CodeFile } from '../runner/ports.ts';
 
 const filesMax = 32;
 
-/** Writes large code to a file once, so that a start passes on a path and not megabytes of text. */
+/**
+ * Writes large code to a file once, so that a start passes on a path and not megabytes of text. Code is read by its hash
+ * alone: after the loss of the shard that a version names, a new upload may have put the bytes into another.
+ */
 export class CodeFiles {
   readonly #directory: string;
   readonly #blobs: Blobs;
@@ -40,7 +43,7 @@ export class CodeFiles {
     if (next === undefined) return;
     this.#prefetched.add(next);
     // A start fetches the code itself, and reports a failure.
-    this.#blobs.get(next).catch(() => {});
+    this.#blobs.get(hashIn(next)).catch(() => {});
   }
 
   #fileOf(blob: string, extension: 'mjs' | 'code'): Promise<string> {
@@ -48,7 +51,7 @@ export class CodeFiles {
     const known = this.#files.get(key);
     if (known !== undefined) return known;
     const write = (code: Uint8Array) => new ModuleFiles(this.#directory, filesMax, extension).fileOf(fromBytes(code));
-    const file = this.#blobs.get(blob).then(write);
+    const file = this.#blobs.get(hashIn(blob)).then(write);
     file.catch(() => this.#files.delete(key));
     this.#files.set(key, file);
     const [oldest = key] = this.#files.keys();

@@ -67,6 +67,13 @@ describe('large code', () => {
     expect([readFileSync(file, 'utf8'), readFileSync(change?.newer?.file ?? '', 'utf8')]).toEqual(['old', 'new']);
   });
 
+  it('is found in another shard than the one that its source names', async () => {
+    const blob = await blobs.put(toBytes('code'));
+    runner.start({ ...order, source: sourceIn(blob.replace('0:', '1:')) });
+    await vi.waitUntil(() => reports.length > 0 || orders.length > 1, { interval: 1, timeout: 60_000 });
+    expect([names(orders), reports]).toEqual([['stop', 'start'], []]);
+  });
+
   it('starts nothing that was stopped or released meanwhile', async () => {
     const source = sourceIn(await blobs.put(toBytes('code')));
     runner.start({ ...order, source });

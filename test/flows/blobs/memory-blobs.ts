@@ -13,7 +13,7 @@ export class MemoryBlobs implements BlobStore {
   }
 
   async get(blob: BlobRef): Promise<Uint8Array> {
-    return this.stored.get(blob) ?? Promise.reject(errors.blobUnknown({ blob }));
+    return this.stored.get(blob) ?? this.stored.get(`0:${blob}`) ?? Promise.reject(errors.blobUnknown({ blob }));
   }
 
   async hold(blob: BlobRef): Promise<void> {

@@ -12,6 +12,9 @@ export const sourceIn = (blob: string): string =>
 export const largeCodeOf = (source: string): string | undefined =>
   source.startsWith(codeMark) ? blobField.exec(source)?.[1] : undefined;
 
+/** The SHA-256 in a reference, which may name a shard before it. */
+export const hashIn = (blob: string): string => blob.slice(-64);
+
 /** The blob that a source refers to: its large code, or that of its flows. */
 export const blobOfSource = (source: string): string | undefined =>
   nodeCodeOf(source) === 'flows' ? blobField.exec(source)?.[1] : largeCodeOf(source);
