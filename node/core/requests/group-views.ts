@@ -4,6 +4,7 @@ import { isSameCode, runtimeOf } from '../model/type-capability.ts';
 import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { versionOf, versionWith } from '../state-machine/type-version.ts';
+import { withKeptSource } from './flows/code-blobs.ts';
 
 type ReasonOf = (agent: AgentRecord) => string;
 
@@ -44,7 +45,7 @@ export function groupViews(state: ClusterState, reasonOf: ReasonOf): GroupView[]
 
 /** Whether all agents of a type run this code, or are being upgraded to it. */
 export function compareCode(state: ClusterState, given: OperationOf<'compareCode'>): Results['compareCode'] {
-  const { agentType: name, source = '' } = given;
+  const { agentType: name, source = '' } = withKeptSource(state, given);
   const type = state.types.get(name);
   if (type === undefined) return { type: name, known: false, same: false };
   const version = versionWith(type, (code) => isSameCode(code, { source, ...runtimeOf(given) }));

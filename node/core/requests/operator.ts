@@ -23,6 +23,7 @@ import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
 import { CodeProposals } from './code-proposals.ts';
 import { conclude } from './conclusion.ts';
+import { withKeptSource } from './flows/code-blobs.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
@@ -102,7 +103,7 @@ export class Operator {
     };
     const refused = this.#whyNotDeploy(operation);
     if (refused !== undefined) return conclude(this.#decisions, refused, by, onResult);
-    const { type: _, builtin, name, ...deployment } = operation;
+    const { type: _, builtin, name, ...deployment } = withKeptSource(this.#state, operation);
     const draft = {
       ...deployment,
       kind: 'agentsCreate' as const,
@@ -262,7 +263,7 @@ export class Operator {
 
   /** Declares a group. Answers once the log holds the command; users query what follows from it. */
   setGroup(operation: OperationOf<'setGroup'>, by: Serial, done: Done<'setGroup'>): void {
-    const { type: _, source, builtin, ...spec } = operation;
+    const { type: _, source, builtin, ...spec } = withKeptSource(this.#state, operation);
     const { group, strategy } = spec;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfGroup(group) : result);
     if (mixOf(strategy, strategies) === undefined) {
@@ -301,7 +302,7 @@ export class Operator {
 
   /** Begins a rollout. Answers once the log holds the command; users query how far the rollout has come. */
   upgrade(operation: OperationOf<'upgrade'>, by: Serial, done: Done<'upgrade'>): void {
-    const { type: _, agentType: type, ...order } = operation;
+    const { type: _, agentType: type, ...order } = withKeptSource(this.#state, operation);
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfRollout(type) : result);
     const early = this.#whyNotYet({ source: order.source });
     if (early !== undefined) return conclude(this.#decisions, early, by, onResult);

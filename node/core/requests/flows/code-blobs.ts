@@ -1,4 +1,4 @@
-import { blobOfSource, largeCodeOf } from '../../model/flows/blob-references.ts';
+import { blobOfSource, hashIn, largeCodeOf } from '../../model/flows/blob-references.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 
 /** The blobs that the kept versions of all types refer to. */
@@ -13,4 +13,20 @@ export function largeCodeInUse({ types, agents }: ClusterState): string[] {
     const blob = largeCodeOf(source);
     return blob !== undefined && agents.hasType(type) ? [blob] : [];
   });
+}
+
+/**
+ * The request with the source of a kept version that has the same large code, if there is one. Several references name
+ * the same bytes, and the log's commands compare sources as text.
+ */
+export function withKeptSource<R extends { agentType: string; source?: string | undefined }>(
+  { types }: ClusterState,
+  request: R,
+): R {
+  const hashOf = (source = ''): string => hashIn(largeCodeOf(source) ?? '');
+  const hash = hashOf(request.source);
+  const type = types.get(request.agentType);
+  if (hash === '' || type === undefined) return request;
+  const kept = [type, ...(type.others ?? [])].find(({ source }) => hashOf(source) === hash);
+  return kept === undefined ? request : { ...request, source: kept.source };
 }

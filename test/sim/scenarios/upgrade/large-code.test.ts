@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { sourceIn } from '../../../../node/core/model/flows/blob-references.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Program } from '../../../../sim/engine/program.ts';
+import { Cluster, deployment } from '../../cluster.ts';
+
+const idle: Program = {
+  start: (_context, state = toBytes('null')) => ({ state, handle: () => ({ ok: true, value: state, state }) }),
+};
+const hash = 'ab'.repeat(32);
+const ofCommandLine = sourceIn(hash);
+const ofApi = `//conclave:code {"blob":"0:${hash}"}`;
+const ofOtherShard = sourceIn(`1:${hash}`);
+const group = { type: 'setGroup', replicas: 0, strategy: 'least_loaded', holders: 3 } as const;
+
+test('large code is the same version whichever reference names its bytes', () => {
+  const programs = { first: idle, second: idle };
+  const cluster = new Cluster('large-code', { nodes: 3 }, { agents: 1, clients: 0 }, programs).begin();
+  const ask = (operation: Operation) => cluster.ask(cluster.leader, operation);
+  const unchanged = { error: { code: 'typeUnchanged', details: { version: 1 } } };
+
+  for (const [agentType, kept, source] of [
+    ['first', ofCommandLine, ofApi],
+    ['second', ofApi, ofOtherShard],
+  ] as const) {
+    expect(ask(deployment(`${agentType}-1`, { agentType, source: kept }))).toMatchObject({ ok: true });
+    expect.soft(ask({ type: 'compareCode', agentType, source })).toMatchObject({ result: { same: true } });
+    expect(ask(deployment(`${agentType}-2`, { agentType, source }))).toMatchObject({ ok: true });
+    expect(ask({ ...group, group: agentType, capabilities: [], agentType, source })).toMatchObject({ ok: true });
+    expect(ask({ type: 'upgrade', agentType, source })).toMatchObject(unchanged);
+    expect(ask({ type: 'upgrade', agentType, source: sourceIn('cd'.repeat(32)) })).toMatchObject({ ok: true });
+  }
+});
