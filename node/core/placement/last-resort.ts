@@ -70,7 +70,8 @@ export class LastResort {
     if (this.#searches.atMs !== nowMs) this.#searches = { atMs: nowMs, count: 0 };
     if (this.#searches.count >= searchesMax) return undefined;
     this.#searches.count += 1;
-    const isOpen = (node: NodeId): boolean => !this.#health.isAvoided(node) && !this.#isSilent(node);
+    const isOpen = (node: NodeId): boolean =>
+      !this.#health.isAvoided(node) && !this.#isSilent(node) && !this.#placer.lacksEngine(node, need);
     const room = roomFor(this.#state, agent, tenantsOf(this.#state, isOpen));
     if (room === undefined) this.#againMs.set(need, againMs.set(priorityOf(agent), nowMs + lookAgainMs));
     return room;

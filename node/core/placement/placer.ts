@@ -1,3 +1,4 @@
+import { needsEngine } from '../../../strategies/capability.ts';
 import type { Need } from '../../../strategies/need.ts';
 import { type Ask, Planner } from '../../../strategies/planner/planner.ts';
 import type { Choice } from '../../../strategies/planner/ranking.ts';
@@ -275,6 +276,11 @@ export class Placer {
   isOpen(node: NodeId): boolean {
     const { drains, silent, degraded } = this.#plannedNodes.get(node) ?? { drains: true };
     return !(drains || silent || degraded);
+  }
+
+  /** Whether a need includes a container engine, and that of the node does not answer. */
+  lacksEngine(node: NodeId, { capabilities }: Need): boolean {
+    return needsEngine(capabilities) && this.#loads.of(node)?.engineDown === true;
   }
 
   isExpected(agent: string): boolean {

@@ -18,7 +18,7 @@ import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
-import { roomFor } from '../state-machine/preemption.ts';
+import { mayGetRoom } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
 import { CodeProposals } from './code-proposals.ts';
@@ -124,7 +124,7 @@ export class Operator {
     if (why !== undefined) return why;
     const wanted = agentToPlace(this.#state, operation);
     const decision = this.#manager.preview(wanted);
-    const mayPreempt = operation.preempts === true && roomFor(this.#state, wanted) !== undefined;
+    const mayPreempt = operation.preempts === true && mayGetRoom(this.#state, wanted);
     const mayWait = operation.together === true && mayHaveRoom(this.#state, wanted);
     if (decision.node !== undefined || mayPreempt || mayWait) return this.#whyNotYet(operation);
     const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);

@@ -59,7 +59,8 @@ export function roomFor(state: ClusterState, agent: Important, tenants: Tenants 
   let best: (Room & { highest: number }) | undefined;
   for (const candidate of openTo(tenants, agent)) {
     const preempted = fewestToPreempt(state, tenants, candidate, agent);
-    if (preempted === undefined || preempted.length > limits.preemptedMax) continue;
+    // A node that has room already was refused for a reason that the log does not show, and no preemption changes that.
+    if (preempted === undefined || preempted.length === 0) continue;
     const highest = Math.max(...preempted.map(priorityOf));
     const isWorse =
       best !== undefined &&
@@ -72,6 +73,15 @@ export function roomFor(state: ClusterState, agent: Important, tenants: Tenants 
   return best && { node: best.node, preempted: best.preempted };
 }
 
+/**
+ * Whether preemption can give the agent a node. That includes a node that needs none by the log, since a placement that
+ * is not in the log yet may take its last room.
+ */
+export function mayGetRoom(state: ClusterState, agent: Important): boolean {
+  const tenants = tenantsOf(state);
+  return openTo(tenants, agent).some((candidate) => fewestToPreempt(state, tenants, candidate, agent) !== undefined);
+}
+
 /** Nodes on sites that may have one more agent of this type. */
 function openTo({ candidates }: Tenants, agent: Important): readonly Candidate[] {
   const need = needOf(agent);
@@ -80,6 +90,7 @@ function openTo({ candidates }: Tenants, agent: Important): readonly Candidate[]
   return candidates.filter(({ site }) => sites.whyNot(site, need) === undefined);
 }
 
+/** The agents that have to leave a node: none if it has room beside them, undefined if preemption cannot make room. */
 function fewestToPreempt(
   state: ClusterState,
   tenants: Tenants,
@@ -101,6 +112,7 @@ function fewestToPreempt(
     else staying.add(id, taken);
   }
   if (lower.length === 0 || !fits(staying)) return undefined;
+  if (fits(all)) return [];
   // The least important agents come first, and among equals the youngest.
   lower.sort((a, b) => priorityOf(a) - priorityOf(b) || b.created - a.created || (a.id < b.id ? -1 : 1));
   for (const one of lower) {
@@ -116,7 +128,7 @@ function fewestToPreempt(
     staying.remove(one.id, needOf(one));
     preempted.push(one);
   }
-  return preempted;
+  return preempted.length > limits.preemptedMax ? undefined : preempted;
 }
 
 /** Runs a function that sees the nodes without the reservations of these agents. */

@@ -6,7 +6,7 @@ import type { Placer } from '../../../node/core/placement/placer.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft, PreemptedAgent } from '../../../node/core/state-machine/command.ts';
-import { roomFor, tenantsOf } from '../../../node/core/state-machine/preemption.ts';
+import { mayGetRoom, roomFor, tenantsOf } from '../../../node/core/state-machine/preemption.ts';
 import { byPriority } from '../../../node/core/state-machine/priority.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { createAgent } from '../create-agent.ts';
@@ -135,6 +135,15 @@ describe('the choice of preempted agents', () => {
     });
   });
 
+  test('no agent is preempted on a node that has room beside it', () => {
+    const log = new Log();
+    log.run('a', 1, 100, 'n1');
+    expect(roomFor(log.state, log.create('x', 7, 500, true))).toBeUndefined();
+    expect(mayGetRoom(log.state, log.agent('x'))).toBe(true);
+    log.run('b', 4, 900, 'n2');
+    expect(roomFor(log.state, log.agent('x'))).toEqual({ node: 'n2', preempted: [log.at('b')] });
+  });
+
   test('no agent of equal priority is preempted, nor one whose room would not be enough', () => {
     const log = new Log();
     log.run('a', 5, 900, 'n1');
@@ -152,7 +161,8 @@ test('waiting agents with the same needs look for room together, and rarely', ()
   const context = { nowMs: 0 } as Context;
   const isAvoided = vi.fn<() => boolean>(() => false);
   const health = { isAvoided, isLastResort: () => false } as unknown as Health;
-  const resort = new LastResort(context, log.state, health, {} as Placer, () => false);
+  const placer = { lacksEngine: () => false } as unknown as Placer;
+  const resort = new LastResort(context, log.state, health, placer, () => false);
   const waiting = ['a', 'b', 'c'].map((name) => log.create(name, 5, 500, true));
   const look = (): number => {
     isAvoided.mockClear();

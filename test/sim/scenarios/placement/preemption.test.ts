@@ -107,6 +107,38 @@ test('an important agent finds room among ordinary ones, and an equally importan
   cluster.finish();
 });
 
+test('a container agent preempts only on a node whose container engine answers', () => {
+  const cluster = new Cluster('engines', { nodes: 3, perMachine: 1 }, { agents: 1, clients: 0 });
+  const { world } = cluster;
+  const image = 'container:talk:1';
+  for (const node of ['n1', 'n2']) world.host(node).profile.capabilities.push(image, 'edge');
+  cluster.begin();
+  const constraints = { ports: [80] };
+  ask(cluster, deploy('boxed', 1, { capabilities: [image], priority: 9, preempts: true, constraints }));
+  ask(cluster, deploy('low', 1, { capabilities: ['edge'], priority: 0, constraints }));
+  const other = cluster.hostOf('low');
+  world.host(other).stopEngine();
+  world.runFor(2_000);
+  const preempted: string[] = [];
+  world.watch({ reported: (_node, { details }) => void preempted.push(...((details['gaveWay'] as string[]) ?? [])) });
+  world.host(cluster.hostOf('boxed')).stopEngine();
+  world.runFor(2_000);
+  expect(preempted).toEqual([]);
+  world.host(other).startEngine();
+  const boxed = () => status(cluster).agents.find(({ id }) => id === 'boxed');
+  world.runFor(4_000);
+  expect(boxed()).toMatchObject({ host: other, status: 'active' });
+  expect(preempted).toContain('low');
+});
+
+test('the second of two important agents preempts after the first has taken the last room', () => {
+  const cluster = new Cluster('last room', { nodes: 1, agentsMax: 3 }, { agents: 1, clients: 0 }).begin();
+  cluster.ask('n1', deploy('low', 1, { priority: 0 }));
+  cluster.world.request('n1', deploy('high', 2, { priority: 9, preempts: true }));
+  const running = () => cluster.world.instances().filter(({ agent }) => agent.startsWith('high'));
+  cluster.world.runUntil(() => running().length === 2, 3_000, 'both important agents run');
+});
+
 describe('a port that passes from one agent to another', () => {
   /** A follower runs the agent `low`. Notes the starts and stops on that node from then on. */
   function withTakenPort() {
