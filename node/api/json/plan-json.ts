@@ -76,6 +76,7 @@ export const PlanAnswer = Type.Object(
         reason: text(),
         bytes: orNull(number(), 'size of its state'),
         pause_ms: number('how long its tasks would wait, by the measured benchmarks'),
+        preempted: Type.Optional(list(text(), 'agents that would be preempted for it, if any')),
       }),
     ),
     unplaced: list(
@@ -113,7 +114,7 @@ export function planJson(
   return {
     version,
     request,
-    moves: moves.map(({ agent, from, to, reason, bytes, pauseMs }) => ({
+    moves: moves.map(({ agent, from, to, reason, bytes, pauseMs, preempted }) => ({
       agent,
       from: from ?? null,
       from_name: nameOf(from),
@@ -122,6 +123,7 @@ export function planJson(
       reason,
       bytes: bytes ?? null,
       pause_ms: pauseMs,
+      ...(preempted && { preempted }),
     })),
     unplaced: unplaced.map(({ agent, from, reason }) => ({
       agent,

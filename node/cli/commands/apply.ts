@@ -108,14 +108,26 @@ async function foresee(client: Client, { kind, name }: Change, work: Work): Prom
   const present = work.present.groups.find((each) => each.group === name)?.agents.length ?? 0;
   const count = Math.max(1, replicas - present);
   const deploy = { ...others, agent_type: type, deployment_strategy: strategy, count, ...codeOfNew(type, work) };
-  const { unplaced, moves, cut } = await client.post<PlanJson>('/plan', { kind: 'deploy', deploy });
-  if (replicas <= present) return [];
-  const rooms = moves.flatMap(({ reason }) => (reason.includes('make room') ? `${name}: ${reason}` : []));
-  const [first] = unplaced;
-  if (first === undefined) return rooms;
-  const more = cut === null ? '' : ` (${cut})`;
-  return [...rooms, `${unplaced.length} of ${agentsText(count)} of ${name} would wait: ${first.reason}${more}`];
+  const plan = await client.post<PlanJson>('/plan', { kind: 'deploy', deploy });
+  return replicas <= present ? [] : waitsIn(plan, name, count);
 }
+
+/** Describes the preemptions and the agents without a node in the plan for `count` new agents of a group. */
+function waitsIn({ moves, unplaced, cut }: PlanJson, group: string, count: number): string[] {
+  const preemptions = moves.filter(isPreemption).map(({ reason }) => `${group}: ${reason}`);
+  // Only preempted agents come from a node.
+  const displaced = unplaced.filter(({ from }) => from !== null);
+  const lines = [...preemptions, ...displaced.map(({ agent, reason }) => `${group}: ${agent} would wait: ${reason}`)];
+  const waiting = unplaced.filter(({ from }) => from === null);
+  const [first] = waiting;
+  if (first === undefined) return lines;
+  const more = cut === null ? '' : ` (${cut})`;
+  return [...lines, `${waiting.length} of ${agentsText(count)} of ${group} would wait: ${first.reason}${more}`];
+}
+
+/** Older nodes tell of a preemption only in the reason, in one of two wordings. */
+const isPreemption = ({ preempted, reason }: PlanJson['moves'][number]): boolean =>
+  preempted !== undefined || / would (be preempted|make room)$/.test(reason);
 
 /** Returns the code of a type that the cluster does not know yet. */
 const codeOfNew = (type: string, { modules, present }: Work): object =>

@@ -25,6 +25,8 @@ export interface PlanMove {
   bytes: number | undefined;
   /** Estimated time that the agent's tasks would wait, ms: the measured duration of moves and recoveries. */
   pauseMs: number;
+  /** The agents that would be preempted for this one; omitted when there are none, and by older leaders. */
+  preempted?: string[] | undefined;
 }
 
 /** An agent that would run on no node, or would stay on a node that should be emptied. */

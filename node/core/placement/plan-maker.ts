@@ -76,6 +76,8 @@ interface Leaving {
   mayStay?: true;
   /** The agent was preempted. */
   isPreempted?: true;
+  /** The agents that this one preempts on its next node. */
+  preempted?: string[];
 }
 
 /** PlanMaker makes a single plan. */
@@ -355,11 +357,20 @@ class PlanMaker {
     if (from !== undefined && leaving.mayStay === true) this.#trial.reserve(agent, from, need);
   }
 
-  #move({ agent }: Ask, asker: UnplacedAgent | undefined, to: NodeId, { reason, pauseMs = 0 }: Leaving): void {
+  #move({ agent }: Ask, asker: UnplacedAgent | undefined, to: NodeId, leaving: Leaving): void {
+    const { reason, pauseMs = 0, preempted } = leaving;
     this.#turn += 1;
     const before = this.#grounds.state.agents.get(agent);
     const bytes = before === undefined ? 0 : this.#grounds.bytesOf(before);
-    this.#plan.moves.push({ agent, from: asker?.placement?.host, to, reason, bytes, pauseMs });
+    this.#plan.moves.push({
+      agent,
+      from: asker?.placement?.host,
+      to,
+      reason,
+      bytes,
+      pauseMs,
+      ...(preempted && { preempted }),
+    });
   }
 
   /** Preempts agents of lower priority and places them again; they may preempt others in turn. */
@@ -376,10 +387,11 @@ class PlanMaker {
     const preempted = room.preempted.flatMap(({ agent }) => state.agents.get(agent) ?? []);
     for (const other of preempted) this.#release(other);
     this.#trial.reserve(ask.agent, room.node, ask.need);
-    const names = preempted.map(({ id }) => id).join(', ');
+    const names = preempted.map(({ id }) => id);
     // The target is not prepared, because the preempted agents have to leave first.
     const pauseMs = asker.placement === undefined ? 0 : pauseMsOf.recovery;
-    this.#move(ask, asker, room.node, { reason: `${leaving.reason}; ${names} would be preempted`, pauseMs });
+    const why = `${leaving.reason}; ${names.join(', ')} would be preempted`;
+    this.#move(ask, asker, room.node, { reason: why, pauseMs, preempted: names });
     const reason = `is preempted by ${ask.agent}`;
     for (const other of byPriority(preempted))
       this.#placeAnew(other, { reason, pauseMs: pauseMsOf.recovery, isPreempted: true });

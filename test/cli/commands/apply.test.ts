@@ -2,9 +2,17 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { errors } from '../../../node/core/model/errors.ts';
 import type { GroupSpec, GroupView } from '../../../node/core/model/group.ts';
+import type { Plan } from '../../../node/core/model/plan.ts';
+import { makePlan, type PlanGrounds } from '../../../node/core/placement/plan-maker.ts';
+import { plannerInputOf } from '../../../node/core/placement/planner-input.ts';
+import { apply as applyCommand } from '../../../node/core/state-machine/apply.ts';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { agentTypeView, groupViewOf, rolloutView } from '../../api/fake-node.ts';
+import { createAgent } from '../../core/create-agent.ts';
 import { run, type Served, serve } from '../run.ts';
 
 let served: Served;
@@ -55,6 +63,47 @@ const changing = (): string[] =>
     .filter((type) => !['groups', 'group', 'compareCode', 'plan'].includes(type));
 
 const declared = (replicas: number, more = '') => `groups:\n  web: { type: t, replicas: ${replicas}${more} }\n`;
+
+/** Lets the leader's own code make the plans, for one node that has room only for its agent `low` of the type `t`. */
+function planForFullNode(change = (plan: Plan): Plan => plan, ...more: Draft[]): void {
+  const state = new ClusterState();
+  const profile = { name: 'n1', addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 1 };
+  const decision = { strategy: 'least_loaded', node: 'n1', ranked: [], rejected: [] };
+  const drafts: Draft[] = [
+    { kind: 'memberJoin', node: 'n1', boot: 1, start: '1', profile },
+    createAgent('low', { agentType: 't', priority: 1 }),
+    { kind: 'agentPlace', agent: 'low', after: 0, host: 'n1', boot: 1, holders: ['n1'], reason: '', decision },
+    ...more,
+  ];
+  for (const draft of drafts) expect(applyCommand(state, { ...draft, atMs: 0 }, ++state.index).ok).toBe(true);
+  const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
+  const planner = plannerInputOf(state, loads);
+  const grounds = { state, loads, planner, registrants: { decide: () => undefined }, bytesOf: () => 0 };
+  served.node.answers.plan = ({ asked }) => change(makePlan(grounds as unknown as PlanGrounds, asked));
+}
+
+describe('what apply foresees', () => {
+  const important = ', priority: 9, preempt: true';
+
+  it('apply names the agents that would be preempted, and does not count them as agents of the group', async () => {
+    planForFullNode();
+    const { out } = await apply(declared(2, important), '--dry-run');
+    expect(out.split('\n').slice(1, -1)).toEqual([
+      'web: deployed; low would be preempted',
+      expect.stringMatching(/^web: low would wait: is preempted by t-1, and no node can take it/),
+      expect.stringMatching(/^1 of 2 agents of web would wait: no node can take it/),
+    ]);
+  });
+
+  it.each([
+    ['the field, whatever the reason says', { reason: 'in other words' }],
+    ['the reason of an older node', { reason: 'deployed; low would be preempted', preempted: undefined }],
+    ['the reason of a still older node', { reason: 'deployed; low would make room', preempted: undefined }],
+  ])('apply knows a preemption by %s', async (_, told) => {
+    planForFullNode((plan) => ({ ...plan, moves: plan.moves.map((move) => ({ ...move, ...told })) }));
+    expect((await apply(declared(1, important), '--dry-run')).out).toContain(`\nweb: ${told.reason}\n`);
+  });
+});
 
 describe('apply', () => {
   it('apply reads a declaration in any common encoding, or says that it is not UTF-8', async () => {
