@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
+import { CallRefused } from '../output/command-error.ts';
 import { confirmLoss } from '../output/confirm.ts';
 import { print } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
@@ -108,8 +109,21 @@ async function foresee(client: Client, { kind, name }: Change, work: Work): Prom
   const present = work.present.groups.find((each) => each.group === name)?.agents.length ?? 0;
   const count = Math.max(1, replicas - present);
   const deploy = { ...others, agent_type: type, deployment_strategy: strategy, count, ...codeOfNew(type, work) };
-  const plan = await client.post<PlanJson>('/plan', { kind: 'deploy', deploy });
-  return replicas <= present ? [] : waitsIn(plan, name, count);
+  const plan = await planOf(client, deploy);
+  return plan === undefined || replicas <= present ? [] : waitsIn(plan, name, count);
+}
+
+/**
+ * The plan of a deployment; undefined for remote agents, which plans do not cover. Only these are refused with
+ * `commandInvalid`, after the cluster has checked their type and strategy.
+ */
+async function planOf(client: Client, deploy: object): Promise<PlanJson | undefined> {
+  try {
+    return await client.post<PlanJson>('/plan', { kind: 'deploy', deploy });
+  } catch (error) {
+    if (error instanceof CallRefused && error.body.code === 'commandInvalid') return undefined;
+    throw error;
+  }
 }
 
 /** Describes the preemptions and the agents without a node in the plan for `count` new agents of a group. */

@@ -103,6 +103,18 @@ describe('what apply foresees', () => {
     planForFullNode((plan) => ({ ...plan, moves: plan.moves.map((move) => ({ ...move, ...told })) }));
     expect((await apply(declared(1, important), '--dry-run')).out).toContain(`\nweb: ${told.reason}\n`);
   });
+
+  it('apply creates and changes a group of a remote type, for which the cluster makes no plans', async () => {
+    planForFullNode(undefined, createAgent('far', { agentType: 'r', source: undefined, remote: true }));
+    const remote = (more: string) => apply(`groups:\n  far: { type: r, ${more} }\n`);
+    expect(await remote('replicas: 1')).toMatchObject({ code: 0, out: 'Applied.\n' });
+    expect(await remote('replicas: 2')).toMatchObject({ code: 0, out: 'Applied.\n' });
+    expect(await remote('replicas: 3, strategy: magic')).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('magic'),
+    });
+    expect(changing()).toEqual(['setGroup', 'setGroup']);
+  });
 });
 
 describe('apply', () => {
