@@ -169,7 +169,8 @@ const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: Node
 const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checker[] => [
   new SoundPlacement(ledger, eligibility),
   new SoundInstances(eligibility, (node) => world.host(node).runner?.instances() ?? []),
-  ...(plan.picky ? [new AllOrNone(ledger, eligibility), new JustPreemption(eligibility)] : []),
+  ...(plan.picky ? [new AllOrNone(ledger, eligibility)] : []),
+  ...(plan.picky || plan.extensions ? [new JustPreemption(ledger, eligibility)] : []),
 ];
 
 const extensionCheckers = ({ world, ledger, leaders }: Judged, extensions: ExtensionSettings): Checker[] => [
