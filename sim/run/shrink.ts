@@ -1,4 +1,4 @@
-import { extensionTypes } from '../clients/extensions/extensions.ts';
+import { extensionTypes, withoutPriorities } from '../clients/extensions/extensions.ts';
 import { type Plan, withoutQuotas } from '../faults/plan.ts';
 
 export interface ShrinkLimits {
@@ -169,6 +169,12 @@ const simpler: readonly Candidate[] = [
             }
           : undefined,
   ),
+  ({ extensions, ...plan }) =>
+    extensions?.deployments.some(({ priority }) => priority !== undefined)
+      ? { ...plan, extensions: withoutPriorities(extensions) }
+      : undefined,
+  ({ extensions, ...plan }) =>
+    extensions?.allEnginesChance ? { ...plan, extensions: { ...extensions, allEnginesChance: 0 } } : undefined,
   (plan) => plan.fillers && withoutQuotas(plan),
   ({ lateCommands, ...plan }) => lateCommands && plan,
   ({ namesakes, ...plan }) => namesakes && plan,

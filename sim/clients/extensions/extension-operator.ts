@@ -26,6 +26,7 @@ export class ExtensionOperator implements Participant {
   readonly #eligibility: Eligibility;
   readonly #settings: ExtensionSettings;
   readonly #random: Random;
+  readonly #outageRandom: Random;
   #taskCount = 0;
   #isLost: (agent: string) => boolean = () => false;
 
@@ -35,6 +36,7 @@ export class ExtensionOperator implements Participant {
     this.#eligibility = eligibility;
     this.#settings = settings;
     this.#random = world.random.fork('extension operator');
+    this.#outageRandom = this.#random.fork('outages');
   }
 
   get agents(): string[] {
@@ -59,7 +61,7 @@ export class ExtensionOperator implements Participant {
       const host = this.#ledger.agents.get(agent)?.placement?.host;
       if (host !== undefined && isBoxed(agent) && random.chance(0.6)) {
         const forMs = Math.min(random.between(0, outageMsMax), untilMs - world.nowMs);
-        world.timeline.after(forMs, this.#stopEngine(host));
+        for (const node of this.#drawOutage(host)) world.timeline.after(forMs, this.#stopEngine(node));
       } else if (random.chance(0.5)) this.#ask({ type: 'migrate', agent, wait: false });
       this.#ask(this.#taskFor(agent));
     }
@@ -71,11 +73,12 @@ export class ExtensionOperator implements Participant {
     const { running } = this.#world;
     if (running.length === 0) return;
     const node = this.#random.pick(running);
-    const { type, name: given, strategy, holders, replicas, isBuiltin, isAutonomous } = deployment;
+    const { type, name: given, strategy, holders, replicas, isBuiltin, isAutonomous, priority, preempts } = deployment;
     const { builtin: source } = installedOn(this.#settings, this.#world, node);
     const code = isBuiltin ? source !== undefined && ({ source, builtin: true } as const) : extensionTypes[type].code;
     const partition = isAutonomous && ({ partition: 'autonomous' } as const);
-    const spec = { agentType: type, strategy, holders, capabilities: [], ...code, ...partition };
+    const rank = { ...(priority !== undefined && { priority }), ...(preempts && { preempts }) };
+    const spec = { agentType: type, strategy, holders, capabilities: [], ...code, ...partition, ...rank };
     if (replicas === undefined) this.#ask({ type: 'deploy', ...spec, name: given, count: 1 }, undefined, node);
     else this.#ask({ type: 'setGroup', ...spec, group: given, replicas }, undefined, node);
   }
@@ -101,6 +104,12 @@ export class ExtensionOperator implements Participant {
     return this.#world.nodes.filter(
       (other) => other === node || (machine && this.#world.host(other).profile.machine === machine),
     );
+  }
+
+  /** One node of each machine whose container engine stops: that of the host, or all of them. */
+  #drawOutage(host: NodeId): NodeId[] {
+    if (!this.#outageRandom.chance(this.#settings.allEnginesChance ?? 0)) return [host];
+    return this.#world.nodes.filter((node) => this.#machineOf(node)[0] === node);
   }
 
   /** Stops the container engine of a node's machine. Returns the function that starts it again. */

@@ -32,6 +32,9 @@ export interface Deployment {
   /** The request has no code, and the entry node adds its built-in one. */
   isBuiltin?: boolean;
   isAutonomous?: boolean;
+  /** The default priority when omitted. */
+  priority?: number;
+  preempts?: boolean;
 }
 
 export interface ExtensionSettings {
@@ -42,6 +45,8 @@ export interface ExtensionSettings {
   everyMs: number;
   /** Time after which a node reports that its container engine is down, ms. */
   engineDownAfterMs: number;
+  /** Chance that an outage hits the container engines of all machines; 0 when omitted. */
+  allEnginesChance?: number;
 }
 
 /** Draws the extensions of a run: one kind, and each other one in a quarter of the runs. */
@@ -63,11 +68,22 @@ export function drawExtensions(random: Random, nodes: number): ExtensionSettings
   // Production waits for 10 s, which few outages of a short run would outlast.
   return {
     nodes: installed,
-    deployments,
+    deployments: deployments.map((each) => ({ ...each, ...drawPriority(random.fork(`priority of ${each.name}`)) })),
     everyMs: random.pick([400, 1_500]),
     engineDownAfterMs: random.pick([500, 10_000]),
+    allEnginesChance: random.fork('all engines').pick([0, 0.5, 1]),
   };
 }
+
+/** Most agents of other clients have the default priority, so agents with priority 9 could preempt them. */
+const drawPriority = (random: Random): Partial<Deployment> =>
+  random.pick([{}, { priority: 0 }, { priority: 9, preempts: true }, { priority: 9, preempts: true }]);
+
+/** The same extensions without priorities and preemption. */
+export const withoutPriorities = (settings: ExtensionSettings): ExtensionSettings => ({
+  ...settings,
+  deployments: settings.deployments.map(({ priority: _priority, preempts: _preempts, ...deployment }) => deployment),
+});
 
 const drawDeployment = (
   random: Random,
@@ -120,9 +136,11 @@ export const deploymentFor = ({ deployments }: ExtensionSettings, agent: string)
 /** Checks the extensions in a replay file. */
 export function areExtensions(settings: ExtensionSettings | null): boolean {
   if (!Array.isArray(settings?.nodes) || !Array.isArray(settings.deployments)) return false;
-  const { nodes, deployments, everyMs, engineDownAfterMs } = settings;
+  const { nodes, deployments, everyMs, engineDownAfterMs, allEnginesChance = 0 } = settings;
   const areNodes = nodes.length > 0 && nodes.every((node) => Array.isArray(node?.capabilities));
   const isDeployment = (deployment: Deployment): boolean =>
-    typeof deployment?.name === 'string' && Object.hasOwn(extensionTypes, deployment.type);
-  return areNodes && deployments.every(isDeployment) && everyMs > 0 && engineDownAfterMs >= 0;
+    typeof deployment?.name === 'string' &&
+    Object.hasOwn(extensionTypes, deployment.type) &&
+    Number.isInteger(deployment.priority ?? 0);
+  return areNodes && deployments.every(isDeployment) && everyMs > 0 && engineDownAfterMs >= 0 && allEnginesChance >= 0;
 }

@@ -183,7 +183,10 @@ export function eligibilityOf(
     declared(agent) {
       if (remoteSites?.roamerNeeds && agent.startsWith('roamer-')) return remoteSites.roamerNeeds;
       const deployment = extensions && deploymentFor(extensions, agent);
-      if (deployment !== undefined) return { capabilities: extensionTypes[deployment.type].needs };
+      if (deployment !== undefined) {
+        const { type, priority, preempts } = deployment;
+        return { capabilities: extensionTypes[type].needs, priority, preempts };
+      }
       const set = picky && setOf(picky, agent);
       return set ? declaredBy(set) : operators.needs(agent);
     },

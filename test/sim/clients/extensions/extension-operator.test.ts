@@ -30,4 +30,5 @@ test('plans have every kind of extension, a replay keeps them, and damaged ones 
   expect(new Set(drawn.flatMap(({ deployments }) => deployments.map(({ type }) => type))).size).toBe(4);
   for (const extensions of drawn) expect(read({ extensions }).extensions).toEqual(extensions);
   expect(() => read({ extensions: { ...boxed, deployments: [{}] } })).toThrow(ReplayRefused);
+  expect(() => read({ extensions: { ...boxed, allEnginesChance: 'often' } })).toThrow(ReplayRefused);
 });
