@@ -66,6 +66,6 @@ export function nextTry(
   const isBusy = status === 429 || status === 503;
   if (isBusy && tries < freeTriesMax)
     return { afterMs: retryAfterMs(headers, nowMs) ?? pauseMs(tries - 1), counts: false };
-  const isRefused = status >= 400 && status < 500 && status !== 408;
+  const isRefused = !isBusy && status >= 400 && status < 500 && status !== 408;
   return isRefused || failures >= retries ? undefined : { afterMs: pauseMs(failures), counts: true };
 }

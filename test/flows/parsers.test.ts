@@ -43,6 +43,11 @@ test('Retry-After counts as seconds or as a date, also in an error that a librar
   ]);
 });
 
+test.for([429, 503])('from the hundredth try a %i counts as a failure', (status) => {
+  const after = (tries: number, failures: number) => nextTry({ status }, { tries, failures, retries: 1, nowMs: 0 });
+  expect([after(99, 0)?.counts, after(100, 0)?.counts, after(101, 1)]).toEqual([false, true, undefined]);
+});
+
 test("any line of an executor is a message with a valid key, is printed, or is refused with the field's name", () => {
   const types = fc.constantFrom('open', 'done', 'threw', 'piece', 'end', 'idle', 'other');
   const field = fc.oneof(

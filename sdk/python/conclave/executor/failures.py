@@ -82,5 +82,5 @@ def next_try(error: BaseException, tries: int, failures: int, retries: int, now_
     if status in (429, 503) and tries < _FREE_TRIES_MAX:
         after_ms = _retry_after_ms(headers, now_ms)
         return {"afterMs": _pause_ms(tries - 1) if after_ms is None else after_ms, "counts": False}
-    is_refused = 400 <= status < 500 and status != 408
+    is_refused = 400 <= status < 500 and status not in (408, 429)
     return None if is_refused or failures >= retries else {"afterMs": _pause_ms(failures), "counts": True}
