@@ -1,7 +1,7 @@
 import type { Failure, OperationSpec, Outcome, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
 import { failureOf } from './failures.ts';
 import { fromJson, jsonOf } from './json.ts';
-import { type Step, StepTry } from './step-try.ts';
+import { type Step, StepTry, type TryCounts } from './step-try.ts';
 import type { Surroundings } from './surroundings.ts';
 
 type OrderOf<T> = Extract<ToExecutor<string>, { type: T }>;
@@ -79,7 +79,8 @@ export class Replay {
     promise.catch(() => {});
     if (known === undefined || (step !== undefined && !known.isClosed))
       this.#there.send({ type: 'open', execution, key, operation });
-    if (step !== undefined && known === undefined && !isBudgeted) this.#try(step, 1, 0);
+    if (step !== undefined && known === undefined && !isBudgeted)
+      this.#try(step, { tries: 1, failures: 0, earlierTries: 0 });
     this.#planTurn();
     return promise;
   }
@@ -90,10 +91,10 @@ export class Replay {
     if (!this.#isTurnPlanned) this.#turn();
   }
 
-  onGo({ key, try: tries, failures }: OrderOf<'go'>): void {
+  onGo({ key, try: tries, failures, earlierTries = 0 }: OrderOf<'go'>): void {
     this.#seen += 1;
     const { step } = this.#pending.get(key) ?? {};
-    if (step !== undefined && !this.#isOver) this.#try(step, tries, failures);
+    if (step !== undefined && !this.#isOver) this.#try(step, { tries, failures, earlierTries });
   }
 
   drop(reason: string): void {
@@ -102,8 +103,8 @@ export class Replay {
     for (const working of this.#tries.values()) working.abort(Object.assign(new Error(reason), { name: 'AbortError' }));
   }
 
-  #try(step: Step, tries: number, failures: number): void {
-    const working = new StepTry(step, { tries, failures }, this.#there, (isRetried) => {
+  #try(step: Step, counts: TryCounts): void {
+    const working = new StepTry(step, counts, this.#there, (isRetried) => {
       this.#tries.delete(step.key);
       if (isRetried) this.#planTurn();
       else this.#reported.add(step.key);

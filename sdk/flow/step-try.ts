@@ -14,6 +14,13 @@ export interface Step {
   retries: number;
 }
 
+/** As the order `go` has them. */
+export interface TryCounts {
+  tries: number;
+  failures: number;
+  earlierTries: number;
+}
+
 /** Up to 4,096 characters, without splitting a pair of surrogates. */
 const piece = /[^]{1,4096}/gu;
 
@@ -21,19 +28,14 @@ const piece = /[^]{1,4096}/gu;
 export class StepTry {
   readonly #step: Step;
   readonly #there: Surroundings;
-  readonly #counts: { tries: number; failures: number };
+  readonly #counts: TryCounts;
   readonly #onEnd: (isRetried: boolean) => void;
   readonly #cancelTimeout: () => void;
   /** Made on first use, since many steps need none and it is expensive. */
   #controller: AbortController | undefined;
   #isOver = false;
 
-  constructor(
-    step: Step,
-    counts: { tries: number; failures: number },
-    there: Surroundings,
-    onEnd: (isRetried: boolean) => void,
-  ) {
+  constructor(step: Step, counts: TryCounts, there: Surroundings, onEnd: (isRetried: boolean) => void) {
     this.#step = step;
     this.#there = there;
     this.#counts = counts;
@@ -94,8 +96,9 @@ export class StepTry {
   #fail(thrown: unknown): void {
     if (!this.#end()) return;
     const { execution, key, name, retries } = this.#step;
-    const again = nextTry(thrown, { ...this.#counts, retries, nowMs: this.#there.nowMs() });
-    if (again?.counts !== false) this.#there.onThrown(`try ${this.#counts.tries} of the step "${name}" threw`, thrown);
+    const { tries, failures, earlierTries } = this.#counts;
+    const again = nextTry(thrown, { tries: tries - earlierTries, failures, retries, nowMs: this.#there.nowMs() });
+    if (again?.counts !== false) this.#there.onThrown(`try ${tries} of the step "${name}" threw`, thrown);
     this.#there.send({ type: 'threw', execution, key, error: failureOf(thrown), ...(again && { again }) });
     this.#onEnd(again !== undefined);
   }

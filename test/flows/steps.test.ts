@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import { traceOf } from '../../sdk/flow/failures.ts';
-import { flow } from '../../sdk/flow/flow.ts';
+import { flow, type StepContext } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const never = (): Promise<never> => new Promise(() => {});
@@ -119,6 +119,18 @@ test('429 is waited out by its Retry-After without an executor, and does not cou
   expect([cluster.executors.size, (await cluster.detail(run)).status]).toEqual([0, 'waiting']);
   expect(await cluster.end(run)).toBe('answer');
   expect(times.map((ms) => ms - (times[0] ?? 0))).toEqual([0, 120_000, 240_000]);
+});
+
+test('a retry waits out a busy service anew, and the numbers of the tries go on', async () => {
+  const cluster = new SmallCluster();
+  const busy = (step: StepContext) =>
+    step.try <= 102 ? Promise.reject(httpError(429, { 'retry-after': '0' })) : step.try;
+  cluster.deploy('work', [flow('work', (run) => run.step('model', busy, { retries: 0 }))]);
+  const run = await cluster.start('work');
+  expect(await cluster.end(run)).toBe('status 429');
+  cluster.crash('work-1');
+  await cluster.settle(cluster.service.retry({ ...(await cluster.detail(run)), ...run }));
+  expect(await cluster.end(run)).toBe(103);
 });
 
 test.for([

@@ -98,7 +98,8 @@ export class Execution {
       if (step.dueMs !== undefined || !mayBegin(run, step) || !this.#requested.delete(step)) continue;
       beginTry(this.#parts.journal, run, step);
       this.#noteTry(step);
-      this.#order({ type: 'go', execution, key: step.key, try: step.tries, failures: step.failures });
+      const { key, tries, failures, earlierTries } = step;
+      this.#order({ type: 'go', execution, key, try: tries, failures, ...(earlierTries && { earlierTries }) });
     }
   }
 

@@ -12,6 +12,8 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   atMs: number;
   dueMs?: number | undefined;
   tries: number;
+  /** The tries before an operator's retry last opened it again. */
+  earlierTries?: number;
   /** The failed tries that count against the retries of a step, and the last failure. */
   failures: number;
   lastFailure?: Failure;
@@ -218,6 +220,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     for (const key of [reopened].flat()) {
       const operation = run.operation(key);
       operation.reopenings += 1;
+      operation.earlierTries = operation.tries;
       // The same answers of the model would lead to the same failure.
       Object.assign(operation, { closed: undefined, failures: 0, answers: undefined, dueMs: undefined });
     }

@@ -48,8 +48,11 @@ export type ToExecutor<V> =
     }
   /** The operation is over, durably. The executor lets the function go on until it waits, and then takes the next. */
   | ({ type: 'outcome'; execution: number; key: string } & Outcome<V>)
-  /** The step may begin its try with this number. `failures`: the earlier tries that count against its retries. */
-  | { type: 'go'; execution: number; key: string; try: number; failures: number }
+  /**
+   * The step may begin its try with this number. `failures`: the tries so far that count against its retries.
+   * `earlierTries`: the tries before an operator's retry, which count against no limit.
+   */
+  | { type: 'go'; execution: number; key: string; try: number; failures: number; earlierTries?: number }
   /** The execution is over: the executor aborts its steps with the reason, and never lets the function go on. */
   | { type: 'drop'; execution: number; reason: string }
   /** An executor that does not answer is ended. It also has to end when its input does. */

@@ -128,6 +128,13 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toBe('answer');
   });
 
+  test('a retry waits out a busy service anew', async () => {
+    const run = await start('stays_busy');
+    expect(await cluster.end(run)).toBe('busy');
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(run)), ...run }));
+    expect(await cluster.end(run)).toBe(103);
+  });
+
   test('only requests to the gateway name their step, also from branches, pools and tasks', async () => {
     const headers = (await result('marked')) as string[];
     expect(headers.map((header) => header.replace(/^\d+\//, '/'))).toEqual(['/1', '/2', '/3', '/4', 'none']);

@@ -92,7 +92,7 @@ class Replay:
             if known is None or (step is not None and not known["isClosed"]):
                 self._send("open", key=key, operation=operation)
             if step is not None and known is None and not self.begin["isBudgeted"]:
-                self._try(step, 1, 0)
+                self._try(step, (1, 0, 0))
 
     def on_paused(self) -> None:
         """Every part of the function waits."""
@@ -112,7 +112,7 @@ class Replay:
             self._seen += 1
             pending = self._pending.get(order["key"])
             if pending is not None and pending.step is not None and not self.is_over:
-                self._try(pending.step, order["try"], order["failures"])
+                self._try(pending.step, (order["try"], order["failures"], order.get("earlierTries", 0)))
 
     def count_busy_round(self) -> int:
         """Returns how many calls in a row have found the function at work, without a pause between them."""
@@ -155,7 +155,7 @@ class Replay:
                 working.abort(reason)
             self.on_dropped()
 
-    def _try(self, step: Step, tries: int, failures: int) -> None:
+    def _try(self, step: Step, counts: tuple[int, int, int]) -> None:
         def on_end(is_retried: bool) -> None:
             del self._tries[step.key]
             if is_retried:
@@ -163,7 +163,7 @@ class Replay:
             else:
                 self._reported.add(step.key)
 
-        self._tries[step.key] = StepTry(step, (tries, failures), self._there, self._lock, on_end)
+        self._tries[step.key] = StepTry(step, counts, self._there, self._lock, on_end)
         self._tries[step.key].begin()
 
     def _turn(self) -> None:

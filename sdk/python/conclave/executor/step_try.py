@@ -37,13 +37,13 @@ class StepTry:
     def __init__(
         self,
         step: Step,
-        counts: tuple[int, int],
+        counts: tuple[int, int, int],
         there: Surroundings,
         lock: AbstractContextManager[Any],
         on_end: Callable[[bool], None],
     ) -> None:
         self._step = step
-        self._tries, self._failures = counts
+        self._tries, self._failures, self._earlier_tries = counts
         self._there = there
         self._lock = lock
         self._on_end = on_end
@@ -139,7 +139,8 @@ class StepTry:
                 self.abort(message)
 
     def _fail(self, error: BaseException) -> None:
-        again = next_try(error, self._tries, self._failures, self._step.given.retries, time.time() * 1_000)
+        tries = self._tries - self._earlier_tries
+        again = next_try(error, tries, self._failures, self._step.given.retries, time.time() * 1_000)
         failure = failure_of(error)
         if not self._is_over and (again is None or again["counts"]):
             show_error(f'try {self._tries} of the step "{self._step.name}" raised', error)

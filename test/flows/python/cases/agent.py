@@ -109,6 +109,21 @@ def requests(run, path):
         return [error.name, error.message]
 
 
+class Busy(Exception):
+    status_code = 429
+    headers = {"retry-after": "0"}
+
+
+@flow
+def stays_busy(run):
+    def work(step):
+        if step.attempt <= 102:
+            raise Busy("busy")
+        return step.attempt
+
+    return run.step("work", work, retries=0)
+
+
 @flow
 def marked(run):
     def in_pool():
