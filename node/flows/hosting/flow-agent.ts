@@ -7,7 +7,7 @@ import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
 import { isTimerTask } from '../../core/tasks/mail.ts';
 import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
-import { codeOf, fireDue, keepAnswer } from '../journal/lifecycle.ts';
+import { chargeStep, codeOf, fireDue, keepAnswer } from '../journal/lifecycle.ts';
 import {
   type Envelope,
   isEnvelope,
@@ -307,6 +307,11 @@ export class FlowAgent implements NodeAgent {
         step.failures === failures &&
         step.reopenings === reopenings,
       abandon: () => void requests.delete(request),
+      charge: (usage) => {
+        if (this.#isStopped || journal.runs.get(run.id) !== run) return;
+        chargeStep(journal, run, step, usage);
+        this.#settle(true);
+      },
       keep: (answer, usage, done) => {
         if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);
         if (!step.answers?.has(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });

@@ -126,7 +126,17 @@ export function keepAnswer(
   kept: { key: string; request: string; answer: Value; usage: Usage },
 ): void {
   journal.write(run, { t: 'answered', ...kept });
-  tellParent(journal, run, { kind: 'usage', usage: kept.usage });
+  passOnUsage(journal, run, kept.usage);
+}
+
+/** Counts the cost of an answer that did not finish, and so is not kept. */
+export function chargeStep(journal: Journal, run: Run, step: Operation, usage: Usage): void {
+  journal.write(run, { t: 'used', key: step.key, usage });
+  passOnUsage(journal, run, usage);
+}
+
+function passOnUsage(journal: Journal, run: Run, usage: Usage): void {
+  tellParent(journal, run, { kind: 'usage', usage });
   reviewBudget(journal, run);
   endIfTooLarge(journal, run);
 }

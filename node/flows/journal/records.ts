@@ -75,7 +75,7 @@ export type RunRecord =
   /** `signal`: the id of the event that the operation has taken. `request`: that of the answer to an approval. */
   | ({ t: 'closed'; atMs: number; key: string; signal?: string; request?: string } & Outcome<Value>)
   | { t: 'answered'; key: string; request: string; answer: Value; usage: Usage }
-  /** A run below this one has called a model. */
+  /** A run below this one has called a model, or a step has paid for an answer that did not finish. */
   | { t: 'used'; key: string; usage: Usage }
   | { t: 'signalled'; name: string; id: string; value: Value }
   /** `link`: the call through which the permit was asked for; missing for a step of this run. */

@@ -16,6 +16,8 @@ export interface ModelCall {
    * answer is durable, or with false when the agent has left this node.
    */
   keep(answer: Value, usage: Usage, done: (isKept: boolean) => void): void;
+  /** Counts the cost of an answer that did not finish, also after the try has ended. */
+  charge(usage: Usage): void;
   /** False once no try will ask for the answer: the step or its run is over, or the try has failed or timed out. */
   isWanted(): boolean;
   /** The request has no answer to keep, so a repetition in this try is the same call. */

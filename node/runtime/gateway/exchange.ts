@@ -4,6 +4,7 @@ import { interrupted } from '../../core/interface/span.ts';
 import { type Provider, usdOf } from '../../core/model/gateway/provider.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
+import type { Usage } from '../../flows/model/usage.ts';
 import { type Blobs, type Value, valueOf } from '../../flows/model/value.ts';
 import type { ModelOutcome } from '../tracing/model-span.ts';
 import { type Answer, encodeAnswer, StreamReader, type Tokens, tokensOfBody } from './answers.ts';
@@ -137,26 +138,27 @@ export class Exchange {
       await this.#keep({ isStream: true, text: this.#streamed + rest }, reader.tokens);
       return void this.#detach()?.end(rest);
     }
-    this.#count(reader.tokens);
+    const usage = this.#count(reader.tokens);
+    this.#call?.charge(usage);
     this.#outcome.error = reader.hasFailed ? 'stream_failed' : 'stream_broken';
     if (!reader.hasFailed) return this.#fail(undefined);
     this.#abandon()?.end(this.#withoutKey(rest));
   }
 
-  #count(tokens: Tokens): number {
+  #count(tokens: Tokens): Usage {
     const { provider, request, count } = this.#init;
     const usd = usdOf(provider, request.model, tokens);
     count(tokens, usd);
     this.#outcome.tokens = tokens;
     this.#settle?.(tokens.input + tokens.output);
     this.#settle = undefined;
-    return usd;
+    return { tokens: tokens.input + tokens.output, usd };
   }
 
   /** Counts a finished answer, and resolves when its step has it durably. Throws `Refusal`. */
   async #keep(answer: Answer, tokens: Tokens): Promise<void> {
     this.#isPaid = true;
-    const usage = { tokens: tokens.input + tokens.output, usd: this.#count(tokens) };
+    const usage = this.#count(tokens);
     if (this.#call === undefined) return;
     const value = await this.#store(await encodeAnswer(answer));
     // The agent may start again on this node, and its new try then takes the exchange over.

@@ -223,6 +223,23 @@ describe('usage', () => {
     expect(estimated?.tokens).toBe(Math.ceil(JSON.stringify(streamed).length / 4) + answer.length / 4);
   });
 
+  test('of a stream that breaks, or that its step has left, is charged to the run', async () => {
+    const { inStep, mock, step, gateway } = await openStage();
+    mock.failNext({ breakAfterPieces: 2 });
+    await expect(follow(inStep.chat.completions.create(streamed)).done).rejects.toThrow('terminated');
+    mock.hold({ afterPieces: 2 });
+    const parts: OpenAI.ChatCompletionChunk[] = [];
+    for await (const part of await inStep.chat.completions.create(streamed)) {
+      parts.push(part);
+      if (textOf(parts) === 'Answer to:') break;
+    }
+    await until(() => expect(step.abandoned).toBe(2));
+    step.isWanted = false;
+    gateway.follow();
+    const tokens = Math.ceil(JSON.stringify(streamed).length / 4) + Math.ceil('Answer to:'.length / 4);
+    await until(() => expect(step.charged).toMatchObject([{ tokens }, { tokens }]));
+  });
+
   test('a batch whose outcome is unknown is sent again, and counts once', async () => {
     let sent = 0;
     const report = async (operation: Operation): Promise<Outcome> => {

@@ -29,6 +29,8 @@ export async function addMember(state: ClusterState) {
 /** One step of a flow, as the gateway sees it. */
 export class Step {
   readonly answers = new Map<string, { answer: Value; usage: Usage }>();
+  /** The costs of the answers that did not finish. */
+  readonly charged: Usage[] = [];
   isWanted = true;
   abandoned = 0;
   traceparent: string | undefined;
@@ -44,6 +46,7 @@ export class Step {
       traceparent: this.traceparent,
       isWanted: () => this.isWanted,
       abandon: () => void (this.abandoned += 1),
+      charge: (usage) => void this.charged.push(usage),
       keep: (answer, usage, done) => {
         const write = (isKept: boolean): void => {
           if (isKept) this.answers.set(request, { answer, usage });
