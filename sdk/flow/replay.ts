@@ -1,11 +1,18 @@
-import type { Failure, OperationSpec, Outcome, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type {
+  EndCause,
+  Failure,
+  OperationSpec,
+  Outcome,
+  ToExecutor,
+} from '../../node/flows/model/executor-protocol.ts';
 import { failureOf } from './failures.ts';
 import { fromJson, jsonOf } from './json.ts';
+import { ReceivedFailures, WatchedPromise } from './received-failures.ts';
 import { type Step, StepTry, type TryCounts } from './step-try.ts';
 import type { Surroundings } from './surroundings.ts';
 
 type OrderOf<T> = Extract<ToExecutor<string>, { type: T }>;
-type End = Outcome<string> & { cause?: string; isUnhandled?: true };
+type End = Outcome<string> & EndCause;
 export type StepWork = Pick<Step, 'work' | 'timeoutMs' | 'retries'>;
 
 interface Pending {
@@ -34,8 +41,9 @@ export class Replay {
   readonly #tries = new Map<string, StepTry>();
   /** The steps that have reported their end and wait for their outcome. */
   readonly #reported = new Set<string>();
-  /** The errors that operations have thrown, with their keys and the number of operations by then. */
-  readonly #causes = new WeakMap<object, { cause: string; opened: number }>();
+  /** The errors that operations have thrown, with their keys. */
+  readonly #causes = new WeakMap<object, string>();
+  readonly #failures = new ReceivedFailures(() => this.#opened);
   readonly #outcomes: OrderOf<'outcome'>[] = [];
   #taken = 0;
   #opened = 0;
@@ -74,9 +82,10 @@ export class Replay {
     const { execution, keyPrefix, isBudgeted } = this.begin;
     const { kind, name } = operation;
     const step = work && { ...work, execution, key, kind: kind as Step['kind'], name, idempotencyKey: keyPrefix + key };
-    const promise = new Promise((resolve, reject) => this.#pending.set(key, { resolve, reject, step }));
+    const promise = new WatchedPromise((resolve, reject) => this.#pending.set(key, { resolve, reject, step }));
     // The function may await this later than it fails.
     promise.catch(() => {});
+    promise.onAwaited = () => this.#failures.onAwaited(key);
     if (known === undefined || (step !== undefined && !known.isClosed))
       this.#there.send({ type: 'open', execution, key, operation });
     if (step !== undefined && known === undefined && !isBudgeted)
@@ -155,12 +164,13 @@ export class Replay {
 
   #errorOf(key: string, { name, message }: Failure): Error {
     const error = Object.assign(new Error(message), { name });
-    this.#causes.set(error, { cause: key, opened: this.#opened });
+    this.#causes.set(error, key);
+    this.#failures.onFailed(key);
     return error;
   }
 
   /** The function may throw an error of its own, with that of an operation as its `cause`. */
-  #causeOf(thrown: unknown): { cause: string; opened: number } | undefined {
+  #causeOf(thrown: unknown): string | undefined {
     let error: object = Object(thrown);
     for (let depth = 0; depth < causesMax && !this.#causes.has(error); depth++)
       error = Object(Object.getOwnPropertyDescriptor(error, 'cause')?.value);
@@ -168,10 +178,10 @@ export class Replay {
   }
 
   #onThrown(thrown: unknown): void {
-    const { cause, opened } = this.#causeOf(thrown) ?? {};
+    const cause = this.#causeOf(thrown);
     if (cause === undefined && !this.#isOver) this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
     const error = failureOf(thrown);
-    const why = cause !== undefined && { cause, ...(opened === this.#opened && { isUnhandled: true as const }) };
+    const why = cause !== undefined && this.#failures.about(cause);
     this.#onEnded({ error, ...why }, `threw "${error.message}"`);
   }
 

@@ -76,6 +76,83 @@ test.each(['steps', 'calls', 'a wrapped error'])('one retry repeats all that fai
   expect(await cluster.end(run)).toEqual([1, 1, 1, 1]);
 });
 
+/** Operations that a function starts early. Each step fails in its first try, and then gives the number of its try. */
+const failOnce = (run: Run, name: string) => run.step(name, (step) => (step.try === 1 ? refuse() : step.try));
+const goOn = (run: Run) => run.sleep(10).then(() => run.step('next', () => 0));
+
+test.for<[string, (run: Run) => Promise<unknown>, unknown]>([
+  [
+    'repeats a failure that is awaited late',
+    async (run) => {
+      const early = failOnce(run, 'early');
+      await goOn(run);
+      return await early;
+    },
+    2,
+  ],
+  [
+    'repeats all failures that are awaited late, also those before the one that was thrown',
+    async (run) => {
+      const [first, second, third] = ['first', 'second', 'third'].map((name) => failOnce(run, name));
+      await goOn(run);
+      return [await Promise.all([third, second]), await first];
+    },
+    [[2, 2], 2],
+  ],
+  [
+    'keeps a failure that was caught while the late one lay unread',
+    async (run) => {
+      const early = failOnce(run, 'early');
+      await run.sleep(10);
+      const caught = await failOnce(run, 'caught').catch(() => run.step('instead', () => 'instead'));
+      return [caught, await early];
+    },
+    ['instead', 2],
+  ],
+  [
+    'keeps a failure that is awaited late and then undone',
+    async (run) => {
+      const early = failOnce(run, 'early');
+      await goOn(run);
+      try {
+        return await early;
+      } finally {
+        await run.step('undo', () => 0);
+      }
+    },
+    'refused',
+  ],
+  [
+    'keeps a failure that a handler has seen before later operations',
+    async (run) => {
+      let hasFailed = false;
+      const early = failOnce(run, 'early');
+      early.catch(() => (hasFailed = true));
+      await goOn(run);
+      await run.step('report', () => hasFailed);
+      return early;
+    },
+    'refused',
+  ],
+])('a retry %s', async ([, body, outcome]) => {
+  const { cluster, run, retry } = await started(body);
+  expect(await cluster.end(run)).toBe('refused');
+  cluster.crash('work-1');
+  await retry();
+  expect(await cluster.end(run)).toEqual(outcome);
+});
+
+test("an operation's promise is awaited in as many turns as any other, since kept journals depend on that order", async () => {
+  const { cluster, run } = await started(async (run) => {
+    const step = run.step('step', () => 'step');
+    await step;
+    const order: string[] = [];
+    await Promise.all([step, Promise.resolve('plain')].map(async (each) => order.push(await each)));
+    return order;
+  });
+  expect(await cluster.end(run)).toEqual(['step', 'plain']);
+});
+
 test('a called run whose agent goes back to an earlier state still answers', async () => {
   const cluster = new SmallCluster();
   let pieces = ['a', 'b', 'c'];

@@ -111,8 +111,8 @@ export class Execution {
     if (report.type === 'idle') return;
     if (report.type === 'open') return this.#onOpen(report);
     if (report.type === 'end') {
-      const { error, value = '', cause, isUnhandled } = report;
-      const why = cause && { cause, ...(isUnhandled && { isUnhandled }) };
+      const { error, value = '', cause, isUnhandled, handled } = report;
+      const why = cause && { cause, ...(isUnhandled && { isUnhandled }), ...(handled && { handled }) };
       return endRun(journal, run, error ? { status: 'failed', error, ...why } : { status: 'succeeded', value });
     }
     const { step } = this.tries.get(report.key) ?? {};

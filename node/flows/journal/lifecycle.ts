@@ -225,18 +225,28 @@ export const cancelRun = (journal: Journal, run: Run, message: string): void =>
   endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
 
 /**
- * The operations that a retry opens again: the one whose failure ended the run, and the steps and calls that failed behind
- * it. There are none if the function has done something about that failure: a replay has to take the same way.
+ * The outcomes that cannot have steered the function, with the failure that ended it. There are none if the function has
+ * done something about that failure. Only the executor knows when the function received a failure, so the journal's order
+ * serves only for the reports of earlier executors.
  */
-function failuresToRepeat({ end, outcomes, operations }: Run): string[] {
+function outcomesWithoutEffect({ end, outcomes, operations }: Run): Operation[] {
+  if (end?.handled !== undefined) {
+    const handled = new Set(end.handled);
+    return outcomes.filter(({ key }) => !handled.has(key));
+  }
   const at = outcomes.findIndex(({ key }) => key === end?.cause);
-  const cause = outcomes[at];
-  // Only the executor knows whether a later operation came from another branch, before the function got the failure.
-  if (cause === undefined || !(end?.isUnhandled || cause.closed?.operations === operations.size)) return [];
+  const isUnhandled = at >= 0 && (end?.isUnhandled || outcomes[at]?.closed?.operations === operations.size);
+  return isUnhandled ? outcomes.slice(at) : [];
+}
+
+/** The failed operations that a retry opens again. A replay has to take the same way without their failures. */
+function failuresToRepeat(run: Run): string[] {
   // A call that found no flow has no run to retry, so only a new run of the caller can make it.
   const canRepeat = (operation: Operation): boolean =>
-    isStep(operation) || operation.child !== undefined || (operation === cause && cause.kind === 'event');
-  const failed = outcomes.slice(at).filter(({ closed }) => closed?.error !== undefined);
+    isStep(operation) ||
+    operation.child !== undefined ||
+    (operation.key === run.end?.cause && operation.kind === 'event');
+  const failed = outcomesWithoutEffect(run).filter(({ closed }) => closed?.error !== undefined);
   return failed.filter(canRepeat).map(({ key }) => key);
 }
 

@@ -1,4 +1,4 @@
-import type { Failure, OperationKind, Outcome } from '../model/executor-protocol.ts';
+import type { EndCause, Failure, OperationKind, Outcome } from '../model/executor-protocol.ts';
 import type { Code, RunSettings } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
@@ -27,8 +27,7 @@ export interface Child extends RunAddress {
   created: number;
 }
 
-/** `cause` and `isUnhandled` are those of the executor's `end`. */
-export type RunEnd = { status: EndStatus; cause?: string; isUnhandled?: true } & Outcome<Value>;
+export type RunEnd = { status: EndStatus } & EndCause & Outcome<Value>;
 
 /** What a run tells the run that called it, or one that it called. */
 export type Note =

@@ -28,6 +28,19 @@ export type OperationKind = OperationSpec<string>['kind'];
 /** An approval's value is `{ approved, by, comment }`, with `by: null` after its timeout. */
 export type Outcome<V> = { value: V; error?: undefined } | { error: Failure; value?: undefined };
 
+/** What an operator's retry needs to know of a function that has thrown the failure of an operation. */
+export interface EndCause {
+  /** The key of that operation. */
+  cause?: string;
+  /** The function has asked for no operation since that failure came. Earlier nodes and executors have no `handled`. */
+  isUnhandled?: true;
+  /**
+   * The keys of the failures that the function received before that one. Present only if it has asked for no operation
+   * since it received that one, which is later than the failure came if the operation is awaited late.
+   */
+  handled?: string[];
+}
+
 /** `execution` numbers one call of a run's function. */
 export type ToExecutor<V> =
   /** Comes first. The executor sets the variables, and then loads the code: `file` in Node, its own program in Python. */
@@ -75,11 +88,8 @@ export type FromExecutor<V> =
   | { type: 'threw'; execution: number; key: string; error: Failure; again?: { afterMs: number; counts: boolean } }
   /** No step works, and the function waits for its operations. `seen`: the number of `outcome` and `go` so far. */
   | { type: 'idle'; execution: number; seen: number }
-  /**
-   * The function has ended. `cause`: the key of the operation whose failure it threw. `isUnhandled`: it has asked for no
-   * operation since it got that failure.
-   */
-  | ({ type: 'end'; execution: number; cause?: string; isUnhandled?: true } & Outcome<V>);
+  /** The function has ended. */
+  | ({ type: 'end'; execution: number } & EndCause & Outcome<V>);
 
 /**
  * An executor adds this header to the requests that a step sends to the model gateway. Its value is

@@ -25,6 +25,11 @@ function keyOf(value: unknown): string {
   return value;
 }
 
+function keysOf(value: unknown): string[] {
+  need(Array.isArray(value) && value.length <= flowLimits.operationsMax, 'list of keys');
+  return value.map(keyOf);
+}
+
 function failureOf(value: unknown): Failure {
   need(isObject(value), 'error');
   return {
@@ -73,6 +78,7 @@ export function readReport(line: string): FromExecutor<string> | undefined {
     const why = cause !== undefined && {
       cause: keyOf(cause),
       ...(given.isUnhandled === true && { isUnhandled: true as const }),
+      ...(given.handled !== undefined && { handled: keysOf(given.handled) }),
     };
     return { type, execution, error: failureOf(given.error), ...why };
   }

@@ -193,6 +193,19 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toBe('mended');
   });
 
+  test.each([
+    ['operation', ['instead', 2]],
+    ['task', ['instead', 2]],
+    ['polled task', 'not yet'],
+  ])('a retry of a failed %s that is awaited late ends with %j', async (how, outcome) => {
+    const run = await start('awaits_late', how);
+    await cluster.suspended(run, 2);
+    await send(run, 'failed');
+    expect(await cluster.end(run)).toBe('not yet');
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(run)), ...run }));
+    expect(await cluster.end(run)).toEqual(outcome);
+  });
+
   test('a retry opens a failed operation again although another branch went on before the failure arrived', async () => {
     const run = await start('overtakes');
     await cluster.suspended(run, 2);

@@ -70,7 +70,10 @@ export const flows: readonly Mutant[] = [
     area,
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
     file: `${journal}/lifecycle.ts`,
-    edits: [{ from: 'end?.isUnhandled || ', to: '' }],
+    edits: [
+      { from: 'end?.isUnhandled || ', to: '' },
+      { from: 'end?.handled !== undefined', to: 'false' },
+    ],
     foundAfter: 29,
   },
 ];

@@ -19,8 +19,62 @@ _PATIENCE_MS = 10_000
 warnings.filterwarnings("ignore", "coroutine '_operation' was never awaited")
 
 
-async def _operation(outcome: Awaitable[Message], read: Callable[[Any], Any]) -> Any:
+async def _operation(outcome: Awaitable[Message], read: Callable[[Any], Any], on_awaited: Callable[[], None]) -> Any:
+    task = asyncio.current_task()
+    if isinstance(task, _OperationTask):
+        task.tell_when_awaited(on_awaited)
+    else:
+        on_awaited()
     return read(value_of(await outcome))
+
+
+class _OperationTask(asyncio.Task):  # type: ignore[type-arg]
+    """A task that is one operation. Its failure cannot steer the function until code waits for the task or looks at it."""
+
+    _is_awaited = False
+    _on_awaited: Callable[[], None] | None = None
+
+    def tell_when_awaited(self, on_awaited: Callable[[], None]) -> None:
+        self._on_awaited = on_awaited
+        if self._is_awaited:
+            on_awaited()
+
+    def _notice(self) -> None:
+        self._is_awaited = True
+        if self._on_awaited is not None:
+            self._on_awaited()
+
+    def __await__(self) -> Any:
+        self._notice()
+        return super().__await__()
+
+    def add_done_callback(self, *args: Any, **options: Any) -> None:
+        self._notice()
+        super().add_done_callback(*args, **options)
+
+    def cancel(self, *args: Any, **options: Any) -> bool:
+        self._notice()
+        return super().cancel(*args, **options)
+
+    def done(self) -> bool:
+        self._notice()
+        return super().done()
+
+    def exception(self) -> BaseException | None:
+        self._notice()
+        return super().exception()
+
+    def result(self) -> Any:
+        self._notice()
+        return super().result()
+
+
+def _create_task(event_loop: Any, work: Any, **options: Any) -> asyncio.Task[Any]:
+    is_operation = getattr(work, "cr_code", None) is _operation.__code__
+    return (_OperationTask if is_operation else asyncio.Task)(work, loop=event_loop, **options)
+
+
+loop.set_task_factory(_create_task)
 
 
 class AsyncFunction:
@@ -61,15 +115,15 @@ class AsyncFunction:
             )
         future = loop.create_future()
         try:
-            self._replay.ask(operation, work, lambda outcome: self._in_loop(self._settle, future, outcome))
+            key = self._replay.ask(operation, work, lambda outcome: self._in_loop(self._settle, future, outcome))
         except Dropped:
             self._unwindings += 1
             if self._unwindings <= UNWINDINGS_MAX:
                 future.cancel()
-        else:
-            self._futures.add(future)
-            self._watch()
-        return _operation(future, read)
+            return _operation(future, read, lambda: None)
+        self._futures.add(future)
+        self._watch()
+        return _operation(future, read, lambda: self._replay.on_awaited(key))
 
     async def all(self, branches: list[Any], parallel: int) -> list[Any]:
         results: list[Any] = [None] * len(branches)

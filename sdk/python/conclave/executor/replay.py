@@ -65,14 +65,20 @@ class Replay:
         self._outcomes: deque[Message] = deque()
         self._opened = 0
         self._failed_at: dict[str, int] = {}
-        """By key: how many operations the function had asked for when it got the failure."""
+        """By key: how many operations the function had asked for when the failure came."""
+        self._received_at: dict[str, int] = {}
+        """The same for the moment from which the failure can steer the function: it has come, and code waits for it."""
+        self._awaited: set[str] = set()
         self._seen = 0
         self._is_busy = True
         self._busy_rounds = 0
         self._cancel_patience: Callable[[], None] | None = None
 
-    def ask(self, operation: Message, work: StepWork | None, settle: Callable[[Message], None]) -> None:
-        """Opens the next operation, or finds it in the journal. `settle` gets its outcome and must not block."""
+    def ask(self, operation: Message, work: StepWork | None, settle: Callable[[Message], None]) -> str:
+        """Opens the next operation, or finds it in the journal, and returns its key.
+
+        `settle` gets its outcome and must not block.
+        """
         if current_step.get() is not None:
             raise FinalError(
                 f"The run asks for {_name_of(operation)} inside a step, which a replay skips. Move it out of the step."
@@ -93,6 +99,14 @@ class Replay:
                 self._send("open", key=key, operation=operation)
             if step is not None and known is None and not self.begin["isBudgeted"]:
                 self._try(step, (1, 0, 0))
+            return key
+
+    def on_awaited(self, key: str) -> None:
+        """The function waits for the operation, or looks at its outcome."""
+        with self._lock:
+            self._awaited.add(key)
+            if key in self._failed_at:
+                self._received_at.setdefault(key, self._opened)
 
     def on_paused(self) -> None:
         """Every part of the function waits."""
@@ -137,6 +151,9 @@ class Replay:
             end["cause"] = cause.key
             if self._failed_at.get(cause.key) == self._opened:
                 end["isUnhandled"] = True
+            if self._received_at.get(cause.key) == self._opened:
+                received = list(self._received_at)
+                end["handled"] = received[: received.index(cause.key)]
         else:
             show_error(f"the run {self.begin['run']} raised", error)
         self._on_ended(end, f'raised "{end["error"]["message"]}"')
@@ -184,6 +201,8 @@ class Replay:
         self._reported.discard(key)
         if "error" in self._outcomes[0]:
             self._failed_at[key] = self._opened
+            if key in self._awaited:
+                self._received_at[key] = self._opened
         self._is_busy = True
         pending.settle(self._outcomes.popleft())
 

@@ -43,7 +43,7 @@ class ThreadedFunction:
         # Inside a step, `ask` has the better explanation.
         inbox = self._own_inbox() if current_step.get() is None else SimpleQueue()
         try:
-            self._replay.ask(operation, work, inbox.put)
+            self._replay.on_awaited(self._replay.ask(operation, work, inbox.put))
         except Dropped:
             self._unwind()
         return read(value_of(self._wait(inbox)))

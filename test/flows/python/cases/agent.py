@@ -221,6 +221,26 @@ def wraps(run):
 
 
 @flow
+async def awaits_late(run, how):
+    def work(step):
+        if step.attempt == 1:
+            raise FinalError("not yet")
+        return step.attempt
+
+    early = run.step("early", work)
+    if how != "operation":
+        early = asyncio.create_task(early)
+    await run.event("failed")
+    if how == "polled task" and early.done():
+        await run.step("report", lambda: 0)
+    try:
+        caught = await run.step("caught", work)
+    except OperationError:
+        caught = await run.step("instead", lambda: "instead")
+    return [caught, await early]
+
+
+@flow
 def overtakes(run):
     return run.all([lambda: run.sleep("1 min") or run.step("next", lambda: 1), lambda: run.event("on", timeout="1 min")])
 

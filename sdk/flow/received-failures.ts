@@ -1,0 +1,57 @@
+import type { EndCause } from '../../node/flows/model/executor-protocol.ts';
+
+/**
+ * A promise that reports when code begins to wait for it. `await`, `then` and the combinators of `Promise` all read its
+ * `constructor`. They get `Promise`, so they take as many turns as for any other: replays of kept journals need that order.
+ */
+export class WatchedPromise extends Promise<unknown> {
+  onAwaited: (() => void) | undefined;
+
+  static {
+    Object.defineProperty(WatchedPromise.prototype, 'constructor', {
+      get(this: WatchedPromise) {
+        this.onAwaited?.();
+        return Promise;
+      },
+    });
+  }
+}
+
+/**
+ * Knows which failures of operations can have steered the function. A failure is **received** once the operation has
+ * failed and code waits for it. Until then the function takes the same way with it and without it.
+ */
+export class ReceivedFailures {
+  readonly #opened: () => number;
+  readonly #awaited = new Set<string>();
+  /** By key, the number of operations when the failure came, and when it was received. */
+  readonly #failedAt = new Map<string, number>();
+  readonly #receivedAt = new Map<string, number>();
+
+  /** `opened`: how many operations the function has asked for. */
+  constructor(opened: () => number) {
+    this.#opened = opened;
+  }
+
+  onAwaited(key: string): void {
+    if (this.#awaited.has(key)) return;
+    this.#awaited.add(key);
+    if (this.#failedAt.has(key)) this.#receivedAt.set(key, this.#opened());
+  }
+
+  onFailed(key: string): void {
+    this.#failedAt.set(key, this.#opened());
+    if (this.#awaited.has(key)) this.#receivedAt.set(key, this.#opened());
+  }
+
+  /** What the report of the end says about the failure that the function threw. */
+  about(cause: string): EndCause {
+    const received = [...this.#receivedAt.keys()];
+    const opened = this.#opened();
+    return {
+      cause,
+      ...(this.#failedAt.get(cause) === opened && { isUnhandled: true }),
+      ...(this.#receivedAt.get(cause) === opened && { handled: received.slice(0, received.indexOf(cause)) }),
+    };
+  }
+}
