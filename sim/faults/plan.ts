@@ -118,6 +118,10 @@ export interface FlowSettings {
   cancelChance: number;
   /** Probability that a step fails beside branches with many short steps, in place of an ordinary `all`. */
   raceChance?: number;
+  /** Probability that operations are awaited late or meet in a `Promise.race`, in place of an ordinary action. */
+  overlapChance?: number;
+  /** Probability that a step that fails does so by its timeout or by using up its retries, and not by a final error. */
+  exhaustChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;

@@ -1,12 +1,28 @@
 import { Executor } from '../../sdk/flow/executor.ts';
 import { type Flow, flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
 import { type Border, type CreateExecutor, entryName, type Work } from './border.ts';
-import { type Action, type Script, type StepAction, scheduledFlow, scriptedFlows } from './script.ts';
+import {
+  type Action,
+  brokenName,
+  exhaustedOptions,
+  type Script,
+  type SingleAction,
+  type StepAction,
+  scheduledFlow,
+  scriptedFlows,
+} from './script.ts';
 
 /**
  * The production executor with the simulated users' flows. This file is a bundle of its own that runs in a realm, whose
  * promises the world can drain before its time goes on.
  */
+
+/** A timeout becomes the error by which an operator knows a broken step. */
+function onFailed({ id, fails, exhausts }: StepAction, error: Error): string {
+  if (exhausts === 'timeout' && error.name === 'TimeoutError') Object.assign(error, { name: brokenName, message: id });
+  if (fails === 'caught') return error.name;
+  throw error;
+}
 
 class ScriptedCode {
   readonly flows = new Map<string, Flow>();
@@ -34,21 +50,40 @@ class ScriptedCode {
 
   async #follow(run: Run, actions: readonly Action[]): Promise<unknown[]> {
     const values: unknown[] = [];
-    for (const action of actions) {
-      this.#border.tell({ type: 'asked', action: action.id });
-      const value = (await this.#do(run, action)) ?? null;
-      if (action.kind !== 'all') this.#border.tell({ type: 'saw', action: action.id, value: JSON.stringify(value) });
-      values.push(value);
-    }
+    for (const action of actions) values.push(await this.#do(run, action));
     return values;
   }
 
   #do(run: Run, action: Action): Promise<unknown> {
+    if (action.kind === 'all') return Promise.all(action.branches.map((branch) => this.#follow(run, branch)));
+    if (action.kind === 'late') return this.#awaitLate(run, action.early, action.meanwhile);
+    if (action.kind !== 'race') return this.#receive(action, this.#ask(run, action));
+    const branches = action.branches.map(async (branch, index) => [index, await this.#follow(run, branch)]);
+    return this.#receive(action, Promise.race(branches));
+  }
+
+  async #awaitLate(run: Run, early: readonly SingleAction[], meanwhile: readonly Action[]): Promise<unknown[]> {
+    const asked = early.map((action) => ({ action, outcome: this.#ask(run, action) }));
+    const values = await this.#follow(run, meanwhile);
+    for (const { action, outcome } of asked) values.push(await this.#receive(action, outcome));
+    return values;
+  }
+
+  async #receive(action: Action, outcome: Promise<unknown>): Promise<unknown> {
+    const value =
+      (await (action.kind === 'step' ? outcome.catch((error) => onFailed(action, error)) : outcome)) ?? null;
+    this.#border.tell({ type: 'saw', action: action.id, value: JSON.stringify(value) });
+    return value;
+  }
+
+  /** Returns the operation's own promise, for which nothing waits yet. */
+  #ask(run: Run, action: SingleAction): Promise<unknown> {
     const { id } = action;
+    this.#border.tell({ type: 'asked', action: id });
     switch (action.kind) {
       case 'step': {
-        const done = run.step(id, (context) => this.#step(action, context, this.currentStep ?? ''));
-        return action.fails === 'caught' ? done.catch((error: Error) => error.name) : done;
+        const options = action.exhausts === undefined ? {} : exhaustedOptions;
+        return run.step(id, (context) => this.#step(action, context, this.currentStep ?? ''), options);
       }
       case 'stream':
         return run.stream(id, (context) => this.#stream(id, action.pieces, context));
@@ -60,8 +95,6 @@ class ScriptedCode {
         return run.event(id);
       case 'sleep':
         return run.sleep(action.ms);
-      case 'all':
-        return Promise.all(action.branches.map((branch) => this.#follow(run, branch)));
     }
   }
 

@@ -85,7 +85,7 @@ export class Flows {
   /** `code`: the bundle of `code.ts`. */
   constructor(world: World, settings: FlowSettings, code: string, disks: Pick<AcknowledgedByMajority, 'isDurable'>) {
     const random = world.random.fork('flows');
-    const scripts = new Scripts(settings.raceChance);
+    const scripts = new Scripts(settings);
     this.#scripts = scripts;
     this.#results = new RightResult(scripts);
     let count = 0;

@@ -45,6 +45,8 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     busyChance: random.pick([0, 0.1, 0.4]),
     cancelChance: random.pick([0, 0.2, 0.5]),
     raceChance: random.fork('races').pick([0, 0.5]),
+    overlapChance: random.fork('overlaps').pick([0, 0.15, 0.3]),
+    exhaustChance: random.fork('exhaustion').pick([0, 0.5]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),

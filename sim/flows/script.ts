@@ -15,16 +15,29 @@ export interface StepAction {
   tokens: number;
   /** `untilRetry`: the step fails until an operator has seen that. `caught`: it always fails, and the function goes on. */
   fails?: 'untilRetry' | 'caught';
+  /** How it fails, if not by a final error: each of its tries throws, or hangs until its timeout. */
+  exhausts?: 'retries' | 'timeout';
 }
 
-export type Action =
+/** The options of a step that `exhausts`. The timeout is well above the time that a healthy try takes. */
+export const exhaustedOptions = { retries: 1, timeout: 1_000 } as const;
+
+/** An action that is one operation of the run. */
+export type SingleAction =
   | StepAction
   | { kind: 'stream'; id: string; pieces: number }
   | { kind: 'call'; id: string; script: Script }
   | { kind: 'approval'; id: string; timeoutMs?: number }
   | { kind: 'event'; id: string }
-  | { kind: 'sleep'; id: string; ms: number }
-  | { kind: 'all'; id: string; branches: Action[][] };
+  | { kind: 'sleep'; id: string; ms: number };
+
+export type Action =
+  | SingleAction
+  | { kind: 'all'; id: string; branches: Action[][] }
+  /** Gives the number and the values of the first branch that ends. The others go on, and nothing waits for them. */
+  | { kind: 'race'; id: string; branches: Action[][] }
+  /** Starts the `early` operations, takes the actions of `meanwhile`, and only then awaits one operation after the other. */
+  | { kind: 'late'; id: string; early: SingleAction[]; meanwhile: Action[] };
 
 export const budgetTokens = 100;
 

@@ -1,5 +1,6 @@
 import type { Random } from '../engine/random.ts';
-import { type Action, type Script, type StepAction, scriptedFlows } from './script.ts';
+import type { FlowSettings } from '../faults/plan.ts';
+import { type Action, type Script, type SingleAction, type StepAction, scriptedFlows } from './script.ts';
 
 /** Where an action stands. */
 export interface Listed {
@@ -24,19 +25,29 @@ const kinds = ['step', 'step', 'step', 'stream', 'call', 'call', 'all', 'all', '
 const depthMax = 2;
 const evenTokens = 30;
 
-/** The actions of a script's own run. */
+/** A chance that is missing draws nothing, so a stored plan keeps its scripts. */
+type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance'>;
+
+const happens = (random: Random, chance = 0): boolean => chance > 0 && random.chance(chance);
+
+function partsOf(action: Action): Action[] {
+  if (action.kind === 'late') return [...action.early, ...action.meanwhile];
+  return 'branches' in action ? action.branches.flat() : [];
+}
+
+/** The actions of a script's own run, with those inside others. */
 export const actionsIn = (actions: readonly Action[]): Action[] =>
-  actions.flatMap((action) => (action.kind === 'all' ? actionsIn(action.branches.flat()) : [action]));
+  actions.flatMap((action) => [action, ...actionsIn(partsOf(action))]);
 
 /** Draws scripts, and lists them for the checkers. */
 export class Scripts {
   readonly scripts = new Map<string, Script>();
   readonly #actions = new Map<string, Listed>();
-  readonly #raceChance: number;
+  readonly #chances: Chances;
   #count = 0;
 
-  constructor(raceChance = 0) {
-    this.#raceChance = raceChance;
+  constructor(chances: Chances = {}) {
+    this.#chances = chances;
   }
 
   /** Throws for an id that no script has. */
@@ -82,6 +93,8 @@ export class Scripts {
 
   #drawAction(random: Random, frame: Frame): Action {
     const { depth, isRoot, style } = frame;
+    if (style === 'free' && depth < depthMax && happens(random, this.#chances.overlapChance))
+      return random.chance(0.6) ? this.#drawLate(random, frame) : this.#drawRace(random);
     const kind = random.pick(kinds);
     const id = `${kind}-${++this.#count}`;
     if (kind === 'stream') return { kind, id, pieces: 1 + random.below(4) };
@@ -89,8 +102,8 @@ export class Scripts {
     if (kind === 'approval') return { kind, id, ...(random.chance(0.4) && { timeoutMs: random.pick([100, 600]) }) };
     // A user knows the address of a root run only.
     if (kind === 'event' && isRoot) return { kind, id };
-    if (kind === 'all' && style === 'free' && this.#raceChance > 0 && random.chance(this.#raceChance))
-      return this.#race(id);
+    if (kind === 'all' && style === 'free' && happens(random, this.#chances.raceChance))
+      return this.#overtakenFailure(id);
     if (kind === 'all' && depth < depthMax && style !== 'serial') {
       const branch = (): Action[] => this.#drawActions(random, 1 + random.below(2), { ...frame, depth: depth + 1 });
       return { kind, id, branches: Array.from({ length: 2 + random.below(2) }, branch) };
@@ -103,17 +116,53 @@ export class Scripts {
   }
 
   /** A step fails while other branches open one operation after the other, so some open while the failure is on its way. */
-  #race(id: string): Action {
-    const step = (): StepAction => ({ kind: 'step', id: `step-${++this.#count}`, requests: [], tokens: 0 });
+  #overtakenFailure(id: string): Action {
+    const step = (): StepAction => this.#freeStep();
     const steps = (length: number): Action[] => Array.from({ length }, step);
     return { kind: 'all', id, branches: [[step(), { ...step(), fails: 'untilRetry' }], steps(3), steps(3), steps(3)] };
   }
 
-  #drawStep(random: Random, style: Frame['style']): Action {
+  #freeStep(): StepAction {
+    return { kind: 'step', id: `step-${++this.#count}`, requests: [], tokens: 0 };
+  }
+
+  /** A failure that is caught in the meantime has steered the function, unlike the early ones. A retry has to keep it. */
+  #drawLate(random: Random, frame: Frame): Action {
+    const id = `late-${++this.#count}`;
+    const early = Array.from({ length: 1 + random.below(3) }, () =>
+      random.chance(0.5) ? this.#drawStep(random, 'free') : this.#drawFree(random),
+    );
+    const caught = random.chance(0.3) ? [{ ...this.#freeStep(), fails: 'caught' } as const] : [];
+    const others = this.#drawActions(random, 1 + random.below(2), { ...frame, depth: frame.depth + 1 });
+    return { kind: 'late', id, early, meanwhile: [...caught, ...others, this.#freeStep()] };
+  }
+
+  #drawRace(random: Random): Action {
+    const branch = (): Action[] => Array.from({ length: 1 + random.below(2) }, () => this.#drawFree(random));
+    return { kind: 'race', id: `race-${++this.#count}`, branches: Array.from({ length: 2 + random.below(2) }, branch) };
+  }
+
+  /** An operation without tokens or pieces. The checkers expect all of those at the end, which drops the losers of a race. */
+  #drawFree(random: Random): SingleAction {
+    const kind = random.pick(['step', 'step', 'sleep', 'approval', 'call'] as const);
+    const step = { ...this.#freeStep(), ...(random.chance(0.3) && this.#drawFailure(random, 'untilRetry')) };
+    const id = `${kind}-${++this.#count}`;
+    if (kind === 'sleep') return { kind, id, ms: random.pick([10, 100, 1_500]) };
+    if (kind === 'approval') return { kind, id, timeoutMs: random.pick([100, 600]) };
+    return kind === 'step' ? step : { kind, id, script: { id: `run-of-${id}`, flow: 'plain', actions: [step] } };
+  }
+
+  /** A step with a timeout asks no model, since a healthy try has to end in time. */
+  #drawFailure(random: Random, fails: 'untilRetry' | 'caught'): Partial<StepAction> {
+    if (!happens(random, this.#chances.exhaustChance)) return { fails };
+    return random.chance(0.5) ? { fails, exhausts: 'retries' } : { fails, exhausts: 'timeout', requests: [] };
+  }
+
+  #drawStep(random: Random, style: Frame['style']): StepAction {
     const step = { kind: 'step', id: `step-${++this.#count}` } as const;
     if (style === 'even') return { ...step, requests: ['a'], tokens: evenTokens };
     const requests = random.pick([[], ['a'], ['a', 'b'], ['a', 'a']]);
     const fails = style === 'free' && random.chance(0.2) && random.pick(['untilRetry', 'caught'] as const);
-    return { ...step, requests, tokens: random.pick([5, 25, 50]), ...(fails && { fails }) };
+    return { ...step, requests, tokens: random.pick([5, 25, 50]), ...(fails && this.#drawFailure(random, fails)) };
   }
 }

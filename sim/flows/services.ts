@@ -57,6 +57,7 @@ export class Services {
     if (work.type === 'model') return this.#model(caller, work, done);
     const { step } = work;
     if (work.type === 'begin') note({ type: 'tried', at: caller.place(), step, key: work.key });
+    if (work.type === 'finish' && this.#brokenStep(step)?.exhausts === 'timeout') return;
     caller.later(random.pick([1, 5, 30, 200]), () => {
       const reply = (work.type === 'finish' && this.#failureOf(step)) || { value: this.mark() };
       if (reply.error === undefined) note({ type: 'produced', step, value: reply.value });
@@ -64,14 +65,21 @@ export class Services {
     });
   }
 
+  #brokenStep(step: string): StepAction | undefined {
+    const { action } = this.#init.scripts.of(step);
+    return action.kind === 'step' && action.fails !== undefined && !this.mended.has(step) ? action : undefined;
+  }
+
   #failureOf(step: string): Reply | undefined {
     const { random, scripts } = this.#init;
-    const { action } = scripts.of(step);
-    if (action.kind === 'step' && action.fails !== undefined && !this.mended.has(step)) {
+    const broken = this.#brokenStep(step);
+    if (broken !== undefined) {
       this.#finalFailures.set(step, (this.#finalFailures.get(step) ?? 0) + 1);
-      const error = { name: brokenName, message: step, retry: false };
+      const error = { name: brokenName, message: step, retry: broken.exhausts !== undefined };
       return { error };
     }
+    // Such a step has too few retries to fail by chance as well.
+    if ('exhausts' in scripts.of(step).action) return undefined;
     const tries = this.#flakyTries.get(step) ?? 0;
     if (tries >= flakyTriesMax || !random.chance(flakyChance)) return undefined;
     this.#flakyTries.set(step, tries + 1);

@@ -1,6 +1,6 @@
 import { Violation } from '../../engine/checker.ts';
 import { eventValueOf, type FactOf, type FlowChecker, marksIn } from '../facts.ts';
-import { type Action, brokenName } from '../script.ts';
+import { type Action, brokenName, exhaustedOptions } from '../script.ts';
 import type { Scripts } from '../scripts.ts';
 
 /** The serial number of a run in the lines of a journal, with its id where it starts. */
@@ -20,6 +20,8 @@ export class RightResult implements FlowChecker {
   readonly #producers = new Map<string, string>();
   /** By action: the earliest time on a clock at which a function asked for it. */
   readonly #askedMs = new Map<string, number>();
+  /** By step: the tries that have begun. */
+  readonly #tries = new Map<string, number>();
   /** By root run. */
   readonly #tokens = new Map<string, { paid: number; kept: number }>();
   /** By agent and serial number. A replaced host may have given a number to another run. */
@@ -37,12 +39,17 @@ export class RightResult implements FlowChecker {
     for (const [action, value] of this.#values) next.#values.set(action, value);
     for (const [mark, step] of this.#producers) next.#producers.set(mark, step);
     for (const [action, askedMs] of this.#askedMs) next.#askedMs.set(action, askedMs);
+    for (const [step, tries] of this.#tries) next.#tries.set(step, tries);
     for (const [run, { paid }] of this.#tokens) next.#tokens.set(run, { paid, kept: 0 });
     return next;
   }
 
   produced({ step, value }: FactOf<'produced'>): void {
     this.#producers.set(value, step);
+  }
+
+  tried({ step }: FactOf<'tried'>): void {
+    this.#tries.set(step, (this.#tries.get(step) ?? 0) + 1);
   }
 
   asked({ at, action }: FactOf<'asked'>): void {
@@ -59,7 +66,11 @@ export class RightResult implements FlowChecker {
     const isProduced = (): boolean => this.#producers.get(marksIn(value)[0] ?? '') === action.id;
     switch (action.kind) {
       case 'step':
-        return action.fails === 'caught' ? value === `"${brokenName}"` : isProduced();
+        if (action.fails !== 'caught') return isProduced();
+        return (
+          value === `"${brokenName}"` &&
+          (this.#tries.get(action.id) ?? 0) > (action.exhausts ? exhaustedOptions.retries : 0)
+        );
       case 'stream':
         return isProduced() && marksIn(value).length === action.pieces;
       case 'call':
@@ -70,7 +81,10 @@ export class RightResult implements FlowChecker {
         return this.#tookMs(action.id) >= action.ms;
       case 'approval':
         return marksIn(value).length > 0 || this.#tookMs(action.id) >= (action.timeoutMs ?? Number.POSITIVE_INFINITY);
+      case 'race':
+        return action.branches.some((branch, index) => value === `[${index},${this.#resultOf(branch)}]`);
       case 'all':
+      case 'late':
         return true;
     }
   }
@@ -80,10 +94,11 @@ export class RightResult implements FlowChecker {
   }
 
   #resultOf(actions: readonly Action[]): string {
-    const valueOf = (action: Action): string | undefined =>
-      action.kind === 'all'
-        ? `[${action.branches.map((branch) => this.#resultOf(branch))}]`
-        : this.#values.get(action.id);
+    const valueOf = (action: Action): string | undefined => {
+      if (action.kind === 'all') return `[${action.branches.map((branch) => this.#resultOf(branch))}]`;
+      if (action.kind === 'late') return this.#resultOf([...action.meanwhile, ...action.early]);
+      return this.#values.get(action.id);
+    };
     return `[${actions.map(valueOf)}]`;
   }
 

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { RightResult } from '../../../sim/flows/checkers/right-result.ts';
+import type { Action } from '../../../sim/flows/script.ts';
+import { Scripts } from '../../../sim/flows/scripts.ts';
+
+const at = { node: 'n1', agent: 'flow', epoch: 1, version: 1, wallMs: 0 };
+const sleep = (id: string): Action => ({ kind: 'sleep', id, ms: 0 });
+
+function checkerOf(action: Action) {
+  const scripts = new Scripts();
+  scripts.add({ id: 'run', flow: 'plain', actions: [action] });
+  const checker = new RightResult(scripts);
+  return { checker, see: (id: string, value: string) => checker.saw({ type: 'saw', at, action: id, value }) };
+}
+
+test('a race is won only by a branch that has ended, with the values of that branch', () => {
+  const { see } = checkerOf({ kind: 'race', id: 'race', branches: [[sleep('slow')], [sleep('quick')]] });
+  see('quick', 'null');
+  see('race', '[1,[null]]');
+  expect(() => see('race', '[0,[null]]')).toThrow('race gives [0,[null]]');
+  expect(() => see('race', '[1,[7]]')).toThrow('race gives [1,[7]]');
+});
+
+test('a step with a retry may fail only after its second try', () => {
+  const step: Action = { kind: 'step', id: 'step', requests: [], tokens: 0, fails: 'caught', exhausts: 'retries' };
+  const { checker, see } = checkerOf(step);
+  const tried = { type: 'tried', at, step: 'step', key: '1' } as const;
+  checker.tried(tried);
+  expect(() => see('step', '"Broken"')).toThrow('step gives "Broken"');
+  checker.tried(tried);
+  see('step', '"Broken"');
+});
