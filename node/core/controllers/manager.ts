@@ -98,6 +98,8 @@ interface Observers {
   silent(): NodeId[];
   /** Whether a node is degraded, so that it gets no agents. */
   isAvoided(node: NodeId): boolean;
+  /** Whether a degraded node still gets the agents that no other node can take. */
+  isLastResort(node: NodeId): boolean;
   /** Whether too few holders are left to recover an agent. */
   isStuck(agent: AgentRecord): boolean;
 }
@@ -123,6 +125,7 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
       ...deadMembers.silent(),
     ],
     isAvoided: (node) => health.isAvoided(node),
+    isLastResort: (node) => health.isLastResort(node),
     isStuck: (agent) => holders.stuck(agent) !== undefined,
   };
 }
@@ -210,7 +213,7 @@ export class Manager {
     this.#placer = placer;
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
-    this.#together = new Together(context, decisions, loads, (node) => isSilent(node) || isAvoided(node));
+    this.#together = new Together(context, decisions, loads, observers);
     const patience = (): number => decisions.raft.sharedPatience;
     this.#starts = new StartTurns(context, state, (node) => health.isOnTrial(node), patience);
     this.#timeouts = new PlacementTimeouts(context, state);

@@ -1,4 +1,5 @@
 import { placeBatch } from '../../../strategies/planner/batch.ts';
+import type { Ask, Planner } from '../../../strategies/planner/planner.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
@@ -7,10 +8,19 @@ import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import { askOf, undecided } from './placement.ts';
-import { plannerInputOf } from './planner-input.ts';
+import { plannerInputOf, profileSeen } from './planner-input.ts';
 
 /** How often one search makes room by moving agents of the same set. The leader does nothing else meanwhile. */
 const triesMax = 500;
+
+/** The leader's observations of the nodes. */
+interface NodeView {
+  isSilent(node: NodeId): boolean;
+  /** Whether a node is degraded, so that it gets no agents. */
+  isAvoided(node: NodeId): boolean;
+  /** Whether a degraded node still gets the agents that no other node can take. */
+  isLastResort(node: NodeId): boolean;
+}
 
 /**
  * Together reserves room for agents that have to be placed together, on the leader: for all of them in one decision, or
@@ -21,18 +31,18 @@ export class Together {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
-  readonly #isSilent: (node: NodeId) => boolean;
+  readonly #nodes: NodeView;
   /** Retry delays, since the time of a search grows with the number of agents. */
   readonly #pauses = new Backoff({ msMin: 500, msMax: 5_000, calmMs: 30_000 });
   /** The number of the search in which each set of agents was last tried. */
   readonly #lastSearches = new Map<string, number>();
   #count = 0;
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard, isSilent: (node: NodeId) => boolean) {
+  constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
-    this.#isSilent = isSilent;
+    this.#nodes = nodes;
   }
 
   reset(): void {
@@ -69,10 +79,9 @@ export class Together {
 
   #reserve(key: string, agents: readonly AgentRecord[]): void {
     const { state } = this.#decisions;
-    const planner = plannerInputOf(state, this.#loads, this.#isSilent);
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
-    const unplaced = placeBatch(planner, asks, { allOrNone: true, triesMax });
-    if (unplaced.length > 0) {
+    const planner = this.#findRoom(asks);
+    if (planner === undefined) {
       this.#pauses.fail(key, this.#context.nowMs);
       return this.#leavePending(agents);
     }
@@ -80,6 +89,23 @@ export class Together {
     this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, ({ ok }) => {
       if (!ok) this.#pauses.fail(key, this.#context.nowMs);
     });
+  }
+
+  /** Returns a planner in which every agent has a node; undefined when there is no room for all of them. */
+  #findRoom(asks: readonly Ask[]): Planner | undefined {
+    const { state } = this.#decisions;
+    const { isSilent, isAvoided, isLastResort } = this.#nodes;
+    const planner = plannerInputOf(state, this.#loads, (node) => isSilent(node) || isAvoided(node));
+    const placeRest = (): boolean => placeBatch(planner, asks, { triesMax }).length === 0;
+    if (placeRest()) return planner;
+    const degraded = state.alive().filter(({ node }) => isLastResort(node) && !isSilent(node));
+    if (degraded.length === 0) return undefined;
+    for (const member of degraded) planner.setNode(profileSeen(member, this.#loads, false));
+    // The agents that found a healthy node keep it, so that degraded nodes get as few as possible.
+    if (placeRest()) return planner;
+    // Those agents may have taken the only room for the others, or the sites may now be counted differently.
+    for (const { agent } of asks) planner.release(agent);
+    return placeRest() ? planner : undefined;
   }
 
   #leavePending(agents: readonly AgentRecord[]): void {

@@ -15,6 +15,8 @@ const decision = { strategy: 'least_loaded', node: undefined, ranked: [], reject
 /** A log whose nodes take two agents each, and a leader that looks for room for agents that are placed together. */
 class Log {
   readonly state = new ClusterState();
+  /** Degraded nodes, and whether each is a last resort. */
+  readonly degraded = new Map<string, boolean>();
   readonly #context = { nowMs: 0 } as unknown as Context;
   readonly #proposed: [Draft, (result: { ok: boolean }) => void][] = [];
   readonly #together: Together;
@@ -23,7 +25,11 @@ class Log {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`);
     const propose = (draft: Draft, done: (result: { ok: boolean }) => void) => void this.#proposed.push([draft, done]);
     const decisions = { state: this.state, ...proposals(propose) } as unknown as Decisions;
-    this.#together = new Together(this.#context, decisions, loads, () => false);
+    this.#together = new Together(this.#context, decisions, loads, {
+      isSilent: () => false,
+      isAvoided: (node) => this.degraded.has(node),
+      isLastResort: (node) => this.degraded.get(node) === true,
+    });
   }
 
   apply(draft: Draft) {
@@ -87,6 +93,20 @@ describe('agents that are placed together', () => {
     expect(log.look()).toMatchObject([{ kind: 'agentsSeat' }]);
     expect(log.commit()).toEqual([true]);
     expect(log.seats.toSorted()).toEqual(['n1', 'n1', 'n2', 'n2', 'n3']);
+  });
+
+  test.each([
+    { count: 4, isLastResort: true, seats: 'n2 n2 n3 n3' },
+    { count: 5, isLastResort: true, seats: 'n1 n2 n2 n3 n3' },
+    { count: 5, isLastResort: false, seats: '' },
+    { count: 7, isLastResort: true, seats: '' },
+  ])('a degraded node gets only the agents that no other node can take: %o', ({ count, isLastResort, seats }) => {
+    const log = new Log(3);
+    log.degraded.set('n1', isLastResort);
+    log.deploy('a', count);
+    log.look();
+    log.commit();
+    expect(log.seats.filter(Boolean).toSorted().join(' ')).toBe(seats);
   });
 
   test('all agents keep their room until each is placed, also under another leader', () => {

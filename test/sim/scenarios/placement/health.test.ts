@@ -82,6 +82,19 @@ test('a node with a very slow disk is degraded, loses its agents one by one, and
   cluster.finish();
 });
 
+test('agents that are placed together run on a degraded node if the others have no room for all', () => {
+  const cluster = new Cluster('gang', { nodes: 3, settings: { degradedAfterMs: 500 } }, quiet).begin();
+  const { world, leader } = cluster;
+  const [slow = ''] = world.nodes.filter((node) => node !== leader);
+  world.host(slow).disk.slowness = 400;
+  until(cluster, 'it is degraded', () => told(cluster, 'nodeDegraded').length > 0, 60_000);
+  world.host(slow).disk.slowness = 1;
+  cluster.ask(leader, deployment('gang', { count: 3, together: true, constraints: { ports: [9_000] } }));
+  const running = () => world.instances().filter(({ agent }) => agent.startsWith('gang-'));
+  world.runUntil(() => running().length === 3, 10_000, 'that the whole gang runs');
+  expect(told(cluster, 'nodeWell')).toEqual([]);
+});
+
 test('a node on which agents fail to start gets none for a while, then one, and all again once that one has started', () => {
   const cluster = new Cluster('broken runner', {}, quiet).begin();
   const { world, leader } = cluster;
