@@ -23,6 +23,7 @@ export function proposals<D extends Done>(propose: (draft: Draft, done: D) => vo
       propose(draft, applied as D);
     },
     isProposed: (topic: string, name: string): boolean => keys.has(keyOf(topic, name)),
+    isGroupChanging: (): boolean => false,
     countProposed: (topic: string): number => [...keys].filter((key) => key.startsWith(`${topic}/`)).length,
   };
 }

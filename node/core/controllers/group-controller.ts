@@ -50,6 +50,8 @@ export class GroupController {
   }
 
   #correct(group: GroupRecord): void {
+    // The state machine would accept agents with the earlier partition policy, and the deletion of any surplus agent.
+    if (this.#decisions.isGroupChanging(group.group)) return;
     const { agents } = this.#decisions.state;
     const missing = group.replicas - agents.countOfGroup(group.group);
     if (missing > 0) this.#create(group, missing);

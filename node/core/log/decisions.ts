@@ -58,6 +58,13 @@ function changeForAudit(command: Command, news: News | undefined): Change | unde
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
 
+/** The group that a command declares or scales. At a site, an intent of home may do that. */
+function groupChangedBy(draft: Draft): string | undefined {
+  if (draft.kind === 'groupSet' || draft.kind === 'groupScale') return draft.group;
+  const order = draft.kind === 'homeIntent' ? draft.intent.order : undefined;
+  return order?.kind === 'deploy' || order?.kind === 'scale' ? order.group : undefined;
+}
+
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
 export class Decisions {
   readonly state: ClusterState;
@@ -188,7 +195,7 @@ export class Decisions {
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
-    if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by);
+    if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by, groupChangedBy(draft));
     else done?.(refusal(this.#whyRefused(outcome.reason)));
   }
 
@@ -217,6 +224,14 @@ export class Decisions {
 
   isProposed(topic: string, name: string): boolean {
     return this.#namesOf(topic).has(name);
+  }
+
+  /**
+   * Whether a change of the group is proposed and not applied yet. A command that is proposed now would follow it in
+   * the log, but be based on the group as it was.
+   */
+  isGroupChanging(group: string): boolean {
+    return this.#proposals.areAbout(group);
   }
 
   /** The names of the commands about a topic that are on their way to the log. */

@@ -8,6 +8,7 @@ type CommandId = Pick<Serial, 'session' | 'serial'>;
 interface Proposal<Waiter> {
   readonly term: number;
   readonly key: string | undefined;
+  readonly subject: string | undefined;
   /** The proposer, then its retries. */
   readonly waiters: [Waiter, ...Waiter[]];
 }
@@ -18,15 +19,31 @@ const keyOf = ({ session, serial }: CommandId): string => `${session} ${serial}`
 export class Proposals<Waiter> {
   readonly #byIndex = new Map<number, Proposal<Waiter>>();
   readonly #byCommand = new Map<string, Proposal<Waiter>>();
+  readonly #countsBySubject = new Map<string, number>();
 
   get size(): number {
     return this.#byIndex.size;
   }
 
-  add({ index, term }: { index: number; term: number }, waiter: Waiter, command?: CommandId): void {
-    const proposal: Proposal<Waiter> = { term, key: command && keyOf(command), waiters: [waiter] };
+  /** `subject`: what the entry changes, for `areAbout`. */
+  add({ index, term }: { index: number; term: number }, waiter: Waiter, command?: CommandId, subject?: string): void {
+    const proposal: Proposal<Waiter> = { term, key: command && keyOf(command), subject, waiters: [waiter] };
+    this.#count(this.#byIndex.get(index)?.subject, -1);
+    this.#count(subject, 1);
     this.#byIndex.set(index, proposal);
     if (proposal.key !== undefined) this.#byCommand.set(proposal.key, proposal);
+  }
+
+  /** Whether any of the entries changes this subject. */
+  areAbout(subject: string): boolean {
+    return this.#countsBySubject.has(subject);
+  }
+
+  #count(subject: string | undefined, change: 1 | -1): void {
+    if (subject === undefined) return;
+    const count = (this.#countsBySubject.get(subject) ?? 0) + change;
+    if (count === 0) this.#countsBySubject.delete(subject);
+    else this.#countsBySubject.set(subject, count);
   }
 
   /**
@@ -44,7 +61,8 @@ export class Proposals<Waiter> {
   take(index: number): Proposal<Waiter> | undefined {
     const proposal = this.#byIndex.get(index);
     if (proposal === undefined) return undefined;
-    const { key } = proposal;
+    const { key, subject } = proposal;
+    this.#count(subject, -1);
     this.#byIndex.delete(index);
     if (key !== undefined && this.#byCommand.get(key) === proposal) this.#byCommand.delete(key);
     return proposal;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Operation, StatusView } from '../../../../node/core/interface/operation.ts';
 import type { GroupView } from '../../../../node/core/model/group.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
@@ -40,7 +40,38 @@ function expectAgents(cluster: Cluster, count: number): void {
   awaitSettled(world, [...cluster.agents, ...agents()], settleWithinMs);
 }
 
+/** Three nodes without clients, for tests that only look at the decisions of the log. */
+const smallCluster = (seed: string): Cluster => new Cluster(seed, { nodes: 3 }, { agents: 1, clients: 0 });
+
+function agentsOf(cluster: Cluster): StatusView['agents'] {
+  const outcome = cluster.ask(cluster.leader, { type: 'status', consistency: 'leader' });
+  return outcome.ok ? (outcome.result as StatusView).agents.filter(({ id }) => id.startsWith('web-')) : [];
+}
+
 describe('a group', () => {
+  test('new agents get the partition policy of the second of two declarations in a row', () => {
+    const cluster = smallCluster('policy').begin();
+    const { world, leader, simulation } = cluster;
+    world.request(leader, { ...declared, partition: 'autonomous' } as Operation);
+    world.runFor(0.5);
+    expect(cluster.ask(leader, declared).ok).toBe(true);
+    world.runUntil(() => simulation.ledger.agents.has('web-3'), 5_000, 'the creation of the agents');
+    expect(agentsOf(cluster).map(({ partition }) => partition)).toEqual(['fenced', 'fenced', 'fenced']);
+  });
+
+  test('a group that is scaled down and at once up again keeps its oldest agents', () => {
+    const cluster = smallCluster('down and up').begin();
+    const { world, leader, simulation } = cluster;
+    const { agents, deletions } = simulation.ledger;
+    insist(cluster, declared);
+    world.runUntil(() => agents.has('web-3'), 5_000, 'the creation of the agents');
+    world.request(leader, { type: 'scaleGroup', group: 'web', replicas: 1 });
+    world.runFor(0.5);
+    world.request(leader, { type: 'scaleGroup', group: 'web', replicas: 2 });
+    world.runUntil(() => deletions.size > 0, 5_000, 'a deletion');
+    expect([...deletions.keys()]).toEqual(['web-3']);
+  });
+
   test('a group reaches its size although it is scaled while nodes die and are disconnected', () => {
     const cluster = new Cluster('groups').begin();
     const { world } = cluster;
