@@ -57,7 +57,10 @@ export class GroupController {
     if (missing > 0) this.#create(group, missing);
     else if (missing < 0) {
       // Agents whose deletion is proposed still count here: without them, the next youngest would be deleted as well.
-      for (const { id } of agents.ofGroup(group.group).slice(missing).slice(-inFlightMax)) {
+      const surplus = agents.ofGroup(group.group).slice(missing).slice(-inFlightMax);
+      // The log refuses the last deletions if a user has deleted agents meanwhile, so the youngest come first.
+      for (const { id } of surplus.reverse()) {
+        if (!this.#pauses.isOver(id, this.#context.nowMs)) break;
         this.#propose(id, { kind: 'agentDelete', agent: id, surplusOf: group.group });
       }
     } else if (group.isLeaving === true) this.#forget(group);

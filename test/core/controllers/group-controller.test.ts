@@ -81,6 +81,16 @@ describe('a group', () => {
     expect(log.correct(), 'what a user deleted was one too many already').toBe('web-2 web-3');
   });
 
+  test('a group spares the oldest surplus agent when a user has deleted another one meanwhile', () => {
+    const log = new GroupLog();
+    log.set({ replicas: 4 });
+    log.correct();
+    log.apply({ kind: 'groupScale', group: 'web', replicas: 2 });
+    log.groups.tick();
+    log.apply({ kind: 'agentDelete', agent: 'web-1' });
+    expect(log.correct()).toBe('web-2 web-3');
+  });
+
   test('a group does not create agents by outdated requirements', () => {
     const log = new GroupLog();
     log.set();
