@@ -32,6 +32,7 @@ import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Result } from '../state-machine/applied.ts';
+import { needsFor } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { byPriority } from '../state-machine/priority.ts';
@@ -498,6 +499,8 @@ export class Manager {
 
   /** Begins to move an agent, which keeps running on its host until its target is prepared. */
   #move(agent: AgentRecord, reason: string, pass: Pass): void {
+    if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
+    if (this.#moveByNewNeeds(agent, reason, pass)) return;
     const placed = this.rollouts.placedAs(agent);
     const found = this.#findNode(placed, pass);
     // `drain-progress.ts` says why the agent is still there.
@@ -509,6 +512,24 @@ export class Manager {
     pass.turn += 1;
     pass.moves += 1;
     this.migrations.begin(agent, decision.node, reason, { decision, drains: true });
+  }
+
+  /**
+   * Moves an outdated agent of a group to a node that meets the group's present needs, and returns whether there is
+   * one. Without such a node the agent leaves by its own needs, so that the drain can end.
+   */
+  #moveByNewNeeds(agent: AgentRecord, reason: string, pass: Pass): boolean {
+    const { state } = this.#decisions;
+    const group = state.groups.get(agent.group?.name ?? '');
+    if (group === undefined || group.since === agent.group?.since) return false;
+    const wanted = this.rollouts.placedAs({ ...agent, ...needsFor(state, agent, group) });
+    const best = this.#placer.decide(agent, { turn: pass.turn, wanted });
+    const decision = this.#placer.withRoom(agent, best, this.holders.withoutRoom(agent), wanted);
+    if (decision?.node === undefined) return false;
+    pass.turn += 1;
+    pass.moves += 1;
+    this.migrations.begin(wanted, decision.node, reason, { decision, drains: true, group: group.since });
+    return true;
   }
 
   #findNode(placed: AgentRecord, { turn }: Pass): Found {

@@ -253,9 +253,9 @@ export class Placer {
    * The same decision, or one for another node if the chosen node has no room for the agent's state: a target there
    * would never be prepared. Undefined when no node has room.
    */
-  withRoom(agent: AgentRecord, decision: Decision, full: ReadonlySet<NodeId>): Decision | undefined {
+  withRoom(agent: AgentRecord, decision: Decision, full: ReadonlySet<NodeId>, wanted = agent): Decision | undefined {
     if (decision.node === undefined || !full.has(decision.node)) return decision;
-    const other = this.decide(agent, { isWhole: true }).ranked.find(({ node }) => !full.has(node));
+    const other = this.decide(agent, { isWhole: true, wanted }).ranked.find(({ node }) => !full.has(node));
     return other && instead(decision, other.node, 'the others have no room for its state');
   }
 

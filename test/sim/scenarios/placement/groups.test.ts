@@ -72,6 +72,27 @@ describe('a group', () => {
     expect([...deletions.keys()]).toEqual(['web-3']);
   });
 
+  test.each([
+    { required: 'new', target: 'n3' },
+    { required: 'nowhere', target: 'n2' },
+  ])('a drain moves outdated agents by the new requirements if a node meets them: %o', ({ required, target }) => {
+    const cluster = smallCluster('drain');
+    const { world, simulation } = cluster;
+    for (const [node, capability] of Object.entries({ n1: 'old', n2: 'old', n3: 'new' }))
+      world.host(node).profile.capabilities.push(capability);
+    const { leader } = cluster.begin();
+    insist(cluster, { ...declared, replicas: 6, capabilities: ['old'] } as Operation);
+    const hosts = () => [1, 2, 3, 4, 5, 6].map((n) => simulation.ledger.agents.get(`web-${n}`)?.active?.host);
+    world.runUntil(() => !hosts().includes(undefined), 5_000, 'that the agents run');
+    world.request(leader, { ...declared, replicas: 6, capabilities: [required] } as Operation);
+    cluster.ask(leader, { type: 'drain', node: 'n1' });
+    world.runUntil(() => !hosts().includes('n1'), 10_000, 'that the agents have left');
+    const moves = (world.reports.get(leader) ?? []).filter(
+      ({ kind, text, details }) => kind === 'migrationBegun' && text.startsWith('web-') && details['host'] === 'n1',
+    );
+    expect(moves.map(({ details }) => details['target'])).toEqual([target, target]);
+  });
+
   test('a group reaches its size although it is scaled while nodes die and are disconnected', () => {
     const cluster = new Cluster('groups').begin();
     const { world } = cluster;
