@@ -46,6 +46,7 @@ import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { AllOrNone } from './anytime/placement/all-or-none.ts';
+import { AsDeclared } from './anytime/placement/as-declared.ts';
 import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
 import { DeployedCode } from './anytime/placement/deployed-code.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
@@ -171,7 +172,15 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
   new SoundInstances(eligibility, (node) => world.host(node).runner?.instances() ?? []),
   ...(plan.picky ? [new AllOrNone(ledger, eligibility)] : []),
   ...(plan.picky || plan.extensions ? [new JustPreemption(ledger, eligibility)] : []),
+  ...(plan.picky?.varying ? [asDeclared(plan.picky.varying.type, ledger, eligibility)] : []),
 ];
+
+const asDeclared = (group: string, ledger: Ledger, eligibility: Eligibility): Checker =>
+  new AsDeclared({
+    group,
+    offered: (node) => eligibility.offered(node),
+    raftIndexOf: (index) => ledger.raftIndexOf(index),
+  });
 
 const extensionCheckers = ({ world, ledger, leaders }: Judged, extensions: ExtensionSettings): Checker[] => [
   new DeployedCode(extensions),

@@ -483,8 +483,21 @@ function withPicky(random: Random, { faults: chosen, guests }: Wishes, plan: Pla
   const { nodes, sites = 1, agentsMax, admissions, registrants } = plan;
   const isOrdinary = chosen === undefined && guests === undefined && nodes <= smallMax;
   if (!isOrdinary || agentsMax < 100 || admissions || registrants?.remoteAgents || !random.chance(0.5)) return plan;
+  const picky = drawPicky(random, nodes, sites);
+  const strikes = picky.varying ? withDrains(random.fork('drains'), plan) : plan.strikes;
   // The probes take the place of the agents that are spread at the end, whose checker knows no taints.
-  return { ...plan, spreadAgents: 0, picky: drawPicky(random, nodes, sites) };
+  return { ...plan, spreadAgents: 0, picky, strikes };
+}
+
+/** The plan's strikes and three drains of hosts of the varying group, which other drains seldom meet. */
+function withDrains(random: Random, { strikes, faultsMs, faultsFromStart }: Plan): Strike[] {
+  const fromMs = faultsFromStart ? foundingMs : 0;
+  const drains = Array.from({ length: faultsMs > fromMs ? 3 : 0 }, (): Strike => {
+    const atMs = Math.floor(random.between(fromMs, faultsMs));
+    const lastsMs = faults.evacuate.lastsMsMin;
+    return { atMs, kind: 'evacuate', lastsMs, draw: random.below(2 ** 31), variant: 'varyingHost' };
+  });
+  return [...strikes, ...drains].sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
 }
 
 /** Draws the settings of the nodes. `fixed`: those that other parts of the plan need. */

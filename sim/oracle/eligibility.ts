@@ -64,6 +64,7 @@ export class Eligibility {
 
   /** Whether the node meets every requirement that the agent has or may get, so that it is certain to be accepted. */
   fits(given: Tenant, node: NodeId, layout = this.without(given.name)): boolean {
+    if (given.varies) return false;
     const agent = strictest(given);
     const [offered, others] = [this.offered(node), layout(node)];
     const wrong = whatIsMissing(agent, offered, others) ?? whyWrongCompany(agent.affinities ?? [], offered, others);

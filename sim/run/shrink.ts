@@ -150,6 +150,11 @@ const simpler: readonly Candidate[] = [
   ),
   ({ admissions, ...plan }) => admissions && plan,
   ({ picky, ...plan }) => picky && plan,
+  ({ picky, ...plan }) => {
+    if (picky?.varying === undefined) return undefined;
+    const { varying: _, ...rest } = picky;
+    return { ...plan, picky: rest };
+  },
   (plan) => (plan.picky?.probes.length ? { ...plan, picky: { ...plan.picky, probes: [] } } : undefined),
   ...[2, 1, 0].map(
     (at): Candidate =>

@@ -11,6 +11,7 @@ import { type Demand, demandOf, type Majority, type MajorityWithStates, noneWait
 import type { Participant } from '../participant.ts';
 import { type PickySet, type PickySettings, setOf } from './picky-sets.ts';
 import { Placed } from './placed.ts';
+import { VaryingGroup } from './varying-group.ts';
 
 const name = 'eventually-placed';
 const conditionName = 'anytime-group-condition';
@@ -63,6 +64,8 @@ export class PickyOperator implements Participant {
     for (const [at, set] of this.#settings.sets.entries())
       this.#world.timeline.after(at * firstGapMs, () => this.#declare(set));
     this.#next(untilMs);
+    const { varying } = this.#settings;
+    if (varying !== undefined) new VaryingGroup(this.#world, this.#ledger, varying).begin(untilMs);
   }
 
   /** The agents that the log has placed on a node of the majority must answer. */

@@ -29,6 +29,8 @@ export interface PickySettings {
   sets: PickySet[];
   /** Sets with a spread or a preference, which only a healthy cluster is bound to meet. */
   probes: PickySet[];
+  /** A group whose declaration keeps changing, whatever its needs and priority are here; none when omitted. */
+  varying?: PickySet;
   /** Mean time between two commands, ms. */
   everyMs: number;
   /** Time for which a holder of autonomous agents is cut off after the faults, ms; none when omitted. */
@@ -37,7 +39,8 @@ export interface PickySettings {
 
 const setTypes = ['picky-a', 'picky-b', 'picky-c'];
 const probeTypes = { near: 'picky-near', spread: 'picky-spread' };
-export const pickyTypes = [...setTypes, ...Object.values(probeTypes)];
+export const varyingType = 'picky-varying';
+export const pickyTypes = [...setTypes, ...Object.values(probeTypes), varyingType];
 
 /** Long enough for a node to give up on the majority and to start its branches, ms. */
 const cutOffMs = 4_500;
@@ -53,7 +56,29 @@ export function drawPicky(random: Random, nodes: number, sites: number): PickySe
   const probes = drawProbes(random.fork('probes'), places);
   const traits = drawTraits(random.fork('nodes'), nodes, types);
   const everyMs = random.pick([500, 2_000]);
-  return { nodes: traits, sets, probes, everyMs, ...(random.chance(0.6) && { cutOffMs }) };
+  const picky = { nodes: traits, sets, probes, everyMs, ...(random.chance(0.6) && { cutOffMs }) };
+  return withVarying(random.fork('varying group'), picky);
+}
+
+/** Adds the varying group to half of the runs, and to some nodes plenty of a resource that only this group uses. */
+function withVarying(random: Random, picky: PickySettings): PickySettings {
+  if (!random.chance(0.5)) return picky;
+  const nodes = picky.nodes.map((node) =>
+    random.chance(0.5) ? { ...node, capacity: { ...node.capacity, shelf: 100 } } : node,
+  );
+  const drawn = { count: random.pick([3, 5]), strategy: random.pick(deployStrategies), holders: random.pick([1, 3]) };
+  return { ...picky, nodes, varying: { type: varyingType, ...drawn, needs: { capabilities: [] }, priority: 5 } };
+}
+
+/** Draws the next needs of the varying group. Whether a node meets them does not depend on the agents there. */
+export function drawVaryingNeeds(random: Random): Needs {
+  return random.pick<Needs>([
+    { capabilities: [] },
+    { capabilities: ['gpu>=2'] },
+    { capabilities: ['npu'] },
+    { capabilities: [], resources: { shelf: random.pick([1, 2]) } },
+    { capabilities: [], affinities: [required({ kind: 'label', to: 'disk=ssd', sign: random.pick([1, -1]) })] },
+  ]);
 }
 
 /** Fewer than half of the nodes are tainted or dedicated, so that every majority has a node for the other workloads. */
@@ -157,8 +182,8 @@ export function withIdPrefix(picky: PickySettings, prefix: string): PickySetting
 }
 
 /** The set of an agent; undefined for the agents of other clients. */
-export const setOf = ({ sets, probes }: PickySettings, agent: string): PickySet | undefined =>
-  [...sets, ...probes].find(({ type }) => agent.startsWith(type));
+export const setOf = ({ sets, probes, varying }: PickySettings, agent: string): PickySet | undefined =>
+  [...sets, ...probes, varying].find((set) => set !== undefined && agent.startsWith(set.type));
 
 /** A group that grows creates a smaller gang, so only a deployment has one of a known size. */
 export const declaredBy = ({ needs, priority, preempts, together, isGroup, count, later }: PickySet): Declared => ({
@@ -188,6 +213,7 @@ export function eligibilityOf(
         return { capabilities: extensionTypes[type].needs, priority, preempts };
       }
       const set = picky && setOf(picky, agent);
+      if (set?.type === varyingType) return { capabilities: [], varies: true };
       return set ? declaredBy(set) : operators.needs(agent);
     },
   });

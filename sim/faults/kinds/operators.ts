@@ -1,4 +1,5 @@
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { varyingType } from '../../clients/placement/picky-sets.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { soon } from './moves.ts';
 import { repeatMessage } from './repeated-message.ts';
@@ -99,7 +100,9 @@ export const operatorFaults = {
     'an operator drains a node, perhaps restarts it for maintenance, and sooner or later undoes the drain',
     (scene) => {
       const { world, operators, random, lastsMs, mend } = scene;
-      const node = random.pick(world.nodes);
+      const guests = scene.variant === 'varyingHost' ? world.instances() : [];
+      const hosts = guests.flatMap(({ agent, node }) => (agent.startsWith(varyingType) ? [node] : []));
+      const node = random.pick(hosts.length > 0 ? hosts : world.nodes);
       const deadlineMs = random.pick([undefined, 300, 2_000, 20_000]);
       world.act('fault', node, `an operator drains it${deadlineMs === undefined ? '' : ` within ${deadlineMs} ms`}`);
       operators.ask({ type: 'drain', node, ...(deadlineMs !== undefined && { deadlineMs }) });

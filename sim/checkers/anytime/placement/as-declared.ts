@@ -1,0 +1,126 @@
+import { entryKinds } from '../../../../consensus/entry.ts';
+import type { Effect, Report, Write } from '../../../../node/core/interface/effect.ts';
+import { type Command, type CommandOf, decodeCommand } from '../../../../node/core/state-machine/command.ts';
+import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { reasonText } from '../../../../strategies/reason.ts';
+import { type Offered, whatIsMissing } from '../../../agents/picky.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+import { logWritesIn } from '../../../oracle/written.ts';
+
+/** The reasons for which a leader passes a node over, whatever the agent requires. */
+const closed = (['draining', 'silent', 'degraded'] as const).map((code) => reasonText({ code }));
+
+const policyOf = ({ partition }: { partition?: string | undefined }): string => partition ?? 'fenced';
+
+interface AsDeclaredInit {
+  /** A group whose agents never compete for room, so that a suitable node can take all of them. */
+  group: string;
+  offered(node: NodeId): Offered;
+  /** Translates the index that a report names. */
+  raftIndexOf(index: number): number;
+}
+
+/**
+ * The leader treats a group as it is declared at that index of the log. Its agents have its partition policy, only the
+ * youngest are deleted as surplus, and a drain moves agents by the present requirements if an open node meets them.
+ */
+export class AsDeclared implements Checker {
+  readonly name = 'anytime-as-declared';
+  readonly #init: AsDeclaredInit;
+  /** The commands on any disk that no node has applied yet, by Raft's index and term. */
+  readonly #entries = new Map<number, Map<number, Uint8Array>>();
+  /** The policy of each agent, oldest first. */
+  readonly #agents = new Map<string, string | undefined>();
+  #declaration: CommandOf<'groupSet'> | undefined;
+  #replicas = 0;
+  #index = 0;
+  /** A restore or a recovery brings agents of unknown age and policy. */
+  #isOver = false;
+
+  constructor(init: AsDeclaredInit) {
+    this.#init = init;
+  }
+
+  durable(_node: NodeId, writes: readonly Write[]): void {
+    for (const write of logWritesIn(writes)) {
+      if (write.type !== 'entry' || write.entry.kind !== entryKinds.command) continue;
+      const { index, term, data } = write.entry;
+      this.#entries.set(index, (this.#entries.get(index) ?? new Map()).set(term, data));
+    }
+  }
+
+  /** Reports are taken when they are queued: a power loss may swallow one later, and the history would have a gap. */
+  queued(_node: NodeId, effect: Effect): void {
+    if (effect.type !== 'report' || effect.report.index <= this.#index) return;
+    const { report } = effect;
+    this.#index = report.index;
+    const wrong = this.#isOver ? undefined : this.#follow(report);
+    if (wrong !== undefined) throw new Violation(this.name, `entry ${report.index} ${wrong}`);
+    const applied = this.#init.raftIndexOf(report.index);
+    for (const index of this.#entries.keys()) if (index <= applied) this.#entries.delete(index);
+  }
+
+  #follow(report: Report): string | undefined {
+    const { kind, details } = report;
+    const { group, agent = '', agents } = details as { group?: string; agent?: string; agents?: string[] | number };
+    const own = Array.isArray(agents) ? agents.filter((name) => name.startsWith(`${this.#init.group}-`)) : [];
+    if (kind === 'clusterRecovered' || (kind === 'agentsRestoring' && own.length > 0)) this.#isOver = true;
+    else if (kind === 'agentsCreated' && own.length > 0) return this.#onCreated(report, own);
+    else if (kind === 'groupSet' && group === this.#init.group) return this.#onSet(report);
+    else if (kind === 'groupDeleted' && group === this.#init.group) this.#replicas = 0;
+    else if (kind === 'agentDeleted' && this.#agents.has(agent)) return this.#onDeleted(report, agent);
+    else if (kind === 'migrationBegun' && this.#agents.has(agent)) return this.#onMove(report);
+    return undefined;
+  }
+
+  /** The command of a report, if it is of this kind. Its time tells it from entries of other terms at that index. */
+  #commandOf<K extends Command['kind']>({ index, atMs }: Report, kind: K): CommandOf<K> | undefined {
+    const commands = [...(this.#entries.get(this.#init.raftIndexOf(index))?.values() ?? [])].map(decodeCommand);
+    return commands.find((command): command is CommandOf<K> => command.kind === kind && command.atMs === atMs);
+  }
+
+  #onSet(report: Report): string | undefined {
+    this.#replicas = Number(report.details['replicas']);
+    if (this.#commandOf(report, 'groupScale') === undefined) this.#declaration = this.#commandOf(report, 'groupSet');
+    return this.#whyOtherPolicy();
+  }
+
+  #onCreated(report: Report, agents: readonly string[]): string | undefined {
+    const command = this.#commandOf(report, 'agentsCreate');
+    for (const agent of agents) this.#agents.set(agent, command && policyOf(command));
+    return this.#whyOtherPolicy();
+  }
+
+  #whyOtherPolicy(): string | undefined {
+    if (this.#declaration === undefined) return undefined;
+    const declared = policyOf(this.#declaration);
+    const other = [...this.#agents].find(([, policy = declared]) => policy !== declared);
+    return other && `leaves ${other[0]} ${other[1]}, though its group is ${declared}`;
+  }
+
+  #onDeleted(report: Report, agent: string): string | undefined {
+    const agents = [...this.#agents.keys()];
+    this.#agents.delete(agent);
+    if (this.#commandOf(report, 'agentDelete')?.surplusOf === undefined) return undefined;
+    if (agents.indexOf(agent) >= this.#replicas) return undefined;
+    return `deletes ${agent} as surplus, though it is among the oldest ${this.#replicas} of ${agents.join(', ')}`;
+  }
+
+  #onMove(report: Report): string | undefined {
+    const move = this.#commandOf(report, 'migrationBegin');
+    if (move === undefined || this.#declaration === undefined) return undefined;
+    const { agent, target, decision, drains, group } = move;
+    const { capabilities, constraints, agentType: type } = this.#declaration;
+    const lackOf = (node: NodeId): string | undefined =>
+      whatIsMissing({ ...constraints, capabilities, name: agent, type }, this.#init.offered(node), []);
+    const lack = lackOf(target);
+    if (lack === undefined) return undefined;
+    if (group !== undefined) return `moves ${agent} for its group to ${target}, which ${lack}`;
+    // The moves of a plan have no decision: the operator has approved their targets.
+    if (drains !== true || decision === undefined) return undefined;
+    // Only the leader knows which nodes it doubted at that moment, and its decision lists them.
+    const open = [...decision.ranked, ...decision.rejected.filter(({ reason }) => !closed.includes(reason))];
+    const better = open.find(({ node }) => lackOf(node) === undefined);
+    return better && `drains ${agent} to ${target}, which ${lack}, though ${better.node} suits its group`;
+  }
+}
