@@ -234,7 +234,9 @@ export class Mail {
         timers: after.timers.filter((_, at) => isOwn[at]),
       };
       const isClients = !over.startsWith('~') || isCommandTask(over);
-      return whyNoRoom({ left: before, own, after, isClients }, this.#context.settings);
+      // Each copy of a container's own message asks for a reply.
+      const isAnswer = isInbox(this.#agent) && outputs.send.every(({ reply }) => reply === undefined);
+      return whyNoRoom({ left: before, own, after, isClients, isAnswer }, this.#context.settings);
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
     const whyTraced = judge(left, traced);

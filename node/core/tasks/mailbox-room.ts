@@ -28,15 +28,18 @@ interface Outgoing {
    * room.
    */
   isClients: boolean;
+  /** Whether the client is a container that sends no message of its own, but at most answers one. */
+  isAnswer: boolean;
 }
 
 /**
  * Why an agent cannot have that much under way; undefined if it can. A string is final, `NoRoom` is temporary. Clients'
  * tasks get half of the room. The rest is for messages between agents: an agent whose tasks wait for room at another
- * agent would hold up both.
+ * agent would hold up both. A container's answers may take half of that rest, so that its own messages to a stalled
+ * receiver do not keep it from serving other senders.
  */
 export function whyNoRoom(
-  { left, own, after, isClients }: Outgoing,
+  { left, own, after, isClients, isAnswer }: Outgoing,
   { messagesMax, quotas = limits }: Settings,
 ): string | NoRoom | undefined {
   const { payloadBytesMax } = limits;
@@ -48,16 +51,17 @@ export function whyNoRoom(
     return `a message to another agent is larger than ${payloadBytesMax} bytes`;
   }
   if (!isClients) return whyTooMuch(after, bytes, mailboxBytesMax);
-  const isCrowded = count > 0 && left.letters.length >= messagesMax;
-  if (bytes <= clientsMailboxBytesMax && !isCrowded) return whyTooMuch(after, bytes, clientsMailboxBytesMax);
+  const bytesMax = isAnswer ? Math.floor((clientsMailboxBytesMax + mailboxBytesMax) / 2) : clientsMailboxBytesMax;
+  const isCrowded = !isAnswer && count > 0 && left.letters.length >= messagesMax;
+  if (bytes <= bytesMax && !isCrowded) return whyTooMuch(after, bytes, bytesMax);
   // Cancelling or resetting a timer takes no more room than before, so only the number of timers counts.
   if (count === 0 && bytes <= bytesOf(left)) return whyTooMuch(after, bytes, bytes);
   // Messages and timers that end make room. Repeating timers do not.
   const timers = after.timers.filter((timer) => timer.everyMs !== undefined || own.timers.includes(timer));
-  const never = whyTooMuch(after, bytesOf({ letters: own.letters, timers }), clientsMailboxBytesMax);
+  const never = whyTooMuch(after, bytesOf({ letters: own.letters, timers }), bytesMax);
   if (never !== undefined) return never;
   if (isCrowded) return new NoRoom('messages to other agents', messagesMax);
-  return new NoRoom('bytes of its messages and timers', clientsMailboxBytesMax);
+  return new NoRoom('bytes of its messages and timers', bytesMax);
 }
 
 const isTooLarge = ({ task }: AgentMessage): boolean =>

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { commandTaskId, inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Host } from '../mail-host.ts';
@@ -65,5 +66,36 @@ describe('room for the messages of a task', () => {
     expect(once.step('t2', { send })).toMatch(/^later: bytes/);
     expect(ever.step('t1', { timers: timers({ everyMs: 1_000 }) })).toBeUndefined();
     expect(ever.step('t2', { send })).toMatch(/bytes, at most/);
+  });
+});
+
+describe('room for the answers of a container', () => {
+  const copy = (task: unknown) => ({ to: 'b', task, reply: 1 });
+  const answer = (task: unknown) => ({ send: [{ to: 'c', task }] });
+  const command = commandTaskId('1');
+  const inbox = () => new Host(undefined, 0, inboxOf('bert'));
+
+  test('a container that may send no more copies can still answer', () => {
+    const host = inbox();
+    const copies = Array.from({ length: taskLimits.messagesMax }, () => copy(1));
+    expect(host.step(command, { send: copies })).toBeUndefined();
+    expect(host.step(command, { send: [copy(1)] })).toMatch(/^later: messages to other agents/);
+    expect(host.step(command, answer(1))).toBeUndefined();
+  });
+
+  test("answers get more bytes than copies, and leave some to the inbox's own tasks", () => {
+    const host = inbox();
+    expect(host.step(command, { send: [copy(large(0.9))] })).toBeUndefined();
+    expect(host.step(command, { send: [copy(large(0.25))] })).toMatch(/^later: bytes/);
+    expect(host.step(command, answer(large(0.25)))).toBeUndefined();
+    expect(host.step(command, answer(large(0.25)))).toBeUndefined();
+    expect(host.step(command, answer(large(0.25)))).toMatch(/^later: bytes/);
+    expect(host.step(given[1] as string, answer(large(0.25)))).toBeUndefined();
+  });
+
+  test('the commands of other agents get no more room', () => {
+    const host = new Host();
+    expect(host.step(command, { send: messages(taskLimits.messagesMax) })).toBeUndefined();
+    expect(host.step(command, answer(1))).toMatch(/^later/);
   });
 });
