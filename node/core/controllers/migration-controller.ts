@@ -164,7 +164,9 @@ export class MigrationController {
       const why = this.toRegistrant(agent, target, reason, { asked });
       return why === undefined ? undefined : errors.containerNotEligible({ agent: agent.id, reason: why });
     }
-    const decision = this.#placer.preview(agent);
+    // The operator asks for another host only, so a remote agent keeps its registrant.
+    const registrant = agent.placement?.registrant;
+    const decision = this.#placer.preview(agent, registrant === undefined ? undefined : { only: registrant });
     const refused = decision.rejected.find((rejected) => rejected.node === target);
     if (refused !== undefined || !state.isAlive(target)) {
       const node = nameOf(state, target);

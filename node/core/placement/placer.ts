@@ -189,7 +189,7 @@ export class Placer {
    * Where an agent could go, whether it exists yet or not. Nodes that do not answer, are degraded or have no working
    * container engine count as well, since that may have passed when the agent is placed.
    */
-  preview(agent: AgentToPlace): Decision {
+  preview(agent: AgentToPlace, wish?: RegistrantWish): Decision {
     this.look();
     release(this.#planner, agent);
     const holders = statesOf(agent);
@@ -202,7 +202,7 @@ export class Placer {
     }));
     const turn = this.#state.placementCount;
     const decision =
-      this.registrants.decide(agent, { nodes: () => candidates, turn }) ?? decide(agent, candidates, turn);
+      this.registrants.decide(agent, { nodes: () => candidates, turn, wish }) ?? decide(agent, candidates, turn);
     reserve(this.#planner, agent);
     return decision;
   }

@@ -33,7 +33,7 @@ interface LeaderView {
   loadOf(registrant: string): RegistrantLoad | undefined;
 }
 
-/** A registrant with a score up to this one gets agents only if no other can take them. */
+/** A registrant with a score up to this one gets further agents only if no other can take them. */
 const unhealthyScoreMax = 50;
 
 /**
@@ -119,17 +119,18 @@ export class RegistrantPlacer {
 
   /**
    * Picks among the registrants that can take the agent: its present one, the preferred one, the best one. Unhealthy
-   * ones come after all others, and those in which it failed lately last, the latest failure at the end.
+   * ones keep their agents and otherwise come after all others. Those in which the agent failed lately come last, the
+   * latest failure at the end.
    */
   #pick({ id, remote, placement }: RemoteToPlace, rated: Decision, wish: RegistrantWish | undefined): Decision {
     const isAllowed = (node: string): boolean => !wish || ('only' in wish ? node === wish.only : node !== wish.not);
     const allowed = rated.ranked.filter(({ node }) => isAllowed(node));
     const avoidedMs = Math.min(...allowed.map(({ node }) => this.#avoidedMs(id, node)));
     const tried = allowed.filter(({ node }) => this.#avoidedMs(id, node) === avoidedMs);
+    const present = tried.find(({ node }) => node === placement?.registrant);
+    if (present !== undefined) return instead(rated, present.node, 'the agent is there');
     const healthy = tried.filter(({ node }) => (this.#leader.loadOf(node)?.score ?? 100) > unhealthyScoreMax);
     const sound = healthy.length > 0 ? healthy : tried;
-    const present = sound.find(({ node }) => node === placement?.registrant);
-    if (present !== undefined) return instead(rated, present.node, 'the agent is there');
     const preferred = sound.find(({ node, name }) => [node, name].includes(remote.preferredContainer ?? ''));
     if (preferred !== undefined) return instead(rated, preferred.node, 'it is the preferred container');
     const [best] = sound;

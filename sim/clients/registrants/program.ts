@@ -14,6 +14,8 @@ export class RegistrantProgram {
   id: string | undefined;
   /** A program that is down sends no heartbeats and answers no probes. */
   isUp = true;
+  /** The health that its heartbeats report, 0 to 100. */
+  score = 100;
   /** The program as the cluster last described it. */
   view: RegistrantView | undefined;
   /** The nodes that the program may ask; undefined allows all nodes. */
@@ -43,7 +45,7 @@ export class RegistrantProgram {
     if (this.isUp && registrant === undefined) this.#ask({ type: 'register', registration, ...this.#ownership });
     else if (this.isUp && registrant !== undefined) {
       const load = { cpu_usage_percent: this.#random.below(100) };
-      this.#ask({ type: 'heartbeat', registrant, score: 100, load, ...this.#ownership });
+      this.#ask({ type: 'heartbeat', registrant, score: this.score, load, ...this.#ownership });
     }
     const pauseMs = (registration.leaseMs / beatsPerLease) * this.#random.between(0.8, 1.2);
     this.#world.timeline.after(pauseMs, () => this.begin());

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
@@ -60,6 +60,11 @@ class Stage {
     const registration = Object.assign(program?.registration as Registration, changes);
     const outcome = this.ask({ type: 'register', registration, owner: registration.name });
     if (!outcome.ok) throw this.cluster.world.failure(outcome.error.message);
+  }
+
+  changeHost(agent: string) {
+    const { host } = this.view(agent);
+    return this.ask({ type: 'migrate', agent, target: this.cluster.world.nodes.find((node) => node !== host) ?? '' });
   }
 
   deploy(name: string, changes: Partial<OperationOf<'deploy'>> = {}) {
@@ -149,6 +154,32 @@ describe('failures around remote agents', () => {
       world.runFor(5_000);
     }
     stage.finish();
+  });
+
+  test('an agent stays in a registrant with a low score when it is given another host or its host dies', () => {
+    const stage = new Stage('low score', { remoteAgents: 1 });
+    const { world } = stage.cluster;
+    const program = stage.programOf('remote');
+    program.score = 40;
+    world.runFor(leaseMs);
+    expect(stage.changeHost('remote')).toMatchObject({ result: { agent: { remote: { container: program.id } } } });
+    const { host = '' } = stage.view('remote');
+    world.crash(host);
+    stage.getOn();
+    expect(stage.view('remote').host).not.toBe(host);
+    expect(stage.programOf('remote')).toBe(program);
+  });
+
+  test('an agent that is given another host stays in a registrant in which it has failed lately', () => {
+    const stage = new Stage('failed lately', { remoteAgents: 1 });
+    const program = stage.programs.find((each) => each !== stage.programOf('remote')) as RegistrantProgram;
+    const move = { type: 'migrate', agent: 'remote', container: program.id ?? '' } as const;
+    const open = vi.spyOn(program, 'open').mockReturnValue('it is not ready');
+    expect(stage.ask(move)).toMatchObject({ error: { code: 'migrationFailed' } });
+    open.mockRestore();
+    stage.getOn();
+    expect(stage.ask(move)).toMatchObject({ ok: true });
+    expect(stage.changeHost('remote')).toMatchObject({ result: { agent: { remote: { container: program.id } } } });
   });
 });
 
