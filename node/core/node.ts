@@ -645,7 +645,9 @@ export class Node {
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
     holdersReport: (from, body) => this.#manager.holders.onReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
-    activate: (from, { agent, epoch, from: step }) => this.#manager.onCopied(from, agent, epoch, step),
+    activate: (from, { agent, epoch, from: step }) => {
+      if (this.#operator.registry.mayActivate(agent)) this.#manager.onCopied(from, agent, epoch, step);
+    },
     activated: (_from, { agent, epoch }) => this.#hosting.onActivated(agent, epoch),
     prepared: (from, body) => {
       if (from !== this.#context.self) this.#hosting.get(body.agent)?.handover.onPrepared(from, body);

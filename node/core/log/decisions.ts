@@ -76,7 +76,7 @@ export class Decisions {
   readonly counter = new LogCounter();
   readonly #context: Context;
   readonly #events: DecisionEvents;
-  readonly #proposals = new Proposals<{ atMs: number; done: OnResult | undefined }>();
+  readonly #proposals = new Proposals<{ draft: Draft; atMs: number; done: OnResult | undefined }>();
   /** What `proposeOnce` proposed in this term and is not applied yet: names by topic. */
   #underWay = { term: 0, topics: new Map<string, Set<string>>() };
   readonly #records: LogRecords;
@@ -188,7 +188,7 @@ export class Decisions {
   }
 
   #propose(draft: Draft, done: OnResult | undefined, requester = draft.by?.requester): void {
-    const waiter = { atMs: this.#context.nowMs, done };
+    const waiter = { draft, atMs: this.#context.nowMs, done };
     if (draft.by !== undefined && this.#proposals.join(this.raft.term, waiter, draft.by)) return;
     const command = { ...draft, atMs: this.#context.wallMs };
     // The requester is stored beside the command, where older nodes keep it without reading it (ADR 58).
@@ -232,6 +232,11 @@ export class Decisions {
    */
   isGroupChanging(group: string): boolean {
     return this.#proposals.areAbout(group);
+  }
+
+  /** Whether any command that this leader has proposed and not applied yet meets the condition. */
+  isAnyProposed(condition: (draft: Draft) => boolean): boolean {
+    return this.#proposals.some(({ draft }) => condition(draft));
   }
 
   /** The names of the commands about a topic that are on their way to the log. */

@@ -57,6 +57,11 @@ export class Proposals<Waiter> {
     return true;
   }
 
+  /** Whether the proposer of any entry meets the condition. */
+  some(condition: (proposer: Waiter) => boolean): boolean {
+    return this.#byIndex.values().some(({ waiters }) => condition(waiters[0]));
+  }
+
   /** Removes the proposal at a log index. */
   take(index: number): Proposal<Waiter> | undefined {
     const proposal = this.#byIndex.get(index);

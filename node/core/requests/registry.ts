@@ -6,6 +6,7 @@ import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { mayActFor, type Registrant, type RegistrantView } from '../model/registrants/registrant.ts';
 import { logVersionFor } from '../model/settings.ts';
+import type { Draft } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { refuseInLog } from './conclusion.ts';
 
@@ -29,6 +30,30 @@ export class Registry {
     // An agent that is only on its way to the registrant has a reservation there, too.
     const agents = there.filter(({ placement }) => placement?.registrant === registrant.id).map(({ id }) => id);
     return { ...registrant, ...this.#leases.heartbeatOf(registrant.id), viaNames, agents };
+  }
+
+  /**
+   * Whether the leader may propose the agent's activation now; the host asks again. The first activation of a remote
+   * agent takes the protocol from its registrant's record. If that record were gone or replaced by then, the state
+   * could later go to a program of another protocol.
+   */
+  mayActivate(agent: string): boolean {
+    const { state } = this.#decisions;
+    const { remote, placement } = state.agents.get(agent) ?? {};
+    if (remote === undefined || remote.protocol !== undefined) return true;
+    const registrant = state.registrants.get(placement?.registrant ?? '');
+    if (registrant === undefined || placement?.lost !== undefined) return false;
+    return !this.#decisions.isAnyProposed((draft) => this.#mayReplace(draft, registrant));
+  }
+
+  /** Whether a command may remove the record of an active registrant, or change its protocol. */
+  #mayReplace(draft: Draft, { id, url }: Registrant): boolean {
+    if (draft.kind === 'registrantAdd') return draft.registration.url === url;
+    // A full table forgets an inactive registrant at the next registration.
+    if (draft.kind === 'registrantRemove' || draft.kind === 'registrantExpire') return draft.registrant === id;
+    // A registration that is confirmed takes the place of a program that was found at its address.
+    if (draft.kind !== 'registrantReach' || draft.registrant === id) return false;
+    return this.#decisions.state.registrants.get(draft.registrant)?.url === url;
   }
 
   list({ registrant }: OperationOf<'registrants'>): Outcome<'registrants'> {

@@ -3,6 +3,7 @@ import type { AgentView, Operation, OperationOf, Outcome } from '../../../../nod
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
+import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const leaseMs = 2_000;
@@ -259,5 +260,51 @@ describe('the placement of remote agents', () => {
     stage.until('that both are with the gpu', () => areIn('program-2', 'program-2'));
     stage.ask({ type: 'deleteGroup', group: 'g' });
     stage.finish();
+  });
+});
+
+describe('the protocol of a remote agent', () => {
+  type Change = (program: RegistrantProgram) => Operation;
+  const deregisters: Change = ({ id = '', registration }) => ({
+    type: 'deregister',
+    registrant: id,
+    owner: registration.name,
+  });
+  const changesProtocol: Change = ({ registration }) => ({
+    type: 'register',
+    registration: { ...registration, protocol: 'earlier' },
+    owner: registration.name,
+  });
+
+  test.each([
+    ['deregisters', deregisters],
+    ['changes its protocol', changesProtocol],
+  ])('no other protocol gets the first state if the registrant %s just before the activation', (_, change) => {
+    const offers = [plainOffer, { ...plainOffer, protocol: 'earlier' as const }];
+    const stage = new Stage('protocols', { remoteAgents: 1, offers });
+    const { world, leader } = stage.cluster;
+    const first = stage.programs[0] as RegistrantProgram;
+    const givenStates: unknown[] = [];
+    world.install('new', {
+      start(_context, given) {
+        givenStates.push(given);
+        const state = given ?? Uint8Array.of(1);
+        return { state, handle: () => ({ ok: true, value: state, state }) };
+      },
+    });
+    // The host asks for the activation once holders confirm the first state. A commit takes longer than that.
+    let isAsked = false;
+    world.watch({
+      sent(_node, _cluster, message) {
+        if (isAsked || message.type !== 'replicated' || message.body.agent !== 'new') return;
+        isAsked = true;
+        world.timeline.after(0, () => void world.request(leader, change(first)));
+      },
+    });
+    world.request(leader, deployment('new', { agentType: 'new', remote: true, preferredContainer: 'program-1' }));
+    world.runUntil(() => givenStates.length === 2, 10_000, 'the second start');
+    stage.until('that the agent is active', () => stage.view('new').status === 'active');
+    expect(stage.view('new').remote?.protocol).toBe('earlier');
+    expect(givenStates).toEqual([undefined, undefined]);
   });
 });
