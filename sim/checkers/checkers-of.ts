@@ -57,6 +57,7 @@ import { KvQuota } from './anytime/quotas/kv-quota.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { AsRegistered } from './anytime/registrants/as-registered.ts';
 import { Leased } from './anytime/registrants/leased.ts';
+import { SameRegistrant } from './anytime/registrants/same-registrant.ts';
 import { SameLog } from './anytime/same-log.ts';
 import { SoundPlacement } from './anytime/sound-placement.ts';
 import { SoundRelay } from './anytime/sound-relay.ts';
@@ -148,8 +149,7 @@ export function checkersOf(judged: Judged): Checker[] {
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     ...(plan.workload.progressChance ? [new OwnProgress()] : []),
     ...(plan.registrants ? [new Leased(times)] : []),
-    ...(plan.registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
-    ...(plan.registrants?.offers ? [new AsRegistered(plan.workload.remoteSpec)] : []),
+    ...remoteAgentCheckers(plan),
     ...quotaCheckers(world, plan),
     ...(plan.upgrades ? [new ReadableLog(ledger.members)] : [new OneNumber(ledger)]),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
@@ -236,3 +236,11 @@ const justlyDead = (world: World, proposals: ProposalTimes): Checker =>
 /** Whether messages are lost or late in the whole run, so that a node may seem to be dead at any time. */
 const loses = ({ network, processor }: Plan): boolean =>
   (network.lossChance ?? 0) > 0 || (network.reorderChance ?? 0) > 0 || processor !== undefined;
+
+function remoteAgentCheckers({ registrants, workload }: Plan): Checker[] {
+  return [
+    ...(registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
+    ...(registrants?.scoresVary ? [new SameRegistrant()] : []),
+    ...(registrants?.offers ? [new AsRegistered(workload.remoteSpec)] : []),
+  ];
+}

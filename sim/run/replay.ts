@@ -120,8 +120,14 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
 const isSetting = ([name, value]: [string, { capabilities?: unknown } | undefined]): boolean =>
   name === 'remoteSpec' ? Array.isArray(value?.capabilities) : typeof value === 'number' || typeof value === 'string';
 
-function areRegistrants({ foundBy, offers = [], rival, prefersById = true }: RegistrantSettings): boolean {
-  if (prefersById !== true) return false;
+function areRegistrants({
+  foundBy,
+  offers = [],
+  rival,
+  prefersById = true,
+  scoresVary = true,
+}: RegistrantSettings): boolean {
+  if (prefersById !== true || scoresVary !== true) return false;
   if (![undefined, 'discovered', 'scanned'].includes(foundBy) || !Array.isArray(offers)) return false;
   if (!offers.every((offer) => Array.isArray(offer?.capabilities) && offer.resources)) return false;
   return [...offers, ...(rival ? [rival] : [])].every(({ protocol }) => registrantProtocols.includes(protocol));

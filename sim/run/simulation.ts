@@ -308,6 +308,7 @@ export class Simulation {
       if (plan.registrants.prefersById) this.remoteCounters.preferById(this.registrants?.programs ?? []);
       this.remoteCounters.begin();
       this.remoteCounters.moveUntil(untilMs);
+      if (plan.registrants.scoresVary) this.remoteCounters.changeHostsUntil(untilMs);
     }
   }
 

@@ -29,6 +29,8 @@ export interface RegistrantSettings {
   rival?: Rival;
   /** Whether the remote counters name their preferred program, if they have one, by its id. */
   prefersById?: true;
+  /** Whether the programs' scores rise and fall, while an operator gives the remote counters other hosts. */
+  scoresVary?: true;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -57,6 +59,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     ...(foundBy && { foundBy }),
     ...(variety.chance(0.6) && drawOffers(variety, programs)),
     ...(remoteAgents > 0 && random.fork('preference by id').chance(0.3) && { prefersById: true }),
+    ...(remoteAgents > 0 && programs > 1 && random.fork('scores').chance(0.3) && { scoresVary: true }),
   };
 }
 
@@ -97,6 +100,17 @@ export class RegistrantPrograms {
       program.begin();
       if (this.#settings.areFickle) this.#interrupt(program, untilMs);
     }
+    if (this.#settings.scoresVary) this.#varyScores(world.random.fork('scores of registrants'), untilMs);
+  }
+
+  #varyScores(random: Random, untilMs: number): void {
+    this.#world.timeline.after(random.between(200, 2_000), () => {
+      if (this.#world.nowMs >= untilMs) return;
+      // A low score counts only while another program has a high one.
+      const unhealthy = random.pick(this.programs);
+      for (const program of this.programs) program.score = random.pick(program === unhealthy ? [0, 50] : [51, 100]);
+      this.#varyScores(random, untilMs);
+    });
   }
 
   get #all(): readonly RegistrantProgram[] {

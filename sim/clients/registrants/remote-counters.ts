@@ -1,9 +1,13 @@
 import type { RemoteSpec } from '../../../node/core/model/registrants/remote-spec.ts';
+import type { Random } from '../../engine/random.ts';
 import type { AcknowledgedTasks } from '../../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { type ClientLog, Workload, type WorkloadSettings } from '../workload.ts';
 import type { RegistrantProgram } from './program.ts';
+
+/** The reason of a move that names only a host, by which a checker knows such a move in the log. */
+export const hostChangeReason = 'an operator wants another host';
 
 /** Counters that run in registrants. Their clients and their checks are those of all counters. */
 export class RemoteCounters extends Workload {
@@ -36,12 +40,29 @@ export class RemoteCounters extends Workload {
 
   /** Now and then an operator moves an agent to any other registrant, whether that is possible or not. */
   moveUntil(untilMs: number): void {
+    this.#migrateUntil(untilMs, this.#world.random.fork('moves between registrants'), 4_000, () => ({}));
+  }
+
+  /** Now and then an operator gives an agent any node as its host. */
+  changeHostsUntil(untilMs: number): void {
+    const random = this.#world.random.fork('hosts of remote agents');
+    this.#migrateUntil(untilMs, random, 1_000, () => ({
+      target: random.pick(this.#world.nodes),
+      reason: hostChangeReason,
+    }));
+  }
+
+  #migrateUntil(
+    untilMs: number,
+    random: Random,
+    pauseMsMax: number,
+    more: () => { target?: string; reason?: string },
+  ): void {
     const world = this.#world;
-    const random = world.random.fork('moves between registrants');
     const next = (): void =>
-      world.timeline.after(random.between(300, 4_000), () => {
+      world.timeline.after(random.between(300, pauseMsMax), () => {
         if (world.nowMs >= untilMs) return;
-        const move = { type: 'migrate', agent: random.pick(this.agents), wait: false } as const;
+        const move = { type: 'migrate', agent: random.pick(this.agents), wait: false, ...more() } as const;
         if (world.running.length > 0) world.request(random.pick(world.running), move);
         next();
       });

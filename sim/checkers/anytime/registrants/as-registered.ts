@@ -46,6 +46,9 @@ export class AsRegistered implements Checker {
   /** For each id that a deployment has preferred, the number of its tries that may have taken effect. */
   readonly #triesById = new Map<string, number>();
 
+  /** The registrants that have reported a low score. An agent may pass them over, even if it prefers them. */
+  readonly #unhealthy = new Set<string>();
+
   /** `wanted`: what all remote agents ask for. */
   constructor(wanted: RemoteSpec = { capabilities: [] }) {
     this.#wanted = wanted;
@@ -53,6 +56,7 @@ export class AsRegistered implements Checker {
 
   asked(_node: NodeId, _request: string, operation: Operation): void {
     this.#countTry(operation, 1);
+    if (operation.type === 'heartbeat' && (operation.score ?? 100) <= 50) this.#unhealthy.add(operation.registrant);
     if (operation.type === 'register')
       this.#claims.set(operation.registration.name, { ...operation.registration, owner: operation.owner });
   }
@@ -138,7 +142,8 @@ export class AsRegistered implements Checker {
   #passedOver({ container, migration, decision }: Details, past: readonly string[]): string | undefined {
     if (this.#isPreferred(container) || container === past[0] || migration !== undefined) return undefined;
     // Only the decision tells what could take the agent at its time, before the entries that have overtaken it.
-    return decision?.containers?.ranked.find(({ node }) => this.#isPreferred(node) && !past.includes(node))?.node;
+    const preferred = decision?.containers?.ranked.filter(({ node }) => this.#isPreferred(node));
+    return preferred?.find(({ node }) => !past.includes(node) && !this.#unhealthy.has(node))?.node;
   }
 
   /** An id is the name and a number. */

@@ -57,6 +57,12 @@ test('an agent gets its preferred registrant, unless it only changes its host', 
   expect(() => place('b', 'p-1', 'p-1', 'q-2')).toThrow('its preferred container q-2 can take it');
 });
 
+test('an agent may pass over its preferred registrant once that has reported a low score', () => {
+  const { checker, place } = watching({ preferredContainer: 'q' });
+  checker.asked('n1', 'beat', { type: 'heartbeat', registrant: 'q-2', score: 50 } as Operation);
+  expect(() => place('a', 'p-1', 'p-1', 'q-2')).not.toThrow();
+});
+
 test('a preference by id is for that registration only, and is judged if only one id can have been deployed', () => {
   const { checker, place } = watching({ preferredContainer: 'q' });
   const deploy = (preferredContainer: string) => ({ type: 'deploy', preferredContainer }) as Operation;
