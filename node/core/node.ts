@@ -249,17 +249,8 @@ export class Node {
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals);
     this.#lender = new Lender(context, decisions);
-    const preview = manager.preview.bind(manager);
-    this.#sites = new Sites({
-      context,
-      decisions,
-      loads,
-      views,
-      preview,
-      keptVersions: manager.keptVersions,
-      ask: this.#ask,
-      builtinTypes: init.builtinTypes,
-    });
+    const leading = { views, preview: manager.preview.bind(manager), logUpgrade: manager.logUpgrade };
+    this.#sites = new Sites({ context, decisions, loads, ...leading, ask: this.#ask, builtinTypes: init.builtinTypes });
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
 

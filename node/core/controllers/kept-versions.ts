@@ -1,55 +1,50 @@
 import type { Decisions } from '../log/decisions.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
+import { logVersionFor } from '../model/settings.ts';
+import type { Draft } from '../state-machine/command.ts';
 import { versionWith } from '../state-machine/type-version.ts';
 
-/** The code that commands without a result bring for one type. */
-interface Coming {
-  count: number;
-  /** All their sources. There are no more of them than commands that the log takes at a time. */
-  sources: string[];
-  /** The source of the last deployment among them. */
-  deployed?: string;
+type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
+
+/** The code that a command brings for a type. A restore and a move add theirs without making it the present one. */
+interface Brought {
+  type: string;
+  source: string | undefined;
+  isDeployed: boolean;
+}
+
+function codeIn(draft: Draft): Brought | undefined {
+  const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
+  if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
+    return { type: command.agentType, source: command.source, isDeployed: true };
+  if (command.kind !== 'agentsRestore' && command.kind !== 'moveArrive') return undefined;
+  return { type: command.code.type, source: command.code.source, isDeployed: false };
 }
 
 /**
- * Raises the version of the log before a deployment returns to code that its type still keeps. Below that version the
- * code gets a second number, and the numbers decide between `migrate` and `rollback`. Other deployments leave the way
- * back to an older program open.
+ * To be called before a command is proposed. Raises the version of the log if the command may deploy code that its type
+ * still keeps: below that version the code gets a second number, and the numbers decide between `migrate` and `rollback`.
+ * Other deployments leave the way back to an older program open. While a member is too old, the command goes on as it is.
  */
-export class KeptVersions {
-  readonly #log: Pick<Decisions, 'state' | 'isProposed'>;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
-  readonly #coming = new Map<string, Coming>();
+export function keepVersionNumber(log: Log, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>, draft: Draft): void {
+  const { type, source, isDeployed } = codeIn(draft) ?? {};
+  if (log.state.logVersion >= logVersionFor.keptVersions || !isDeployed || source === undefined) return;
+  if (type !== undefined && mayReturnTo(log, type, source)) logUpgrade.raiseUnasked('keptVersions');
+}
 
-  constructor(log: Pick<Decisions, 'state' | 'isProposed'>, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>) {
-    this.#log = log;
-    this.#logUpgrade = logUpgrade;
+/** Whether the type may keep this source beside its present one, once all proposed commands are applied. */
+function mayReturnTo(log: Log, name: string, source: string): boolean {
+  const type = log.state.types.get(name);
+  let isKept = type !== undefined && versionWith(type, (code) => code.source === source) !== undefined;
+  let isPresent = type?.source === source;
+  // Other code than the present one is refused during a rollout.
+  let isRefused = type?.rollout !== undefined;
+  for (const draft of log.proposedDrafts()) {
+    if (draft.kind === 'rolloutEnd' && draft.type === name) [isPresent, isRefused] = [false, false];
+    const code = codeIn(draft);
+    if (code?.type !== name || code.source === undefined) continue;
+    isKept ||= code.source === source;
+    if (code.isDeployed) isPresent = code.source === source;
   }
-
-  /**
-   * To be called right before a command with code is proposed; the returned function, when it has its result. A restore
-   * and a move add their code without making it the present one. While a member is too old, a deployment goes on as it is.
-   */
-  expect(type: string, source: string | undefined, how: 'deployed' | 'added'): () => void {
-    if (source === undefined) return () => {};
-    const coming = this.#coming.get(type) ?? { count: 0, sources: [] };
-    if (how === 'deployed') {
-      if (this.#mayReturnTo(type, source, coming)) this.#logUpgrade.raiseUnasked('keptVersions');
-      coming.deployed = source;
-    }
-    coming.count += 1;
-    if (!coming.sources.includes(source)) coming.sources.push(source);
-    this.#coming.set(type, coming);
-    return () => void (--coming.count === 0 && this.#coming.delete(type));
-  }
-
-  /** Whether the type may have this source beside its present one when the next command is applied. */
-  #mayReturnTo(name: string, source: string, coming: Coming): boolean {
-    const type = this.#log.state.types.get(name);
-    const isKept = type !== undefined && versionWith(type, (code) => code.source === source) !== undefined;
-    if (!isKept && !coming.sources.includes(source)) return false;
-    // The proposed command may be the end of the rollout.
-    const mayChange = type?.rollout !== undefined && this.#log.isProposed('rollout', name);
-    return mayChange || (type?.rollout === undefined && source !== (coming.deployed ?? type?.source));
-  }
+  return isKept && !isPresent && !isRefused;
 }

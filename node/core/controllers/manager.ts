@@ -48,7 +48,6 @@ import { DrainController } from './drain-controller.ts';
 import { GroupController } from './group-controller.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
-import { KeptVersions } from './kept-versions.ts';
 import { LeaseController } from './lease-controller.ts';
 import { LossDelay } from './loss-delay.ts';
 import { MigrationController, type MoveOrder } from './migration-controller.ts';
@@ -151,7 +150,6 @@ export class Manager {
   readonly deletions: AgentDeletion;
   readonly voters: VoterChanges;
   readonly logUpgrade: LogUpgrade;
-  readonly keptVersions: KeptVersions;
   readonly drains: DrainController;
   readonly migrations: MigrationController;
   readonly rebalancer: Rebalancer;
@@ -195,7 +193,6 @@ export class Manager {
 
     // Which nodes vote, and which keep the states of agents.
     this.logUpgrade = new LogUpgrade(context, decisions, loads);
-    this.keptVersions = new KeptVersions(decisions, this.logUpgrade);
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,

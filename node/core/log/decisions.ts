@@ -234,9 +234,9 @@ export class Decisions {
     return this.#proposals.areAbout(group);
   }
 
-  /** Whether any command that this leader has proposed and not applied yet meets the condition. */
-  isAnyProposed(condition: (draft: Draft) => boolean): boolean {
-    return this.#proposals.some(({ draft }) => condition(draft));
+  /** The commands that this node has proposed and not applied yet, in their order. */
+  proposedDrafts(): Iterable<Draft> {
+    return this.#proposals.proposers().map(({ draft }) => draft);
   }
 
   /** The names of the commands about a topic that are on their way to the log. */

@@ -57,9 +57,9 @@ export class Proposals<Waiter> {
     return true;
   }
 
-  /** Whether the proposer of any entry meets the condition. */
-  some(condition: (proposer: Waiter) => boolean): boolean {
-    return this.#byIndex.values().some(({ waiters }) => condition(waiters[0]));
+  /** The proposers of the entries, in the order of their proposals. */
+  proposers(): IteratorObject<Waiter> {
+    return this.#byIndex.values().map(({ waiters }) => waiters[0]);
   }
 
   /** Removes the proposal at a log index. */

@@ -1,4 +1,3 @@
-import type { KeptVersions } from '../controllers/kept-versions.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { errors, refusal } from '../model/errors.ts';
@@ -7,7 +6,6 @@ import type { Result } from '../state-machine/applied.ts';
 import type { Draft } from '../state-machine/command.ts';
 
 type CodeDraft = Extract<Draft, { kind: 'agentsCreate' | 'groupSet' }> & CodeSpec;
-type RestoreDraft = Extract<Draft, { kind: 'agentsRestore' }>;
 
 /** Maximum number of requests that wait for the code of one type. */
 export const waitingMax = 1_000;
@@ -22,13 +20,14 @@ export const waitingMax = 1_000;
  */
 export class CodeProposals {
   readonly #log: Pick<Decisions, 'propose' | 'state'>;
-  readonly #keptVersions: Pick<KeptVersions, 'expect'>;
+  readonly #prepare: ((draft: Draft) => void) | undefined;
   /** By type: the number of commands with code that have no result yet, and the requests that wait for them. */
   readonly #underWay = new Map<string, { count: number; waiting: (() => void)[] }>();
 
-  constructor(log: Pick<Decisions, 'propose' | 'state'>, keptVersions: Pick<KeptVersions, 'expect'>) {
+  /** `prepare` is called right before a command with code is proposed. */
+  constructor(log: Pick<Decisions, 'propose' | 'state'>, prepare?: (draft: Draft) => void) {
     this.#log = log;
-    this.#keptVersions = keptVersions;
+    this.#prepare = prepare;
   }
 
   propose(draft: CodeDraft, isBuiltin: boolean, done: (result: Result) => void): void {
@@ -42,16 +41,12 @@ export class CodeProposals {
   }
 
   /** Proposes a command that brings code for a type, and never waits. */
-  proposeWithCode(type: string, draft: CodeDraft | RestoreDraft, done: (result: Result) => void): void {
-    const onResult =
-      draft.kind === 'agentsRestore'
-        ? this.#keptVersions.expect(type, draft.code.source, 'added')
-        : this.#keptVersions.expect(type, draft.source, 'deployed');
+  proposeWithCode(type: string, draft: Draft, done: (result: Result) => void): void {
     const underWay = this.#underWay.get(type) ?? { count: 0, waiting: [] };
     underWay.count += 1;
     this.#underWay.set(type, underWay);
+    this.#prepare?.(draft);
     this.#log.propose(draft, (result) => {
-      onResult();
       done(result);
       if (--underWay.count === 0) this.#underWay.delete(type);
       // Each of them waits again if the type is still unknown and more code is on its way.

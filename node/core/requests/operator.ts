@@ -1,6 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
+import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../interface/operation.ts';
@@ -77,7 +78,9 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
-    this.codeProposals = new CodeProposals(decisions, manager.keptVersions);
+    this.codeProposals = new CodeProposals(decisions, (draft) =>
+      keepVersionNumber(decisions, manager.logUpgrade, draft),
+    );
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
     this.siteAgents = new SiteAgentRequests(context, decisions, views);

@@ -1,16 +1,17 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import type { KeptVersions } from '../controllers/kept-versions.ts';
+import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView } from '../interface/operation.ts';
 import { checkOrder } from '../interface/site-checks.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
 import type { Home } from '../model/sites/home.ts';
-import type { Intent, Order } from '../model/sites/intent.ts';
+import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { answerCall } from './call-handlers.ts';
@@ -27,7 +28,7 @@ export interface HomeLinkInit {
   loads: LoadBoard;
   ask: Ask;
   preview: Preview;
-  keptVersions: Pick<KeptVersions, 'expect'>;
+  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   views: { agent(id: string): AgentView | undefined };
   /** The code of the types that are built into this program, by name. */
   builtinTypes: ReadonlyMap<string, string> | undefined;
@@ -223,24 +224,14 @@ export class HomeLink {
     if (through >= this.#decisions.state.home.eventsFrom)
       this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
     // An intent that the log does not take comes again with the next receipt.
-    for (const intent of intents.filter(({ id }) => !this.#decisions.isProposed('homeIntent', id))) {
-      const vetted = this.#vet(intent);
-      const onResult = this.#expectCode(vetted.intent.order);
-      this.#decisions.proposeOnce(
-        'homeIntent',
-        intent.id,
-        { kind: 'homeIntent', siteId, settled, ...vetted },
-        onResult,
-      );
+    for (const intent of intents) {
+      if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
+      const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
+      // A home that may bring no code must not raise the version of the site's log.
+      if (this.#decisions.state.home.record?.allow.code)
+        keepVersionNumber(this.#decisions, this.#init.logUpgrade, draft);
+      this.#decisions.proposeOnce('homeIntent', intent.id, draft);
     }
-  }
-
-  /** A home that may bring no code must not raise the version of the site's log. */
-  #expectCode(order: Order): (() => void) | undefined {
-    const { keptVersions } = this.#init;
-    if (!this.#decisions.state.home.record?.allow.code) return undefined;
-    if (order.kind === 'deploy') return keptVersions.expect(order.agentType, order.source, 'deployed');
-    return order.kind === 'moveArrive' ? keptVersions.expect(order.code.type, order.code.source, 'added') : undefined;
   }
 
   /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */

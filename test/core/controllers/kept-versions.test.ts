@@ -1,22 +1,24 @@
 import { expect, test } from 'vitest';
-import { KeptVersions } from '../../../node/core/controllers/kept-versions.ts';
+import { keepVersionNumber } from '../../../node/core/controllers/kept-versions.ts';
+import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { Log } from '../state-machine/rollout-log.ts';
 
-/** A leader whose type has the present code v2, and keeps v1. `raises` says whether a deployment raises the log. */
-function leader(isRolloutProposed = false) {
+/**
+ * A leader whose type has the present code v2, and keeps v1. `raises` proposes a deployment behind `proposed`, and says
+ * whether that raises the version of the log.
+ */
+function leader(...proposed: Draft[]) {
   const log = new Log();
   log.deploy('v2', ['d']);
-  let count = 0;
-  const versions = new KeptVersions(
-    { state: log.state, isProposed: () => isRolloutProposed },
-    { raiseUnasked: () => void count++ },
-  );
   const raises = (source: string | undefined): boolean => {
-    const before = count;
-    versions.expect('t', source, 'deployed');
-    return count > before;
+    const draft = { kind: 'groupSet', agentType: 't', source } as Draft;
+    const features: string[] = [];
+    const logUpgrade = { raiseUnasked: (feature: string) => void features.push(feature) };
+    keepVersionNumber({ state: log.state, proposedDrafts: () => proposed }, logUpgrade, draft);
+    proposed.push(draft);
+    return features.length > 0;
   };
-  return { log, versions, raises };
+  return { log, raises };
 }
 
 test.each([
@@ -29,15 +31,13 @@ test.each([
   expect(sources.findIndex(leader().raises)).toBe(at);
 });
 
-test('code that a restore is adding counts as kept, until the restore has its result', () => {
-  const [adding, refused] = [leader(), leader()];
-  adding.versions.expect('t', 'v3', 'added');
-  refused.versions.expect('t', 'v3', 'added')();
-  expect([adding.raises('v3'), refused.raises('v3')]).toEqual([true, false]);
+test('code that a proposed restore adds counts as kept', () => {
+  const restore = { kind: 'agentsRestore', code: { type: 't', source: 'v3' } } as Draft;
+  expect(leader(restore).raises('v3')).toBe(true);
 });
 
-test.each([true, false])('during a rollout, the present code raises the log if the end may be proposed: %s', (may) => {
-  const { log, raises } = leader(may);
-  log.begin('v3');
-  expect(raises('v2')).toBe(may);
+test('during a rollout, a deployment raises the log only behind the end of the rollout', () => {
+  const leaders = [leader(), leader({ kind: 'rolloutEnd', type: 't', since: 1 })];
+  for (const { log } of leaders) log.begin('v3');
+  expect(leaders.map(({ raises }) => raises('v1'))).toEqual([false, true]);
 });

@@ -9,16 +9,13 @@ const draft = { kind: 'groupSet' as const, versioned: true as const, group: 'web
 
 test('requests wait for an upload up to a limit, and all get an answer when the leadership is lost', () => {
   let endUpload: ((result: Result) => void) | undefined;
-  const proposals = new CodeProposals(
-    {
-      state: new ClusterState(),
-      propose: (_draft, done) => {
-        if (endUpload === undefined) endUpload = done;
-        else done?.(refusal(errors.notLeader({ leader: 'n2' })));
-      },
+  const proposals = new CodeProposals({
+    state: new ClusterState(),
+    propose: (_draft, done) => {
+      if (endUpload === undefined) endUpload = done;
+      else done?.(refusal(errors.notLeader({ leader: 'n2' })));
     },
-    { expect: () => () => {} },
-  );
+  });
   const codes: string[] = [];
   const note = (result: Result): void => void codes.push(result.ok ? 'ok' : result.error.code);
   proposals.propose(draft, false, note);

@@ -11,10 +11,7 @@ test.each([
   const pair = new Pair({ code: true, movesIn: true });
   const { state } = pair.site;
   const proposed: Draft[] = [];
-  const proposals = new CodeProposals(
-    { state, propose: (draft) => void proposed.push(draft) },
-    { expect: () => () => {} },
-  );
+  const proposals = new CodeProposals({ state, propose: (draft) => void proposed.push(draft) });
   const group = { kind: 'groupSet', versioned: true, group: 'own', replicas: 1, agentType: 'trading' } as const;
   const askForBuiltin = (): void => proposals.propose({ ...group, ...needs, source: 'of the site' }, true, () => {});
 

@@ -59,6 +59,7 @@ export class Side {
     const decisions = {
       state,
       mayLead: () => true,
+      proposedDrafts: () => this.#proposed.map(([draft]) => draft),
       read: (done: (isLeader: boolean) => void) => done(!this.isDeposed),
       ...proposals((draft, done: (result: Result) => void) => void this.#proposed.push([draft, done])),
       get decidedIndex() {
@@ -75,7 +76,7 @@ export class Side {
       loads: new LoadBoard(this.context),
       views: { agent },
       preview: undecided,
-      keptVersions: { expect: () => () => {} },
+      logUpgrade: { raiseUnasked: () => undefined },
       ask: (operation, done) => this.#ask(operation, done),
       builtinTypes: new Map([['trading', 'of the site']]),
     });
