@@ -19,6 +19,8 @@ import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
+import { whyRevoked } from './access/revoked-tokens.ts';
+import { refuseInLog } from './conclusion.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
 import {
@@ -307,8 +309,11 @@ export class Requests {
     const away = routeToSite(state, operation);
     pending.site = away?.site.name;
     if (away !== undefined) return this.#sendToSite(pending, away);
-    const notHere = pending.tries === 0 ? whyNotAtSite(state, operation) : undefined;
-    if (notHere !== undefined) return this.#end(pending, refusal(notHere));
+    // An earlier attempt may have taken effect, so this node refuses only what it has never sent.
+    if (pending.tries === 0) {
+      const error = whyRevoked(state, operation, pending.requester) ?? whyNotAtSite(state, operation);
+      if (error !== undefined) return this.#end(pending, refusal(error));
+    }
     const target = targetOf(operation, this.#parts, pending.tries);
     pending.isToHost = operation.type === 'task' && this.#findsHost(pending, operation, target);
     if (pending.isToHost) return this.#sendToHost(pending, operation as TaskOperation);
@@ -496,13 +501,24 @@ export class Requests {
   #lead(operation: Operation, info: RequestInfo, done: Done): void {
     const { leader } = this.#decisions;
     if (this.#decisions.mayLead()) {
-      const carryOut = (): void => this.#decisions.within(info.span, () => handle(operation, this.#parts, info, done));
+      const carryOut = (): void => this.#decisions.within(info.span, () => this.#handleAsLeader(operation, info, done));
       if (!('consistency' in operation && operation.consistency === 'linearizable')) return carryOut();
       // The other nodes may have elected another leader, whose log is newer.
       this.#decisions.read((leads) => (leads ? carryOut() : done(refusal(errors.notLeader({ leader: '' })))));
     } else if (leader === this.#context.self && this.#heldOperations.length < this.#room.othersMax) {
       this.#heldOperations.push({ operation, info, done });
     } else done(refusal(errors.notLeader({ leader })));
+  }
+
+  /** Refuses a change with a revoked token. A command that was decided before keeps its result. */
+  #handleAsLeader(operation: Operation, info: RequestInfo, done: Done): void {
+    const { state } = this.#decisions;
+    const { by, requester } = info;
+    const error = whyRevoked(state, operation, requester);
+    if (error === undefined || (by !== undefined && state.sessions.isDone(by)))
+      handle(operation, this.#parts, info, done);
+    else if (by === undefined) done(refusal(error));
+    else refuseInLog(this.#decisions, error, by, done);
   }
 
   /**
