@@ -6,7 +6,9 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { Fitness } from '../../membership/fitness.ts';
 import type { RemovalOrder } from '../../model/access/removal.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
+import { isAtSamePlace } from '../../state-machine/access/invitation-apply.ts';
 import { whyNotRemove } from '../../state-machine/access/removal-apply.ts';
+import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import type { NodeId } from '../../wire/message.ts';
@@ -18,11 +20,34 @@ interface Asked {
   done: Done<'removeNode'>;
   deadlineMs: number;
   isProposed: boolean;
+  /** Set when the node itself is removed. */
+  formers?: Formers;
+}
+
+/** The former identities of a removed node, and the answer that waits for their removal. */
+interface Formers {
+  nodes: NodeId[];
+  outcome: Outcome<'removeNode'>;
 }
 
 /** Time for the node to lose its vote, ms. A voter that is late for a moment does not cause a refusal. */
 const demotedWithinMs = 3_000;
 const askedMax = 64;
+
+/**
+ * The identities that a node had before it rejoined: members that are not alive, and have its name and address. Members are
+ * listed in the order of their first join, and a later one is the host's present identity, even if that is dead. An identity
+ * that an agent needs is left out: the operator has to accept that loss by its id.
+ */
+function formerIdentities(state: ClusterState, node: NodeId): NodeId[] {
+  const profile = state.members.get(node)?.profile;
+  if (profile === undefined) return [];
+  const members = [...state.members.keys()];
+  return members
+    .slice(0, members.indexOf(node))
+    .filter((one) => !state.isAlive(one) && !state.admissions.removals.has(one) && isAtSamePlace(state, one, profile))
+    .filter((one) => whyNotRemove(state, { node: one, removedBy: '' }) === undefined);
+}
 
 /**
  * Removes nodes on the leader. A voter becomes a learner first, and a leader transfers the leadership before that; the
@@ -45,10 +70,12 @@ export class Removals {
 
   remove({ node, removedBy, force }: OperationOf<'removeNode'>, by: Serial, done: Done<'removeNode'>): void {
     const earlier = this.#outcomeOf(node);
-    if (earlier !== undefined) return done(earlier);
+    // The leader that removed the node may have failed before it removed the former identities.
+    if (earlier !== undefined && formerIdentities(this.#decisions.state, node).length === 0) return done(earlier);
     if (this.#asked.size >= askedMax) return done(refusal(errors.backlogFull({ what: 'removals', max: askedMax })));
     const order = { node, removedBy, force };
     const asked = { order, by, done, deadlineMs: this.#context.nowMs + demotedWithinMs, isProposed: false };
+    if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
     const error = reason === undefined ? whyNotRemove(this.#decisions.state, order) : errors.commandInvalid({ reason });
@@ -65,6 +92,7 @@ export class Removals {
   #advance(asked: Asked): void {
     const { leader } = this.#decisions;
     if (!this.#decisions.mayLead()) return this.#end(asked, refusal(errors.notLeader({ leader })));
+    if (asked.formers !== undefined) return this.#advanceFormers(asked, asked.formers);
     const obstacle = this.#prepare(asked.order.node);
     if (obstacle === undefined) this.#propose(asked, { kind: 'memberRemove', ...asked.order });
     else if (this.#context.nowMs >= asked.deadlineMs) this.#refuse(asked, obstacle());
@@ -72,9 +100,9 @@ export class Removals {
 
   /** Takes the next step towards a removal. Returns what is in its way; undefined when it can be proposed. */
   #prepare(node: NodeId): (() => ConclaveError) | undefined {
-    const { state, raft } = this.#decisions;
+    const { state } = this.#decisions;
     const name = nameOf(state, node);
-    if (!raft.configuration().voters.includes(node) && !state.voters.has(node)) {
+    if (!this.#votes(node)) {
       const reason = this.#manager.logUpgrade.raise('access', node);
       return reason === undefined ? undefined : () => errors.commandInvalid({ reason });
     }
@@ -94,8 +122,45 @@ export class Removals {
     asked.isProposed = true;
     this.#decisions.propose({ ...draft, by: asked.by }, (result) => {
       const failure = result.ok ? refusal(errors.outcomeUnknown({ what: 'removal' })) : result;
-      this.#end(asked, this.#outcomeOf(asked.order.node) ?? failure);
+      const removed = this.#outcomeOf(asked.order.node);
+      if (removed === undefined) this.#end(asked, failure);
+      else this.#beginFormers(asked, removed);
     });
+  }
+
+  /** Goes on with the former identities of a removed node, with which its host would get the next network key. */
+  #beginFormers(asked: Asked, outcome: Outcome<'removeNode'>): void {
+    const nodes = formerIdentities(this.#decisions.state, asked.order.node);
+    if (nodes.length === 0) return this.#end(asked, outcome);
+    asked.formers = { nodes, outcome };
+    asked.isProposed = false;
+    asked.deadlineMs = this.#context.nowMs + demotedWithinMs;
+    this.#asked.add(asked);
+    this.#onChanged();
+  }
+
+  /** The node itself is removed, so the answer is a success even if a former identity has to stay. */
+  #advanceFormers(asked: Asked, { nodes, outcome }: Formers): void {
+    const open = nodes.filter((node) => !this.#decisions.state.admissions.removals.has(node));
+    const ready = open.filter((node) => !this.#votes(node));
+    if (ready.length < open.length && this.#context.nowMs < asked.deadlineMs) return;
+    if (ready.length === 0) return this.#end(asked, outcome);
+    asked.isProposed = true;
+    let left = ready.length;
+    const onResult = (): void => {
+      left -= 1;
+      if (left > 0) return;
+      // After a change of the leader, the entry node repeats the request.
+      const { leader } = this.#decisions;
+      this.#end(asked, this.#decisions.mayLead() ? outcome : refusal(errors.notLeader({ leader })));
+    };
+    const { removedBy } = asked.order;
+    for (const node of ready) this.#decisions.propose({ kind: 'memberRemove', node, removedBy }, onResult);
+  }
+
+  #votes(node: NodeId): boolean {
+    const { state, raft } = this.#decisions;
+    return raft.configuration().voters.includes(node) || state.voters.has(node);
   }
 
   #end(asked: Asked, outcome: Outcome<'removeNode'>): void {
@@ -105,7 +170,9 @@ export class Removals {
 
   /** A node gets no vote until its removal is decided: a configuration after that entry must not have it as a voter. */
   #onChanged(): void {
-    this.#manager.voters.beingRemoved = new Set([...this.#asked].map(({ order }) => order.node));
+    this.#manager.voters.beingRemoved = new Set(
+      [...this.#asked].flatMap(({ order, formers }) => formers?.nodes ?? order.node),
+    );
     this.#manager.touch();
   }
 

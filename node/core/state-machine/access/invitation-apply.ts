@@ -110,7 +110,8 @@ export function admitProfile(state: ClusterState, node: NodeId, profile: Profile
   return { ...profile, site, ...(offer && { offer }) };
 }
 
-function isAtSamePlace(state: ClusterState, former: NodeId, { name, addresses }: Profile): boolean {
+/** Whether a member has the name and an address of this profile, as the identities of one host do. */
+export function isAtSamePlace(state: ClusterState, former: NodeId, { name, addresses }: Profile): boolean {
   const profile = state.members.get(former)?.profile;
   return profile?.name === name && profile.addresses.some((address) => addresses.includes(address));
 }

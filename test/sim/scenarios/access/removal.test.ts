@@ -101,6 +101,64 @@ describe('the removal of a node', () => {
     expect([greeted.has(thief), greeted.has(leader)]).toEqual([false, true]);
   });
 
+  /** Returns a cluster in which a machine has had three identities, of which the last one is alive. */
+  function withFormerIdentities() {
+    const cluster = new Cluster('former', { nodes: 4, hasNames: true }, idle).begin();
+    const { world, simulation } = cluster;
+    const { ledger } = simulation;
+    const ids = [world.nodes.find((node) => node !== cluster.leader) ?? ''];
+    for (const old of [0, 1]) {
+      const former = ids[old] ?? '';
+      const heir = world.replace(former);
+      const isReplaced = () => ledger.members.get(former)?.membership === 'dead' && ledger.voters.includes(heir);
+      world.runUntil(isReplaced, 60_000, 'the vote of the new id');
+      ids.push(heir);
+    }
+    const removed = () =>
+      (world.reports.get(cluster.leader) ?? []).flatMap(({ kind, details }) =>
+        kind === 'memberRemoved' ? [details.node] : [],
+      );
+    return { cluster, ids, removed };
+  }
+
+  test('the former identities of a host are removed with it, so the old network key is retired', () => {
+    const { cluster, ids, removed } = withFormerIdentities();
+    expect(cluster.simulation.ledger.voters).toContain(ids[1]);
+    expect(cluster.ask(cluster.leader, remove(ids[2] ?? '')).ok).toBe(true);
+    expect(removed().sort()).toEqual(ids.toSorted());
+    cluster.world.runFor(2_000);
+    expect(cluster.ask(cluster.leader, { type: 'keys', consistency: 'leader' })).toMatchObject({
+      result: { network: { length: 1 }, behind: [] },
+    });
+  });
+
+  test('the next leader removes the former identities if the first one fails after the removal of the node', () => {
+    const { cluster, ids, removed } = withFormerIdentities();
+    const { world, leader } = cluster;
+    const [first = '', , present = ''] = ids;
+    world.runUntil(() => !cluster.simulation.ledger.voters.includes(first), 60_000, 'five voters');
+    const entryNode = world.running.find((node) => node !== leader && node !== present) ?? '';
+    const asked = world.request(entryNode, remove(present));
+    world.runUntil(() => removed().length > 0, 5_000, 'the removal');
+    expect(removed()).toEqual([present]);
+    world.crash(leader);
+    world.restart(leader);
+    world.runUntil(() => asked.state !== 'waiting', 30_000, 'the answer');
+    expect([asked.outcome?.ok, new Set(removed())]).toEqual([true, new Set(ids)]);
+  });
+
+  test('the removal of a former identity spares the present one, also while that is dead', () => {
+    const { cluster, ids, removed } = withFormerIdentities();
+    const [first = '', second = '', present = ''] = ids;
+    const { ledger } = cluster.simulation;
+    cluster.world.runUntil(() => !ledger.voters.includes(first), 60_000, 'that a majority can do without it');
+    cluster.world.crash(present);
+    const isDead = () => ledger.members.get(present)?.membership === 'dead';
+    cluster.world.runUntil(isDead, 60_000, 'the death');
+    expect(cluster.ask(cluster.leader, remove(second)).ok).toBe(true);
+    expect(removed()).toEqual([second, first]);
+  });
+
   test('a removal withdraws the open invitations whose secret the node knows, and no others', () => {
     const cluster = new Cluster('secret', { nodes: 3 }, idle).begin();
     const { leader } = cluster;
