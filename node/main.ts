@@ -168,7 +168,7 @@ async function checkInterpreters(interpreters: ReadonlyMap<string, string>): Pro
   }
 }
 
-/** Redeems the node's invitation, if it has one and has not joined yet. Returns the addresses of members. */
+/** Redeems the node's invitation, if it has one that it has not used yet. Returns the addresses of members. */
 async function redeemInvitation(environment: Environment, log: Logger): Promise<string[]> {
   const { invitation } = environment;
   if (invitation === undefined) return [];

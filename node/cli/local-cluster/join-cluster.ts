@@ -86,6 +86,9 @@ async function checkPlace(options: JoinClusterOptions, node: FleetNode | undefin
   if (invitation === undefined || node === undefined || !isMember) return;
   const stored = await storedInvitation(home);
   if (stored?.id === invitation.id) return;
+  // A node that cannot serve may lack the newest network key, which it gets for a new invitation.
+  const isSameNode = stored?.cluster === invitation.cluster && (options.nodeName ?? nodeName) === nodeName;
+  if (isSameNode && !isRemoved(node) && (node.state !== 'running' || !(await isHealthy(node.admin, 'ready')))) return;
   const isOther = stored !== undefined && stored.cluster !== invitation.cluster;
   const which = isOther
     ? `, and the invitation is of another cluster (${invitation.cluster}, not ${stored.cluster})`
@@ -109,7 +112,7 @@ async function prepare(options: JoinClusterOptions, node: FleetNode | undefined,
   if (node?.state === 'running' && (isNewInvitation || hasOtherSettings(node, settings))) {
     if (isMember) {
       throw new FleetError(
-        `${node.name} runs, and keeps its name and address. Nothing was changed. End it with "conclave kill ${node.name} --name ` +
+        `${node.name} runs, and keeps its name, address and keys. Nothing was changed. End it with "conclave kill ${node.name} --name ` +
           `${fleet.name}", then run this again.`,
       );
     }

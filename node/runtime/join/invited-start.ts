@@ -3,6 +3,7 @@ import { mkdir, readFile } from 'node:fs/promises';
 import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Ed25519PrivateKey } from '@libp2p/interface';
 import {
   addressText,
   type InvitationContent,
@@ -37,20 +38,28 @@ export interface InvitedStart {
 interface Joined {
   cluster: string;
   addresses: string[];
+  /** Id of the invitation that was redeemed last. Older versions noted none. */
+  invitation?: string;
 }
 
 /**
  * Redeems the invitation at the first start of a node, and writes the key files. Waits for as long as no member answers.
- * Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
+ * A later start redeems a new invitation, if it can. Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
  */
 export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   const { dataDirectory, files } = start;
-  const note = join(files.directory, 'cluster.json');
+  const note = noteOf(start);
   const joined = existsSync(note) ? (JSON.parse(await readFile(note, 'utf8')) as Joined) : undefined;
   const invitation = await start.readInvitation(joined === undefined);
   if (invitation === undefined) return joined?.addresses ?? [];
-  // A newer invitation may have newer addresses.
-  if (joined?.cluster === invitation.cluster) return [...new Set([...invitation.addresses, ...joined.addresses])];
+  if (joined?.cluster === invitation.cluster) {
+    // Without an id in the note, an invitation that has ended is most likely the one with which the node joined.
+    const isNew =
+      joined.invitation === undefined ? invitation.expiresMs > Date.now() : joined.invitation !== invitation.id;
+    if (isNew) await renewKeys(start, invitation);
+    // A newer invitation may have newer addresses.
+    return [...new Set([...invitation.addresses, ...joined.addresses])];
+  }
   if (joined !== undefined || existsSync(join(dataDirectory, names.store))) {
     const whose =
       joined === undefined
@@ -61,18 +70,47 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
     );
   }
   await mkdir(files.directory, { recursive: true, mode: 0o700 });
-  const keys = await redeem(start, invitation);
-  const { cluster, addresses } = invitation;
-  await writeDurably(files.networkKey, Buffer.from(keys.networkKey, 'base64'));
-  await writeDurably(files.tokenPublicKey, keys.tokenPublicKeysPem);
-  await writeDurably(note, `${JSON.stringify({ cluster, addresses } satisfies Joined)}\n`);
-  return addresses;
-}
-
-async function redeem(start: InvitedStart, invitation: InvitationContent): Promise<JoinKeys> {
-  const { name, listen, announce, files, lookup, log } = start;
   // The identity is on disk before it is used: a second try is then the same node, and spends no second use.
   const identity = await loadIdentity(files.directory);
+  await keep(start, invitation, await redeem(start, invitation, identity, { waits: true }));
+  return invitation.addresses;
+}
+
+const noteOf = ({ files }: InvitedStart): string => join(files.directory, 'cluster.json');
+
+/**
+ * Fetches the present keys for a node that may have missed a rotation. The node tries once and starts in any case: its keys
+ * may be good, and the cluster may have no leader without it.
+ */
+async function renewKeys(start: InvitedStart, invitation: InvitationContent): Promise<void> {
+  const { dataDirectory, files, log } = start;
+  try {
+    // An identity beside the key files would replace the one that belongs to the store.
+    const hasIdentity = existsSync(join(dataDirectory, names.identity));
+    const identity = await loadIdentity(hasIdentity ? dataDirectory : files.directory);
+    await keep(start, invitation, await redeem(start, invitation, identity, { waits: false }));
+  } catch (error) {
+    const text =
+      'The new invitation was not redeemed, so the node starts with the keys that it has, and tries again at its next start';
+    log('warn', `${text}: ${(error as Error).message}`);
+  }
+}
+
+async function keep(start: InvitedStart, { cluster, addresses, id }: InvitationContent, keys: JoinKeys): Promise<void> {
+  const { files } = start;
+  await writeDurably(files.networkKey, Buffer.from(keys.networkKey, 'base64'));
+  await writeDurably(files.tokenPublicKey, keys.tokenPublicKeysPem);
+  await writeDurably(noteOf(start), `${JSON.stringify({ cluster, addresses, invitation: id } satisfies Joined)}\n`);
+}
+
+/** `waits`: whether an attempt that no member has decided is repeated. */
+async function redeem(
+  start: InvitedStart,
+  invitation: InvitationContent,
+  identity: Ed25519PrivateKey,
+  { waits }: { waits: boolean },
+): Promise<JoinKeys> {
+  const { name, listen, announce, lookup, log } = start;
   const listener = await listenForCallBack(listen);
   const addresses = (announce.length > 0 ? [...announce] : listener.addresses).slice(0, invitationAddressesMax);
   log('info', `asking ${invitation.addresses.map(addressText).join(', ')} to admit ${name}`);
@@ -93,6 +131,7 @@ async function redeem(start: InvitedStart, invitation: InvitationContent): Promi
       }
       const refusal = refusalOf(attempt, invitation);
       if (refusal !== undefined) throw refusal;
+      if (!waits) throw new Error(`it gave up ${waitText(attempt)}`);
       if (performance.now() - reportedMs >= reportEveryMs) {
         reportedMs = performance.now();
         log('info', waitText(attempt));

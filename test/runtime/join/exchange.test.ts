@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -101,8 +102,50 @@ async function newHost() {
       lookup,
       log: (_level, text) => lines.push(text),
     });
-  return { files, lines, start };
+  return { dataDirectory, files, lines, start };
 }
+
+/** A host that has joined and run, and whose network key is outdated. */
+async function joinedHost() {
+  const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
+  await host.start(invitation);
+  await rename(join(host.files.directory, 'identity.key'), join(host.dataDirectory, 'identity.key'));
+  await writeFile(host.files.networkKey, 'outdated');
+  return { leader, invitation, host };
+}
+
+describe('a new invitation for a host that has joined', () => {
+  test('renews the keys once, under the identity that the node has', async () => {
+    const { leader, invitation, host } = await joinedHost();
+    await host.start(invitation);
+    expect(leader.redeemedBy).toHaveLength(1);
+    for (const _ of [1, 2]) await host.start({ ...invitation, id: 'i2' });
+    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+    expect([leader.redeemedBy.length, new Set(leader.redeemedBy).size]).toEqual([2, 1]);
+    expect(existsSync(join(host.files.directory, 'identity.key')), 'an identity that would replace it').toBe(false);
+  });
+
+  test.each([
+    ['is refused', errors.invitationUsedUp({ id: 'i2', uses: 1 })],
+    ['finds no leader', errors.leaderUnknown({})],
+  ])('that %s does not keep the node from starting, and is tried again at the next start', async (_name, error) => {
+    const { leader, invitation, host } = await joinedHost();
+    leader.errors = [error];
+    expect(await host.start({ ...invitation, id: 'i2' })).toEqual(invitation.addresses);
+    expect(host.lines.at(-1)).toContain('starts with the keys that it has');
+    await host.start({ ...invitation, id: 'i2' });
+    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+  });
+
+  test('is told from the first by its end if an older version has noted no id', async () => {
+    const { leader, invitation, host } = await joinedHost();
+    await writeFile(join(host.files.directory, 'cluster.json'), '{"cluster":"ours","addresses":[]}');
+    await host.start(invitation);
+    expect(leader.redeemedBy).toHaveLength(1);
+    await host.start({ ...invitation, id: 'i2', expiresMs: Date.now() + dayMs });
+    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+  });
+});
 
 describe('the join exchange', () => {
   test('gives a host the keys through the one address that answers, and is not repeated at later starts', async () => {

@@ -1,0 +1,51 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Fleet } from '../../../docker/fleet.ts';
+import { openHome } from '../../../node/cli/local-cluster/home.ts';
+import { joinCluster } from '../../../node/cli/local-cluster/join-cluster.ts';
+import { formatInvitation, type InvitationContent } from '../../../node/core/primitives/invitation-text.ts';
+import { freePorts } from '../../ports.ts';
+
+const first: InvitationContent = {
+  cluster: 'ours',
+  fingerprint: new Uint8Array(32),
+  addresses: ['/ip4/127.0.0.1/tcp/7000'],
+  id: 'first',
+  secret: 'secret',
+  expiresMs: 0,
+  site: '',
+  labels: [],
+  mayVote: true,
+};
+
+test.each([
+  ['starts a node that has ended', {}, {}, 'the fleet starts it'],
+  ['says how to end a node that runs and is not ready', { state: 'running' }, {}, 'conclave kill host-2'],
+  ['is refused for a removed node', { exitCode: 67 }, {}, 'has joined already'],
+  ['is refused under another node name', {}, { nodeName: 'host-3' }, 'has joined already'],
+  [
+    'is refused for another cluster',
+    {},
+    { invitation: { ...first, id: 'next', cluster: 'theirs' } },
+    'another cluster',
+  ],
+])('join with a new invitation on a host that has joined %s', async (_name, status, options, message) => {
+  const directory = await mkdtemp(join(tmpdir(), 'conclave-join-'));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  const home = openHome(join(directory, 'conclave'));
+  await home.writeHostSettings({ nodeName: 'host-2', joinAddress: { host: '127.0.0.1', port: 7001 } });
+  await home.writeInvitation(formatInvitation(first));
+  await home.writeNote({ kind: 'processes', name: 'conclave', founded: true });
+  const node = { name: 'host-2', state: 'exited', admin: `http://127.0.0.1:${await freePorts()}`, ...status };
+  const fleet = {
+    kind: 'processes',
+    name: 'conclave',
+    list: async () => [node],
+    place: async () => undefined,
+    up: () => Promise.reject(new Error('the fleet starts it')),
+  } as unknown as Fleet;
+  const invitation = { ...first, id: 'next' };
+  await expect(joinCluster({ fleet, home, invitation, ...options })).rejects.toThrow(message);
+});
