@@ -29,11 +29,10 @@ interface Keyring {
   good: Map<string, Caller>;
 }
 
-const idOf = (key: KeyObject): string =>
-  createHash('sha256')
-    .update(key.export({ type: 'spki', format: 'der' }))
-    .digest('base64url')
-    .slice(0, 22);
+/** The `Caller.keyId` of a public key, which is given as SPKI in DER. */
+export const keyIdOf = (spki: Uint8Array): string => createHash('sha256').update(spki).digest('base64url').slice(0, 22);
+
+const idOf = (key: KeyObject): string => keyIdOf(key.export({ type: 'spki', format: 'der' }));
 
 function keyringOf(pem: string): Keyring {
   return { pem, keys: new Map(tokenKeysOf(pem).map((key) => [idOf(key), key])), good: new Map() };

@@ -148,8 +148,8 @@ export type Operation =
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
   | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing'; publicKey: string }))
-  /** Retires all generations but the newest. */
-  | { type: 'retireKeys'; kind: KeyKind }
+  /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
+  | { type: 'retireKeys'; kind: KeyKind; spares?: string }
   | { type: 'tokens'; consistency: 'leader' }
   | { type: 'listToken'; token: ListedToken }
   /** `token`: an id, or the name of any number of tokens. */

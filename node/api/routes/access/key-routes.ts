@@ -1,8 +1,9 @@
 import { type Static, Type } from 'typebox';
 import { type KeysView, keyKinds, publicKeyPattern } from '../../../core/model/access/keys.ts';
 import { errors } from '../../../core/model/errors.ts';
+import { keyIdOf } from '../../bearer.ts';
 import { list, number, orNull, text } from '../../json/fields.ts';
-import { base, perform, type Route, read } from '../route.ts';
+import { type Api, base, perform, type Route, read } from '../route.ts';
 
 const madeMs = orNull(number(), 'null for a key from the files of the nodes');
 
@@ -52,6 +53,16 @@ const keysJson = ({ network, signing, due, behind }: KeysView): KeysAnswer => ({
   network_key_due: due ?? null,
   behind: behind.map(({ node, name, isAlive, lacks }) => ({ id: node, name, alive: isAlive, lacks })),
 });
+
+/**
+ * The caller's signing key, if it came into the nodes' files after a rotation. Such a key counts as the oldest, but it
+ * replaces a lost one, and its retirement would leave only the lost key.
+ */
+async function replacementKeyOf(api: Api, keyId: string | undefined): Promise<string | undefined> {
+  const { signing } = await perform(api, { type: 'keys', consistency: 'leader' });
+  const own = signing.find(({ publicKey }) => keyIdOf(Buffer.from(publicKey, 'base64')) === keyId);
+  return own?.generation === 0 ? own.publicKey : undefined;
+}
 
 /** The routes about the network key and the keys that sign tokens. */
 export const keyRoutes: readonly Route[] = [
@@ -105,10 +116,13 @@ export const keyRoutes: readonly Route[] = [
     summary: 'Retires all generations of a key but the newest',
     description:
       'Tokens of a retired signing key are refused, and their streams of events end. A node that has only retired ' +
-      'network keys needs new key files.',
+      'network keys needs new key files. A signing key of generation 0 is not retired with one of its own tokens.',
     body: RetireBody,
     answer: KeysAnswer,
-    handle: async (api, request) =>
-      keysJson(await perform(api, { type: 'retireKeys', ...(request.body as Static<typeof RetireBody>) })),
+    async handle(api, request) {
+      const { kind } = request.body as Static<typeof RetireBody>;
+      const spares = kind === 'signing' ? await replacementKeyOf(api, request.caller?.keyId) : undefined;
+      return keysJson(await perform(api, { type: 'retireKeys', kind, ...(spares !== undefined && { spares }) }));
+    },
   },
 ];

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { FleetError } from '../../../../docker/fleet.ts';
 import type { KeyFilesAnswer, KeysAnswer } from '../../../api/routes/access/key-routes.ts';
-import type { KeyKind } from '../../../core/model/access/keys.ts';
+import { type KeyKind, signingKeysMax } from '../../../core/model/access/keys.ts';
 import type { Client } from '../../client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../local-cluster/home-keys.ts';
@@ -99,7 +99,11 @@ export class KeyChanges {
     const next = await this.#home.readSecret(keyFiles.nextPrivateKey);
     if (next !== undefined && isListed(next, keys)) await this.#switchTo(next);
     const own = await this.#home.tokenPrivateKey();
-    if (own === undefined || publicHalfOf(own) !== keys.signing.at(-1)?.public_key) {
+    const listed =
+      own === undefined ? undefined : keys.signing.find(({ public_key: key }) => key === publicHalfOf(own));
+    // The cluster spares a key that replaces a lost one. While the list is full, no rotation can make that key's successor.
+    const makesRoom = listed?.generation === 0 && keys.signing.length >= signingKeysMax;
+    if (listed === undefined || (listed !== keys.signing.at(-1) && !makesRoom)) {
       throw new FleetError(
         `The newest signing key is not in ${this.#home.directory}, so no token from here would be valid afterwards. ` +
           'Nothing was changed. Run this where the key was rotated, or "conclave keys rotate signing --retire" here.',

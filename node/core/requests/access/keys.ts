@@ -22,7 +22,10 @@ export const checkRotateKey: Check = ({ kind, publicKey }) =>
     ? undefined
     : 'kind: network, or signing with an Ed25519 public key';
 
-export const checkRetireKeys: Check = ({ kind }) => (keyKinds.includes(kind as KeyKind) ? undefined : 'kind');
+export const checkRetireKeys: Check = ({ kind, spares }) => {
+  if (!keyKinds.includes(kind as KeyKind)) return 'kind';
+  return spares === undefined || typeof spares === 'string' ? undefined : 'spares';
+};
 
 export function keysView({ decisions: { state }, keys: { inUse } }: KeyParts): KeysView {
   const { keys } = state;
@@ -70,12 +73,18 @@ export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Ser
 
 export function retireKeys(
   at: KeyParts,
-  { kind }: OperationOf<'retireKeys'>,
+  { kind, spares }: OperationOf<'retireKeys'>,
   by: Serial,
   done: Done<'retireKeys'>,
 ): void {
   // Such a cluster has never rotated a key, and its older nodes would not understand the command.
   if (at.decisions.state.logVersion < logVersionFor.access)
     return refuseInLog(at.decisions, errors.commandInvalid({ reason: neverRotatedText(kind) }), by, done);
-  propose(at, { kind: 'keysRetire', keys: kind, inUse: at.keys.inUse.verifying }, by, done);
+  // A rotation has copied the key from the file into the log, where a retirement spares only the newest.
+  if (at.decisions.state.keys.signing.slice(0, -1).some(({ key }) => key === spares)) {
+    const reason = 'it would retire the key of this token. Use a token of the newest signing key';
+    return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  }
+  const inUse = at.keys.inUse.verifying.filter((key) => key !== spares);
+  propose(at, { kind: 'keysRetire', keys: kind, inUse }, by, done);
 }

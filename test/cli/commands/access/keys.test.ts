@@ -52,6 +52,15 @@ test('an operator without the newest signing key cannot retire their own', async
   expect(err).toMatch(/newest signing key is not in .*Nothing was changed/);
 });
 
+test('an operator whose key replaces a lost one retires the others only when a rotation has no room', async () => {
+  const lost = (generation: number) => ({ generation, madeMs: 1, publicKey: `lost ${generation}` });
+  view.signing = [...view.signing.map((own) => ({ ...own, generation: 0 })), lost(1), lost(2)];
+  expect((await here.conclave('keys', 'retire', 'signing')).err).toContain('"conclave keys rotate signing --retire"');
+  view.signing.push(lost(3));
+  // The fake node accepts only the tests' own key, so it refuses the retirement with the home's key.
+  expect((await here.conclave('keys', 'retire', 'signing')).err).toContain('token is not valid');
+});
+
 test('no command writes over the keys of another cluster', async () => {
   const other = join(home.directory, 'other');
   await mkdir(other);

@@ -114,4 +114,26 @@ describe('changes of keys', () => {
     expect(retire()).toMatchObject({ result: { signing: [{ generation: 4, publicKey: signingKey(3) }] } });
     expect(add(0)).toMatchObject(refusal('has had this signing key before'));
   });
+
+  test('a key from a file that replaces a lost one outlasts a retirement, which makes room for a rotation', () => {
+    const { cluster, view } = begin('lost');
+    const { world } = cluster;
+    const add = (n: number) =>
+      cluster.ask(cluster.leader, { type: 'rotateKey', kind: 'signing', publicKey: signingKey(n) });
+    const retire = (n: number) =>
+      cluster.ask(cluster.leader, { type: 'retireKeys', kind: 'signing', spares: signingKey(n) });
+    const inUse = () => view().signing.map(({ publicKey }) => publicKey);
+    for (const n of [1, 2, 3]) add(n);
+    const start = world.keys.start.bind(world.keys);
+    world.keys.start = (node) => ({ ...start(node), fileKeys: [signingKey(9)] });
+    for (const node of world.nodes) world.crash(node);
+    for (const node of world.nodes) world.restart(node);
+    world.runFor(5_000);
+    expect([add(4).ok, retire(9).ok]).toEqual([false, true]);
+    expect(inUse()).toEqual([9, 3].map(signingKey));
+    expect(add(4).ok).toBe(true);
+    expect(retire(9)).toMatchObject({ error: { message: expect.stringContaining('a token of the newest') } });
+    expect(retire(4).ok).toBe(true);
+    expect(inUse()).toEqual([signingKey(4)]);
+  });
 });
