@@ -1,6 +1,7 @@
 import { encode } from '../../node/core/interface/codec.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
+import { encodeRequester } from '../../node/core/model/access/requester.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
@@ -16,10 +17,18 @@ export interface AdministratorSettings {
   thinkMsMax: number;
   /** Probability that the network delivers a forwarded command again, after the next command was answered. */
   delayChance: number;
+  /** Whether a token is used once more right after its revocation was acknowledged. */
+  usesRevokedTokens?: boolean;
 }
 
 export const drawAdministrator = (random: Random): AdministratorSettings | undefined =>
-  random.chance(0.25) ? { thinkMsMax: random.pick([100, 300]), delayChance: random.pick([0, 1, 1]) } : undefined;
+  random.chance(0.25)
+    ? {
+        thinkMsMax: random.pick([100, 300]),
+        delayChance: random.pick([0, 1, 1]),
+        usesRevokedTokens: random.chance(0.5),
+      }
+    : undefined;
 
 /** Something that an administrator sets and removes. Its value is the number of the command that set it, or 0. */
 interface Subject<T extends OperationType = OperationType> {
@@ -200,12 +209,32 @@ export class Administrator implements Participant {
     const before = this.#latest;
     this.#latest = { node, type: operation.type };
     this.#ask(node, operation, (outcome) => {
+      if (outcome?.ok && operation.type === 'revokeToken' && model.value > 0) this.#useRevoked(`${model.value}`);
       if (outcome?.ok) Object.assign(model, { value, index: Math.max(model.index, this.#ledger.index) });
       else if (outcome === undefined || unknown.has(outcome.error.code)) model.open.push(value);
       // The network's own duplicates seldom come between the next command and the entry node's next use of its session.
       if (this.#world.nowMs < this.#untilMs && random.chance(this.#settings.delayChance)) before?.repeat?.();
       done(outcome);
     });
+  }
+
+  /**
+   * Sends a command with a revoked token, as a node does whose API has not heard of the revocation. The command changes
+   * nothing, so that no other checker is concerned, and only a leader that carries it out answers `invitationUnknown`.
+   */
+  #useRevoked(tokenId: string): void {
+    const world = this.#world;
+    if (!this.#settings.usesRevokedTokens || world.nowMs >= this.#untilMs || world.running.length === 0) return;
+    const node = world.random.fork(`revoked token ${tokenId}`).pick(world.running);
+    const requester = encodeRequester({ name: id, tokenId, address: '', node, requestId: '' });
+    const judge = ({ outcome }: { outcome: Outcome | undefined }): void => {
+      if (outcome?.ok === false && outcome.error.code === 'invitationUnknown')
+        throw new Violation(
+          'anytime-revoked-token',
+          `a command through ${node} is carried out with the revoked token ${tokenId}`,
+        );
+    };
+    world.request(node, { type: 'withdrawInvitation', id, withdrawnBy: id }, judge, undefined, requester);
   }
 
   #read(model: Model, node: NodeId, done: (isRecent: boolean) => void): void {

@@ -27,7 +27,7 @@ function runWith(flaw: Flaw): Set<string> {
   const succeeded = new Set<string>();
   world.watch({ answered: (_node, _request, { type }, { ok }) => void (ok && succeeded.add(type)) });
   awaitSettled(world, [], 30_000);
-  const administrator = new Administrator(world, ledger, { thinkMsMax: 20, delayChance: 1 });
+  const administrator = new Administrator(world, ledger, { thinkMsMax: 20, delayChance: 1, usesRevokedTokens: true });
   administrator.begin(world.nowMs + 4_000);
   world.runFor(4_500);
   administrator.judge(1_000);
@@ -75,4 +75,10 @@ test('a delayed copy that takes effect again is a violation', () => {
     return handle({ ...event, message: { type: 'forward', body: { ...event.message.body, serial: ++serial } } });
   };
   expect(() => runWith(renumbering)).toThrow('anytime-as-administered');
+});
+
+test('a command that is carried out with a revoked token is a violation', () => {
+  const anonymous: Flaw = (event, handle) =>
+    handle(event.type === 'request' ? { ...event, requester: undefined } : event);
+  expect(() => runWith(anonymous)).toThrow('anytime-revoked-token');
 });
