@@ -97,7 +97,7 @@ export const membership: readonly Mutant[] = [
     area,
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
     file: 'node/core/membership/log-upgrade.ts',
-    edits: [{ from: 'const reason = this.whoIsTooOld(feature, leaving);', to: 'const reason = undefined;' }],
+    edits: [{ from: 'const reason = this.#whoIsTooOld(feature, excuses);', to: 'const reason = undefined;' }],
     foundAfter: 16,
   },
   {
