@@ -17,6 +17,7 @@ const name = 'eventually-placed';
 const conditionName = 'anytime-group-condition';
 const lookMs = 100;
 const askAgainMs = 2_000;
+const moveEnds = ['agentPlaced', 'agentDeleted', 'migrationFailed', 'migrationCancelled'];
 /** Pause between the first declarations, so that an agent finds the agents to which it has an affinity, ms. */
 const firstGapMs = 150;
 /** A size that no group ever has. */
@@ -37,6 +38,9 @@ export class PickyOperator implements Participant {
   readonly #refusals = new Map<string, number>();
   /** The reports of degraded nodes that were not taken back, by reporter and node. */
   readonly #degraded = new Set<string>();
+  /** The agents with constraints whose move has begun and not ended, up to the log index `#index`. */
+  readonly #moving = new Set<string>();
+  #index = 0;
   #isLost: (agent: string) => boolean = () => false;
 
   constructor(world: World, ledger: Ledger, eligibility: Eligibility, settings: PickySettings) {
@@ -49,9 +53,14 @@ export class PickyOperator implements Participant {
       (world.host(node).runner?.instances() ?? []).some((instance) => instance.agent === agent),
     );
     world.watch({
-      reported: (node, { kind, details }) => {
+      reported: (node, { index, kind, details }) => {
         if (kind === 'nodeDegraded') this.#degraded.add(`${node} ${details['node']}`);
         if (kind === 'nodeWell') this.#degraded.delete(`${node} ${details['node']}`);
+        if (index <= this.#index) return;
+        this.#index = index;
+        const agent = String(details['agent']);
+        if (kind === 'migrationBegun' && setOf(settings, agent) !== undefined) this.#moving.add(agent);
+        else if (moveEnds.includes(kind)) this.#moving.delete(agent);
       },
     });
   }
@@ -163,9 +172,11 @@ export class PickyOperator implements Participant {
     const { sets, probes } = this.#settings;
     this.#awaitPlaced(sets, withinMs);
     for (const probe of probes) {
+      const wasMoving = this.#moving.size > 0;
       this.#awaitPlaced([probe], withinMs);
-      // A leader passes degraded nodes over, which may be all nodes of a site.
-      const wrong = this.#degraded.size === 0 ? this.#placed.whatIsMisplaced(probe) : undefined;
+      // A leader passes degraded nodes over, which may be all nodes of a site. It counts a moving agent at its target.
+      const isClear = this.#degraded.size === 0 && !wasMoving && this.#moving.size === 0;
+      const wrong = isClear ? this.#placed.whatIsMisplaced(probe) : undefined;
       if (wrong !== undefined) throw this.#world.failure(wrong, new Violation(name, wrong));
     }
   }
