@@ -13,13 +13,10 @@ test.each([
   ['steps', (run: Run) => run.step('read', () => page)],
   ['calls', (run: Run) => run.call(reader, null)],
 ])('the results of %s that are all open end a run at the limit of its journal', async (_, read) => {
-  const { runBytesMax } = flowLimits;
-  Object.assign(flowLimits, { runBytesMax: 100_000 });
-  onTestFinished(() => void Object.assign(flowLimits, { runBytesMax }));
-  const cluster = new SmallCluster();
+  const cluster = new SmallCluster({ limits: { runBytesMax: 100_000 } });
   cluster.deploy('work', [flow('work', async (run) => (await Promise.all(many(40, () => read(run)))).length), reader]);
   const run = await cluster.start('work');
-  expect(await cluster.end(run)).toContain(`at most ${flowLimits.runBytesMax} bytes`);
+  expect(await cluster.end(run)).toContain('at most 100000 bytes');
   const ended = await cluster.detail(run);
   expect(ended.steps.filter(({ closedMs }) => closedMs !== undefined).length).toBeLessThan(21);
   expect((await cluster.settle(cluster.service.retry({ ...ended, ...run }))).run.status).toBe('failed');

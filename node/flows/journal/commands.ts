@@ -36,7 +36,7 @@ function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'
   }
   const spec = flows.find(({ name }) => name === flow);
   if (spec === undefined) return errors.flowUnknown({ flow });
-  const bytesMax = flowLimits.unfinishedBytesMax;
+  const bytesMax = journal.limits.unfinishedBytesMax;
   if (journal.unfinishedBytes > bytesMax) return errors.journalFull({ agent: journal.agent, bytesMax });
   return { run: journal.startRun({ id, code, ...given, ...settingsOf(spec) }), isNew: true };
 }

@@ -4,6 +4,12 @@ import { RecordLog, type RecordLogLimits } from './record-log.ts';
 import type { CursorRecord, JournalRecord, RunRecord, RunStart } from './records.ts';
 import { type Link, type Operation, Run } from './run.ts';
 
+/** The limits that tests and the simulator lower. */
+export type JournalLimits = Record<
+  'operationsMax' | 'runBytesMax' | 'unfinishedBytesMax' | 'unfinishedBytesHardMax' | 'finishedBytesMax',
+  number
+>;
+
 export interface JournalInit {
   agent: string;
   type: string;
@@ -11,7 +17,7 @@ export interface JournalInit {
   nowMs(): number;
   /** Begins a trace for a run that has none. */
   newTrace?: ((run: string) => string) | undefined;
-  limits?: Partial<RecordLogLimits & Record<'finishedBytesMax', number>> | undefined;
+  limits?: Partial<RecordLogLimits & JournalLimits> | undefined;
 }
 
 /** The time of an operation, or the end of a link's pause. It names the run, so that it keeps none in memory. */
@@ -30,6 +36,7 @@ export class Journal {
   readonly type: string;
   readonly nowMs: () => number;
   readonly log: RecordLog;
+  readonly limits: JournalLimits;
   /** By id, from the oldest. */
   readonly runs = new Map<string, Run>();
   /** By code; answered ones stay as long as their run. */
@@ -45,7 +52,6 @@ export class Journal {
   readonly callsAt = new Map<string, number>();
   /** The runs with new records. The agent clears this. */
   readonly changed = new Set<Run>();
-  readonly #finishedBytesMax: number;
   readonly #newTrace: JournalInit['newTrace'];
   /** From the one that ended first. */
   readonly #finished = new Set<Run>();
@@ -67,7 +73,7 @@ export class Journal {
     this.type = type;
     this.nowMs = nowMs;
     this.log = new RecordLog(limits);
-    this.#finishedBytesMax = limits?.finishedBytesMax ?? flowLimits.finishedBytesMax;
+    this.limits = { ...flowLimits, ...limits };
   }
 
   get unfinishedBytes(): number {
@@ -267,7 +273,7 @@ export class Journal {
     for (const { serial, bytes } of this.#obsolete.splice(0)) this.log.forget(serial, bytes);
     const keptFromMs = this.nowMs() - flowLimits.finishedKeptMs;
     for (const run of this.#finished) {
-      if (this.#finishedBytes <= this.#finishedBytesMax && (run.end?.atMs ?? 0) > keptFromMs) return;
+      if (this.#finishedBytes <= this.limits.finishedBytesMax && (run.end?.atMs ?? 0) > keptFromMs) return;
       if (run.links.values().some(({ notes }) => notes.length > 0)) continue;
       const serial = ++this.#serial;
       this.#obsolete.push({ serial, bytes: this.log.append(serial, { t: 'forgot', serial: run.serial }) });

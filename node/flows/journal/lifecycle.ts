@@ -1,6 +1,5 @@
 import { textHash } from '../../core/primitives/text-hash.ts';
 import type { Failure, OperationSpec, Outcome } from '../model/executor-protocol.ts';
-import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
@@ -66,7 +65,7 @@ function openCall(journal: Journal, run: Run, opening: Opening, input: Value, ca
 
 /** Ends a run that has reached a limit of the journal, since the agent's state has one. `opened`: its new operations. */
 export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
-  const { operationsMax, runBytesMax, unfinishedBytesHardMax } = flowLimits;
+  const { operationsMax, runBytesMax, unfinishedBytesHardMax } = journal.limits;
   let message: string | undefined;
   if (run.operations.size + opened > operationsMax)
     message = `A run has at most ${operationsMax} operations. Split it with run.call.`;

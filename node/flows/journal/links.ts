@@ -1,6 +1,5 @@
 import { isObject } from '../../core/primitives/plain-json.ts';
 import type { Sending } from '../../core/tasks/agent-outputs.ts';
-import { flowLimits } from '../model/limits.ts';
 import { bytesOf } from '../model/value.ts';
 import { askPermit, grantPermit, releasePermit, tellParent } from './budget.ts';
 import type { Journal } from './journal.ts';
@@ -96,7 +95,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   let run = journal.runs.get(id);
   const [opening] = notes;
   if (run === undefined && opening?.kind === 'start') {
-    if (journal.unfinishedBytes > flowLimits.unfinishedBytesMax) return 'full';
+    if (journal.unfinishedBytes > journal.limits.unfinishedBytesMax) return 'full';
     run = journal.startRun(opening.start);
   }
   const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
@@ -150,7 +149,7 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
 function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Note, { kind: 'end' }>): void {
   const call = run.operation(link);
   // No retry lets such a run go on, and the results of its calls would fill the agent.
-  if (run.end !== undefined && run.bytes > flowLimits.runBytesMax) return;
+  if (run.end !== undefined && run.bytes > journal.limits.runBytesMax) return;
   if (end.error === undefined) closeOperation(journal, run, call, { value: end.value });
   else if (run.end === undefined && end.round >= call.round) closeOperation(journal, run, call, { error: end.error });
 }

@@ -1,5 +1,4 @@
 import { timeText } from '../../core/primitives/time-text.ts';
-import { flowLimits } from '../model/limits.ts';
 import { type FlowSpec, type Manifest, type Schedule, settingsOf } from '../model/manifest.ts';
 import { lastTime, nextTime, whatIsWrongWithSchedule } from '../model/schedule.ts';
 import type { Journal } from './journal.ts';
@@ -74,7 +73,7 @@ export class Schedules {
     const id = `${flow.slice(0, 100)}:${timeText(dueMs)}`;
     if (!this.#host.isOldest() || journal.runs.has(id)) return;
     if (schedule.missed === 'skip' && nowMs - dueMs > lateMsMax) return;
-    if (journal.unfinishedBytes > flowLimits.unfinishedBytesMax)
+    if (journal.unfinishedBytes > journal.limits.unfinishedBytesMax)
       return this.#host.print(`The run ${id} was not started: the agent has as many unfinished runs as it can keep.`);
     const { code } = this.#manifest;
     journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
