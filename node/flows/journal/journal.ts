@@ -50,6 +50,8 @@ export class Journal {
   readonly inFlight = { count: 0, bytes: 0 };
   /** The number of calls without an answer, by the agent that works on them. */
   readonly callsAt = new Map<string, number>();
+  /** The called runs that this instance has failed for lack of room, and whose callers may not know that yet. */
+  readonly refused = new Set<Run>();
   /** The runs with new records. The agent clears this. */
   readonly changed = new Set<Run>();
   readonly #newTrace: JournalInit['newTrace'];
@@ -285,6 +287,7 @@ export class Journal {
     this.runs.delete(run.id);
     this.#restoredForgotten.delete(run);
     this.changed.delete(run);
+    this.refused.delete(run);
     this.#finished.delete(run);
     this.#countBytes(run, -1);
     for (const { approval } of run.operations.values()) if (approval) this.approvals.delete(approval.code);

@@ -3,7 +3,7 @@ import type { Sending } from '../../core/tasks/agent-outputs.ts';
 import { bytesOf } from '../model/value.ts';
 import { askPermit, grantPermit, releasePermit, tellParent } from './budget.ts';
 import type { Journal } from './journal.ts';
-import { addStreamEvent, cancelRun, closeOperation, retryRun, reviewBudget } from './lifecycle.ts';
+import { addStreamEvent, cancelRun, closeOperation, failRun, retryRun, reviewBudget } from './lifecycle.ts';
 import { type Note, toParent } from './records.ts';
 import type { Link, Run } from './run.ts';
 
@@ -89,13 +89,38 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
 const loseCall = (journal: Journal, run: Run, key: string, message: string): void =>
   closeOperation(journal, run, run.operation(key), { error: { name: 'RunLost', message } });
 
+/**
+ * The size of the unfinished runs up to which a called run begins. It is above that for users' runs, which need their
+ * calls to end, and leaves room for the runs to grow.
+ */
+const calledBytesMaxOf = ({ limits }: Journal): number =>
+  Math.floor((limits.unfinishedBytesMax + limits.unfinishedBytesHardMax) / 2);
+
+/** The runs that fill the agent may all wait for calls, so a call that waited for room could wait for ever. */
+function refuse(journal: Journal, run: Run): void {
+  const message = `The unfinished runs of ${run.agent} take more than ${calledBytesMaxOf(journal)} bytes. Deploy more agents, and retry the run.`;
+  failRun(journal, run, { name: 'LimitExceeded', message });
+  journal.refused.add(run);
+}
+
+/** A refused run takes room until its caller has heard of its end. No other run has to end for that. */
+function canRefuse({ refused, limits }: Journal): boolean {
+  let bytes = 0;
+  for (const run of refused) {
+    if (run.link(toParent).notes.length === 0) refused.delete(run);
+    else bytes += run.bytes;
+  }
+  return bytes <= limits.finishedBytesMax / 4;
+}
+
 /** `sender`: the flow agent that has sent the message. */
 export function receive(journal: Journal, sender: string, envelope: Envelope): Receipt {
   const { from, run: id, link: name, first, notes } = envelope['conclave.notes'];
   let run = journal.runs.get(id);
   const [opening] = notes;
+  const isRefused = run === undefined && journal.unfinishedBytes > calledBytesMaxOf(journal);
   if (run === undefined && opening?.kind === 'start') {
-    if (journal.unfinishedBytes > journal.limits.unfinishedBytesMax) return 'full';
+    if (isRefused && !canRefuse(journal)) return 'full';
     run = journal.startRun(opening.start);
   }
   const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
@@ -114,6 +139,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   // An agent that was restored to an earlier state uses its numbers again. An end takes effect once in any case.
   const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
   for (const note of [...ends, ...news]) hear(journal, run, name, note);
+  if (isRefused) refuse(journal, run);
   reviewBudget(journal, run);
   // A run whose end is acknowledged may be forgotten, and a start that is sent again would then begin it a second time.
   return unanswered[0]?.kind === 'start' && notes.some(({ kind }) => kind === 'end') ? 'full' : 'heard';

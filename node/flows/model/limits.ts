@@ -16,7 +16,10 @@ export const flowLimits = {
   /** Events that were sent to a run, which has not asked for them yet. */
   signalsMax: 256,
   runBytesMax: 8 * mib,
-  /** An agent starts no run beyond this size of its unfinished runs; beyond the second, a run that grows fails. */
+  /**
+   * Beyond this size of its unfinished runs, an agent starts only runs that are called. Halfway to the second size these
+   * fail at once, and beyond it every run that grows fails.
+   */
   unfinishedBytesMax: 32 * mib,
   unfinishedBytesHardMax: 42 * mib,
   finishedBytesMax: 12 * mib,

@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest';
+import { flow } from '../../sdk/flow/flow.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+const page = 'x'.repeat(5_000);
+const limits = { unfinishedBytesMax: 20_000, unfinishedBytesHardMax: 40_000 };
+
+test('the runs that fill an agent can still call runs at that agent', async () => {
+  const cluster = new SmallCluster({ limits });
+  const child = flow('child', () => 'answer');
+  cluster.deploy('work', [flow('work', (run) => run.sleep('1 s').then(() => run.call(child, null))), child]);
+  const runs = [];
+  for (const id of ['a', 'b', 'c', 'd']) runs.push(await cluster.start('work', page, id));
+  await expect(cluster.start('work', page, 'e')).rejects.toMatchObject({ code: 'journalFull' });
+  await cluster.pass(5_000);
+  for (const run of runs) expect((await cluster.detail(run)).status).toBe('succeeded');
+});
+
+/** Seven callers fill the agent `child-1` with runs that wait for a minute. */
+async function filledByCalls(finishedBytesMax = 1_000_000): Promise<SmallCluster> {
+  const cluster = new SmallCluster({ limits: { ...limits, finishedBytesMax } });
+  cluster.deploy('child', [flow('child', (run) => run.sleep('1 min').then(() => 'answer'))]);
+  for (const type of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) {
+    cluster.deploy(type, [flow(type, (run) => run.call('child', page))]);
+    if (type !== 'g') await cluster.start(type);
+  }
+  await cluster.pass(100);
+  return cluster;
+}
+
+test('a call fails at an agent that has no room for called runs either, and a retry makes it later', async () => {
+  const cluster = await filledByCalls();
+  const run = await cluster.start('g');
+  await cluster.pass(100);
+  const failed = await cluster.detail(run);
+  expect(failed.error).toEqual({
+    name: 'LimitExceeded',
+    message: 'The unfinished runs of child-1 take more than 30000 bytes. Deploy more agents, and retry the run.',
+  });
+  await cluster.pass(60_000);
+  await cluster.settle(cluster.service.retry({ ...failed, ...run }));
+  expect(await cluster.end(run)).toBe('answer');
+});
+
+test('a full agent takes no further call while it cannot forget the calls that it has failed', async () => {
+  const cluster = await filledByCalls(1_000);
+  const twice = flow('twice', (run) =>
+    Promise.allSettled([run.call('child', page), run.call('child', page), run.event('end')]),
+  );
+  cluster.deploy('twice', [twice]);
+  const run = await cluster.start('twice');
+  const failedCount = async () => (await cluster.detail(run)).steps.filter(({ closedMs }) => closedMs).length;
+  await cluster.pass(500);
+  expect(await failedCount()).toBe(1);
+  await cluster.pass(5_000);
+  expect(await failedCount()).toBe(2);
+});
