@@ -184,3 +184,16 @@ test('at its limit a run asks a person if it was told so, goes on with an approv
   }
   expect(await cluster.end(run)).toBe('The run has used 0.09 USD of its budget of 0.09, and owner has refused more.');
 });
+
+test('a message that is never delivered adds little to the journal, and arrives once it can', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('child', [flow('child', () => 'answer')]);
+  cluster.deploy('parent', [flow('parent', (run) => run.call('child'))]);
+  cluster.loses = () => true;
+  const run = await cluster.start('parent');
+  await cluster.pass(600_000);
+  expect(cluster.agents.get('parent-1')?.bytes.length).toBeLessThan(5_000);
+  cluster.loses = () => false;
+  await cluster.pass(130_000);
+  expect((await cluster.detail(run)).status).toBe('succeeded');
+});

@@ -30,7 +30,11 @@ export type Reply = { reply: { run: string; link: string } } & (
 const inFlightMax = 48;
 const inFlightBytesMax = 192 * 1024;
 const messageBytesMax = 48 * 1024;
-const pauseMs = 1_000;
+/**
+ * Each try writes two records, so the pause after a fruitless one grows: it is about a fifth of the time that the link has
+ * waited. That makes some 60 tries in the first five days, and then one a day.
+ */
+const pause = { msMin: 1_000, growth: 1.2, msMax: 86_400_000 };
 
 export const isEnvelope = (task: unknown): task is Envelope => isObject(task) && 'conclave.notes' in task;
 
@@ -79,7 +83,8 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   const receipt = answer.ok ? answer.result.receipt : answer.error.code === 'agentUnknown' ? 'gone' : undefined;
   const count = receipt === 'heard' ? link.inFlight.count : receipt === 'gone' ? link.notes.length : 0;
   journal.write(run, { t: 'delivered', link: link.name, count });
-  if (count === 0) journal.pause(link, pauseMs);
+  if (count > 0) link.fruitless = 0;
+  else journal.pause(link, Math.min(pause.msMax, pause.msMin * pause.growth ** link.fruitless++));
   if (receipt !== 'gone' || run.end !== undefined) return link;
   if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
   else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);

@@ -38,6 +38,8 @@ export interface Link {
   delivered: number;
   inFlight: { count: number; bytes: number } | undefined;
   heard: number;
+  /** The messages in a row that delivered nothing. No record has this, so a restore begins at 0. */
+  fruitless: number;
 }
 
 export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
@@ -103,7 +105,7 @@ export class Run {
   link(name: string): Link {
     let link = this.links.get(name);
     if (link === undefined) {
-      link = { run: this, name, notes: [], delivered: 0, inFlight: undefined, heard: 0 };
+      link = { run: this, name, notes: [], delivered: 0, inFlight: undefined, heard: 0, fruitless: 0 };
       this.links.set(name, link);
     }
     return link;
