@@ -51,6 +51,33 @@ test('a call fails if there is no such flow, or if its agent is deleted', async 
   expect(await cluster.end(run)).toBe('The agent child-1 no longer has the run that was called.');
 });
 
+test('a call fails if its agent is deleted while the receipt for its start is under way', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('child', [flow('child', (run) => run.event('never'))]);
+  cluster.deploy('parent', [flow('parent', (run) => run.call('child'))]);
+  cluster.answerDelayMs = 7_000;
+  const run = await cluster.start('parent');
+  await cluster.pass(500);
+  cluster.delete('child-1');
+  await cluster.pass(20_000);
+  expect((await cluster.detail(run)).error?.name).toBe('RunLost');
+});
+
+test('a call fails if its agent is created and deleted between two looks for lost calls', async () => {
+  const cluster = new SmallCluster();
+  const child = flow('child', (run) => run.event('never'));
+  cluster.deploy('lasting', [child]);
+  cluster.deploy('parent', [flow('parent', (run, name: string) => run.call(name))]);
+  await cluster.start('parent', 'lasting', 'earlier');
+  await cluster.pass(6_000);
+  cluster.deploy('brief', [child]);
+  const run = await cluster.start('parent', 'brief');
+  await cluster.pass(500);
+  cluster.delete('brief-1');
+  await cluster.pass(10_000);
+  expect((await cluster.detail(run)).error?.name).toBe('RunLost');
+});
+
 test("an operator's retry goes on behind the kept steps, in the run that failed and in its cancelled sibling", async () => {
   const cluster = new SmallCluster();
   const done: string[] = [];

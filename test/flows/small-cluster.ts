@@ -47,6 +47,8 @@ export class SmallCluster {
   isDiskStalled = false;
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
   loses: (what: 'message' | 'answer') => boolean = () => false;
+  /** The time that the answer to a message takes. */
+  answerDelayMs = 0;
   /** For the agents that start from now on. */
   tracer: FlowPorts['tracer'];
   /** Takes the place of the executors in this process. */
@@ -249,8 +251,11 @@ export class SmallCluster {
   }
 
   #send(from: string, id: string, { to, task, reply }: Sending): void {
-    const answer = (body: object): void =>
-      this.#task(from, replyIdOf(id), toBytes(JSON.stringify({ reply, ...body })), () => {});
+    const answer = (body: object): void => {
+      const arrive = (): void => this.#task(from, replyIdOf(id), toBytes(JSON.stringify({ reply, ...body })), () => {});
+      if (this.answerDelayMs === 0) arrive();
+      else this.later(this.answerDelayMs, arrive);
+    };
     const givenUp = { ok: false, error: { code: 'deadlineExceeded' } };
     if (this.loses('message')) return answer(givenUp);
     this.#task(to as string, id, toBytes(JSON.stringify(task)), (outcome) => {

@@ -256,10 +256,11 @@ export class FlowAgent implements NodeAgent {
   }
 
   #lookForLostCalls(): void {
-    const agents = new Set(
-      this.#ports.types().flatMap((type) => type.agents.map(({ id, created }) => `${id} ${created}`)),
-    );
-    const seen = [...agents].join();
+    const entries = this.#ports.types().flatMap((type) => type.agents);
+    const agents = new Set(entries.map(({ id, created }) => `${id} ${created}`));
+    // An agent that was created and deleted since the last look has left the list as it was.
+    const ids = new Set(entries.map(({ id }) => id));
+    const seen = [...agents, ...this.#journal.callsAt.keys().filter((id) => !ids.has(id))].join();
     if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, (agent, created) => agents.has(`${agent} ${created}`));
     this.#agentsSeen = seen;
     const isWaiting = this.#journal.callsAt.size > 0;

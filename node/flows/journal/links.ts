@@ -185,14 +185,16 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
   else if (run.end === undefined && end.round >= call.round) closeOperation(journal, run, call, { error: end.error });
 }
 
-/** Asks after the runs that were called at agents which seem to be deleted: such a run would never answer. */
+/**
+ * Asks after the runs that were called at agents which seem to be deleted: such a run would never answer. A link with
+ * notes under way asks as well, since the agent may have answered those before it was deleted.
+ */
 export function pingLostCalls(journal: Journal, exists: (agent: string, created: number) => boolean): void {
   for (const run of journal.runs.values()) {
     if (run.end !== undefined) continue;
-    for (const { name, notes } of run.links.values()) {
+    for (const name of run.links.keys()) {
       const { child, closed } = run.operations.get(name) ?? {};
-      if (child === undefined || closed !== undefined || notes.length > 0 || exists(child.agent, child.created))
-        continue;
+      if (child === undefined || closed !== undefined || exists(child.agent, child.created)) continue;
       journal.write(run, { t: 'noted', link: name, note: { kind: 'ping' } });
     }
   }
