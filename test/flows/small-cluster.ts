@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { NodeCodeType } from '../../node/core/interface/flow-operations.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../node/core/model/errors.ts';
 import { messageId, replyIdOf } from '../../node/core/model/message-id.ts';
@@ -61,6 +62,7 @@ export class SmallCluster {
   readonly #options: Pick<FlowAgentInit, 'limits'>;
   readonly #manifests = new Map<string, Manifest>();
   readonly #codes = new Map<string, readonly Flow[]>();
+  readonly #frozenTypes = new Map<string, NodeCodeType[]>();
   readonly #steps = new AsyncLocalStorage<{ agent: string; header: string }>();
   #timers: { atMs: number; run: () => void }[] = [];
   #count = 0;
@@ -102,6 +104,11 @@ export class SmallCluster {
     // In parts that end within lines, as a host reads them.
     for (let at = 0; at < agent.bytes.length; at += 997) agent.code.restore(agent.bytes.subarray(at, at + 997));
     agent.code.start();
+  }
+
+  /** The host of the agent hears of no further deployment. */
+  freezeTypesOf(id: string): void {
+    this.#frozenTypes.set(id, this.#types());
   }
 
   delete(id: string): void {
@@ -271,7 +278,7 @@ export class SmallCluster {
       unique: () => `u${++this.#count}`,
       ask: ({ task, payload }, done) => this.#task(agent, task, payload, done),
       variablesVersion: () => this.variablesVersion,
-      types: () => new Directory().read(this.#types()),
+      types: () => new Directory().read(this.#frozenTypes.get(agent) ?? this.#types()),
       openExecutor: (code, events) =>
         this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob) ?? [], events),
       print: (line) => void this.printed.push(line),

@@ -32,6 +32,7 @@ import { Flushes, isFlush } from './flushes.ts';
 import { Followers } from './followers.ts';
 import type { FlowPorts } from './ports.ts';
 import { RunTraces } from './run-traces.ts';
+import { StartFence } from './start-fence.ts';
 
 export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
   /** The version that new runs get. */
@@ -59,6 +60,7 @@ export class FlowAgent implements NodeAgent {
   readonly #views: Views;
   readonly #followers: Followers;
   readonly #schedules: Schedules;
+  readonly #fence: StartFence;
   readonly #traces: RunTraces | undefined;
   /** The time of the agent's timer; undefined if this instance has not set it, or it has fired. */
   #timerMs: number | undefined;
@@ -84,6 +86,7 @@ export class FlowAgent implements NodeAgent {
     this.#journal = journal;
     this.#flushes = flushes;
     this.#callees = callees;
+    this.#fence = new StartFence(init, ports);
     this.#traces = tracer && new RunTraces(init.type, tracer, flushes);
     this.#executions = new Executions({ journal, flushes, callees, ports, times, settle });
     this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
@@ -129,7 +132,9 @@ export class FlowAgent implements NodeAgent {
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
-    this.#followers.ask(JSON.parse(question) as Query, answer);
+    const query = JSON.parse(question) as Query;
+    if (query.kind === 'summary' && query.newest !== undefined) this.#fence.raise(query.newest);
+    this.#followers.ask(query, answer);
   }
 
   /** For metrics, which may show what is not durable yet. */
@@ -170,6 +175,10 @@ export class FlowAgent implements NodeAgent {
   }
 
   #obey(command: Command): CommandResult {
+    if (command.kind === 'start' && command.newest !== undefined && !this.#journal.runs.has(command.run)) {
+      const fenced = this.#fence.check(command.newest);
+      if (fenced !== undefined) return { ok: false, error: toErrorBody(fenced.error), newest: fenced.newest };
+    }
     const obeyed = obey(this.#journal, this.#manifest, command);
     if (obeyed instanceof ConclaveError) return { ok: false, error: toErrorBody(obeyed) };
     this.#review();

@@ -27,7 +27,7 @@ export function obey(journal: Journal, manifest: Manifest, command: Command): Ob
 }
 
 function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'start'>): Obeyed {
-  const { kind: _, run: id, ...given } = command;
+  const { kind: _, newest: __, run: id, ...given } = command;
   const { flow, input } = given;
   const known = journal.runs.get(id);
   if (known !== undefined) {

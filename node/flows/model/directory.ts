@@ -56,3 +56,6 @@ export function mayBeOlder({ created, firstCreated }: FlowAgentEntry, preferred:
  */
 export const rankedFor = (run: string, agents: readonly FlowAgentEntry[]): FlowAgentEntry[] =>
   agents.toSorted((a, b) => textHash(`${run} ${b.id}`) - textHash(`${run} ${a.id}`));
+
+/** The log index at which the youngest of the agents was created. */
+export const newestOf = (agents: readonly FlowAgentEntry[]): number => agents.at(-1)?.created ?? 0;

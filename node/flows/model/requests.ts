@@ -15,6 +15,8 @@ export type Command =
       by: string;
       labels?: Record<string, string>;
       traceparent?: string;
+      /** With an id that a user chose: the entry node knows the type's agents that were created up to this log index. */
+      newest?: number;
     }
   /** `id`: a repeated event has the same one. */
   | { kind: 'signal'; run: string; name: string; id: string; value: Value }
@@ -24,8 +26,10 @@ export type Command =
   /** `endedMs`: the end that the user saw, so that a repeated request does not retry a later failure. */
   | { kind: 'retry'; run: string; endedMs: number };
 
-/** `isNew`: false if the command had taken effect before. */
-export type CommandResult = { ok: true; run: RunSummary; isNew: boolean } | { ok: false; error: ErrorBody };
+/** `isNew`: false if the command had taken effect before. `newest`: a start is refused since its own is lower. */
+export type CommandResult =
+  | { ok: true; run: RunSummary; isNew: boolean }
+  | { ok: false; error: ErrorBody; newest?: number };
 
 export interface RunFilter {
   flow?: string;
@@ -48,7 +52,8 @@ export const cancelledBy = (by: string): string => `The run was cancelled by ${b
 /** `waitMs`: how long the agent may wait for the end of the run, or for an event. */
 export type Query =
   | { kind: 'run'; run: string; waitMs?: number }
-  | { kind: 'summary'; run: string }
+  /** `newest`: that of the start which follows at another agent, unless this one has the run. */
+  | { kind: 'summary'; run: string; newest?: number }
   | { kind: 'events'; run: string; after: number; waitMs: number }
   | { kind: 'runs'; filter: RunFilter; limit: number }
   /** Oldest first. */

@@ -4,7 +4,16 @@ import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import { Directory, type FlowType, type FoundFlow, findFlow, mayBeOlder, rankedFor } from '../model/directory.ts';
+import {
+  Directory,
+  type FlowAgentEntry,
+  type FlowType,
+  type FoundFlow,
+  findFlow,
+  mayBeOlder,
+  newestOf,
+  rankedFor,
+} from '../model/directory.ts';
 import { flowLimits } from '../model/limits.ts';
 import {
   type Answers,
@@ -45,7 +54,8 @@ export interface Listed<T> {
 /** `hasMore`: further items may follow the last one. */
 export type Page<T> = Listed<T> & { hasMore: boolean };
 
-type StartOptions = Pick<Extract<Command, { kind: 'start' }>, 'by' | 'labels' | 'traceparent'> & { id?: string };
+type Start = Extract<Command, { kind: 'start' }>;
+type StartOptions = Pick<Start, 'by' | 'labels' | 'traceparent'> & { id?: string };
 export type TypeFilter = (type: FlowType) => boolean;
 
 const ttlMs = 30_000;
@@ -53,6 +63,11 @@ const ttlMs = 30_000;
 const listTtlMs = 3_000;
 
 const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
+
+function changedBy(result: CommandResult): Changed {
+  if (!result.ok) throw errorOf(result.error);
+  return { run: result.run, isNew: result.isNew };
+}
 
 /**
  * What an entry node does for the users of flows: it finds the agent of a run, and asks it. The HTTP API, A2A and MCP
@@ -89,14 +104,24 @@ export class FlowService {
 
   /** Starts a run, unless the type has one with this id. */
   async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
-    const { flow, agents } = await this.find(name);
+    const found = await this.find(name);
     const run = id ?? this.#init.unique();
-    const [first, ...others] = rankedFor(run, agents);
-    // An id that a user chose may have gone to an older agent, before the preferred one existed.
-    const older = id === undefined || first === undefined ? [] : others.filter((other) => mayBeOlder(other, first));
-    const agent = (await this.#firstWith(run, older))?.agent ?? first?.id ?? '';
-    const value = await this.#valueOf(input);
-    return this.#command(agent, { kind: 'start', run, flow: flow.name, input: value, ...options });
+    const start = { kind: 'start', run, flow: found.flow.name, input: await this.#valueOf(input), ...options } as const;
+    if (id === undefined) return changedBy(await this.#send(rankedFor(run, found.agents)[0]?.id ?? '', start));
+    const result = await this.#startOnce(found.agents, { ...start, newest: newestOf(found.agents) });
+    if (result.ok || result.newest === undefined) return changedBy(result);
+    // This node lags. The leader's list has the agent that was missing, unless that was deleted again.
+    const agents = (await this.types('leader')).find(({ type }) => type === found.type)?.agents;
+    if (agents === undefined) throw errors.flowUnknown({ flow: name });
+    return changedBy(await this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) }));
+  }
+
+  /** An id that a user chose may have gone to an older agent, before the preferred one existed. */
+  async #startOnce(agents: readonly FlowAgentEntry[], start: Start): Promise<CommandResult> {
+    const [first, ...others] = rankedFor(start.run, agents);
+    const older = first === undefined ? [] : others.filter((other) => mayBeOlder(other, first));
+    const known = await this.#firstWith(start.run, older, newestOf(agents));
+    return this.#send(known?.agent ?? first?.id ?? '', start);
   }
 
   /** Finds the agent that has a run. */
@@ -190,10 +215,10 @@ export class FlowService {
   }
 
   /** Resolves as soon as one of the agents has the run, so that an agent which is down delays only its own runs. */
-  #firstWith(run: string, agents: readonly { id: string }[]): Promise<RunSummary | undefined> {
+  #firstWith(run: string, agents: readonly { id: string }[], newest?: number): Promise<RunSummary | undefined> {
     return new Promise((resolve, reject) => {
       const asked = agents.map(async ({ id }) => {
-        const summary = await this.query(id, { kind: 'summary', run });
+        const summary = await this.query(id, { kind: 'summary', run, ...(newest !== undefined && { newest }) });
         if (summary !== null) resolve(summary);
       });
       void Promise.allSettled(asked).then((answers) => {
@@ -216,11 +241,13 @@ export class FlowService {
   }
 
   async #command(agent: string, command: Command): Promise<Changed> {
+    return changedBy(await this.#send(agent, command));
+  }
+
+  async #send(agent: string, command: Command): Promise<CommandResult> {
     const task = commandTaskId(this.#init.unique());
     const { value } = await this.#ask({ type: 'task', agent, task, payload: toBytes(JSON.stringify(command)), ttlMs });
-    const result = JSON.parse(fromBytes(value)) as CommandResult;
-    if (!result.ok) throw errorOf(result.error);
-    return { run: result.run, isNew: result.isNew };
+    return JSON.parse(fromBytes(value)) as CommandResult;
   }
 
   /**
