@@ -108,6 +108,8 @@ export interface FlowSettings {
   users: number;
   /** Size of the finished runs that an agent keeps. */
   finishedBytesMax: number;
+  /** Limits of a journal that the users' runs reach; those of production when omitted. */
+  limits?: Record<'unfinishedBytesMax' | 'unfinishedBytesHardMax' | 'runBytesMax' | 'operationsMax', number>;
   /** Size of the parts in which a journal is cleaned. */
   segmentBytes: number;
   /** Time for which a function that waits stays in its executor, ms. */

@@ -21,6 +21,10 @@ export type Fact =
   | { type: 'stored'; agent: string; task: string; text: string }
   /** An agent answers that it has no such run. `state`: its state after the steps that the answer waits for. */
   | { type: 'denied'; agent: string; run: string; to: string; state: Uint8Array }
+  /** The state of an agent is noticeably larger than at the last such fact. */
+  | { type: 'grown'; agent: string; state: Uint8Array }
+  /** An agent refuses a start with `journalFull`. */
+  | { type: 'full'; agent: string; state: Uint8Array }
   | { type: 'tried'; at: Place; step: string; key: string }
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../clients/demand.ts';
 import { deploymentOf } from '../clients/deployment.ts';
@@ -11,6 +12,7 @@ import type { World } from '../world/world.ts';
 import { Approvers } from './approvers.ts';
 import { FlowBackups } from './backups.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
+import { BoundedJournal } from './checkers/bounded-journal.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
 import { FiredOnce } from './checkers/fired-once.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
@@ -106,6 +108,7 @@ export class Flows {
       new StepOnce(),
       new PaidOnce(),
       new BegunOnce(),
+      new BoundedJournal({ ...flowLimits, ...settings.limits }),
       new OneAnswer(),
       new Positions(),
       new StaysForgotten(),
@@ -232,7 +235,7 @@ export class Flows {
   /** Waits until every run has ended. The cluster is healthy, and users start no further runs. */
   judge(withinMs: number): void {
     const world = this.#world;
-    const nextTimeMs = this.#setClocksRight();
+    const owedMs = this.#setClocksRight();
     let executedMs = world.nowMs;
     const isResting = (): boolean => {
       const isExecuted = this.#liveExecutors().some(([{ runs }]) => runs.values().some((run) => run === parked.id));
@@ -241,17 +244,22 @@ export class Flows {
     };
     world.runUntil(isResting, withinMs, 'that a run which waits is in no executor', 'eventually-resting');
     this.#parked?.sendEvents();
-    const missing = (): string | undefined => {
+    this.#await(withinMs, () => {
       const [user] = this.#users;
-      return user
-        ? `${user.script.id} has not ended; its last error: ${user.lastError}`
-        : this.#schedule.missing(nextTimeMs);
-    };
+      return user && `${user.script.id} has not ended; its last error: ${user.lastError}`;
+    });
+    // A full agent skips the times of the schedule or fails their runs, so it owes only one after the users' runs.
+    const fromMs = this.#parts.settings.limits && this.#nextTimeMs();
+    this.#await(withinMs, () => this.#schedule.missing(fromMs ?? owedMs, fromMs));
+    for (const approvers of this.#approvers) approvers.stop();
+  }
+
+  #await(withinMs: number, missing: () => string | undefined): void {
+    const world = this.#world;
     const endMs = world.nowMs + withinMs;
     while (missing() !== undefined && world.nowMs < endMs) world.runFor(100);
     const what = missing();
     if (what !== undefined) throw world.failure(what, new Violation('eventually-right-result', what));
-    for (const approvers of this.#approvers) approvers.stop();
   }
 
   /** What a new cluster gets; undefined unless a backup has unfinished runs. */
@@ -274,7 +282,7 @@ export class Flows {
 
   /**
    * Sleeps and schedules follow the wall clock, so they would wait for an hour at a host whose clock is that far behind.
-   * Returns a time that the schedule of every version has, and that is still to come.
+   * Returns the next time of the schedule.
    */
   #setClocksRight(): number {
     const world = this.#world;
@@ -282,6 +290,11 @@ export class Flows {
     for (const { clock } of world.nodes.map((node) => world.host(node)))
       clock.step(this.#latestMs - clock.wallMs(world.nowMs));
     world.act('mend', 'world', 'all wall clocks show the same time');
+    return this.#nextTimeMs();
+  }
+
+  /** A time that the schedule of every version has, and that is still to come. */
+  #nextTimeMs(): number {
     return Math.ceil((this.#latestMs + 1) / 4_000) * 4_000;
   }
 }

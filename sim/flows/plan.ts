@@ -1,4 +1,5 @@
 import { taskLimits } from '../../node/core/model/task-limits.ts';
+import { flowLimits } from '../../node/flows/model/limits.ts';
 import { Random } from '../engine/random.ts';
 import { drawPlan, type FlowSettings, type Plan, type Wishes, withoutQuotas } from '../faults/plan.ts';
 
@@ -35,6 +36,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
   const crashEveryMs = random.pick([0, 700, 3_000]);
   const upgradeEveryMs = random.pick([0, 0, 4_000]);
   const restore = random.fork('restore');
+  const limits = random.fork('limits');
   return {
     agents: random.pick([1, 2, 3, 3]),
     holders: random.pick([1, 2, 3, 3, 3]),
@@ -50,5 +52,18 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
+    ...(limits.chance(1 / 4) && { limits: drawLimits(limits) }),
+  };
+}
+
+/** A simulated run takes 1 to 20 kB, and has up to some 30 operations. */
+function drawLimits(random: Random): NonNullable<FlowSettings['limits']> {
+  // The run that waits through all faults leaves room for others.
+  const unfinishedBytesMax = random.pick([2_500, 5_000, 10_000]);
+  return {
+    unfinishedBytesMax,
+    unfinishedBytesHardMax: unfinishedBytesMax + random.pick([3_000, 15_000]),
+    runBytesMax: random.pick([5_000, 12_000, flowLimits.runBytesMax]),
+    operationsMax: random.pick([6, flowLimits.operationsMax, flowLimits.operationsMax]),
   };
 }

@@ -1,4 +1,5 @@
 import type { Outcome } from '../../node/core/interface/operation.ts';
+import type { ErrorBody } from '../../node/core/model/errors.ts';
 import type { StateChange } from '../../node/core/model/state-change.ts';
 import type { Node } from '../../node/core/node.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
@@ -58,6 +59,8 @@ class FlowInstance implements Running {
   #stored: Uint8Array;
   readonly #changes: StateChange[] = [];
   #epoch: number;
+  /** The bytes that steps have added since the last fact `grown`. */
+  #addedBytes = 0;
 
   constructor(
     parts: FlowProgramParts,
@@ -72,13 +75,13 @@ class FlowInstance implements Running {
     this.#context = context;
     this.#host = host;
     this.#epoch = context.epoch;
-    const { finishedBytesMax, segmentBytes, lingerMs } = parts.settings;
+    const { finishedBytesMax, limits, segmentBytes, lingerMs } = parts.settings;
     this.#code = new FlowAgent({
       agent: context.agent,
       type: context.type,
       manifest,
       ports: this.#ports(),
-      limits: { finishedBytesMax, segmentBytes, garbageBytesMin: segmentBytes },
+      limits: { ...limits, finishedBytesMax, segmentBytes, garbageBytesMin: segmentBytes },
       times: { lingerMs, executorIdleMs: 2 * lingerMs },
     });
     // A live node restores a state in parts, which end in the middle of a line.
@@ -94,7 +97,10 @@ class FlowInstance implements Running {
     if (change) {
       this.#changes.push(change);
       this.#parts.note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
+      this.#noteGrowth(change);
     }
+    if ((result as { error?: ErrorBody } | null)?.error?.code === 'journalFull')
+      this.#parts.note({ type: 'full', agent: this.#context.agent, state: this.#currentState() });
     if ((result as { receipt?: Receipt } | null)?.receipt === 'gone') {
       const { run, from } = (JSON.parse(fromBytes(payload)) as Envelope)['conclave.notes'];
       this.#deny(run, `the run ${from}`);
@@ -122,10 +128,22 @@ class FlowInstance implements Running {
     this.#code.stop();
   }
 
+  /** The checker reads the whole state, so a large one is shown to it less often. */
+  #noteGrowth({ previousLength, removed, inserted }: StateChange): void {
+    if (removed === 0) this.#addedBytes += inserted.byteLength;
+    if (this.#addedBytes < Math.max(1_000, previousLength / 4)) return;
+    this.#addedBytes = 0;
+    this.#parts.note({ type: 'grown', agent: this.#context.agent, state: this.#currentState() });
+  }
+
   #deny(run: string, to: string): void {
+    this.#parts.note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#currentState() });
+  }
+
+  #currentState(): Uint8Array {
     for (const { offset, removed, inserted } of this.#changes.splice(0))
       this.#stored = joined([this.#stored.subarray(0, offset), inserted, this.#stored.subarray(offset + removed)]);
-    this.#parts.note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#stored });
+    return this.#stored;
   }
 
   #ports(): FlowPorts {

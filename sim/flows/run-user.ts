@@ -23,8 +23,10 @@ const rereadChance = 0.15;
 const aimedCancelsMax = 2;
 /** A try that began before its cause was mended may end the run once more. */
 const sameFailuresMax = 3;
+/** A retry helps if other runs had filled the agent, and never if the run is too large by itself. */
+const limitRetriesMax = 2;
 
-/** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded. */
+/** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded or met a limit. */
 export class RunUser {
   readonly script: Script;
   /** The last failure, for the report about a run that does not end. */
@@ -36,6 +38,7 @@ export class RunUser {
   readonly #failures = new Map<string, Set<number>>();
   #position = 0;
   #aimedCancels = 0;
+  #limitFailures = 0;
   #isRetried = false;
   #isOver = false;
 
@@ -52,6 +55,8 @@ export class RunUser {
     const { id: run, flow } = this.script;
     const start = { kind: 'start', run, flow, input: JSON.stringify(this.script), by: 'user' } as const;
     requests.command(this.#agent, start, (result) => {
+      // A checker judges whether the agent is full.
+      if (!result.ok && result.error.code === 'journalFull') return this.#finish();
       if (!result.ok) throw new Violation('flows', `${run} was not started: ${result.error.message}`);
       this.#read(0, (isOver) => this.#follow(isOver));
       if (holdsEvents) return;
@@ -119,6 +124,10 @@ export class RunUser {
     else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
     else if (detail.endedMs === undefined) return this.#follow(false);
     else if (this.#isWorthRetrying(detail)) return this.#retry(detail);
+    this.#finish();
+  }
+
+  #finish(): void {
     this.#isOver = true;
     this.#done();
   }
@@ -128,6 +137,8 @@ export class RunUser {
     const { name = '', message } = error ?? {};
     this.lastError = `${name}: ${message}`;
     if (status === 'cancelled' || [brokenName, 'BudgetExceeded', 'Crashed'].includes(name)) return true;
+    if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
+      return ++this.#limitFailures <= limitRetriesMax;
     // A called run that failed may be forgotten before its caller is retried.
     if (name === 'RunLost' && this.#isRetried && this.#parts.settings.finishedBytesMax < 1_000_000) return false;
     throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);

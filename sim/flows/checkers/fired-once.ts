@@ -25,10 +25,10 @@ export class FiredOnce implements FlowChecker {
     this.#unfinished.delete(run);
   }
 
-  /** Says what the schedule still owes up to a time that a healthy cluster has lived through. */
-  missing(throughMs: number): string | undefined {
+  /** Says what the schedule still owes up to a time that a healthy cluster has lived through. Runs before `fromMs` may have failed. */
+  missing(throughMs: number, fromMs = 0): string | undefined {
     if (!this.#starts.has(idOf(throughMs))) return `${idOf(throughMs)} was not started`;
-    const [run] = this.#unfinished.entries().find(([, dueMs]) => dueMs <= throughMs) ?? [];
+    const [run] = this.#unfinished.entries().find(([, dueMs]) => dueMs >= fromMs && dueMs <= throughMs) ?? [];
     return run && `${run} has not ended`;
   }
 }

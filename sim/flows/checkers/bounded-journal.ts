@@ -1,0 +1,64 @@
+import { Journal, type JournalLimits } from '../../../node/flows/journal/journal.ts';
+import type { Run } from '../../../node/flows/journal/run.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { FactOf, FlowChecker } from '../facts.ts';
+
+/**
+ * A limit is checked before some records only, and a run that has reached it still ends, cancels its calls and hears from
+ * them. With the scripts of the simulation, that takes less than this.
+ */
+export const slackBytes = 6_000;
+
+/**
+ * The runs of an agent stay within the limits of its journal, and a start is refused only by a full agent. The checker
+ * restores the agent's state itself, so it does not rely on the agent's own sums.
+ */
+export class BoundedJournal implements FlowChecker {
+  readonly name = 'anytime-bounded-journal';
+  readonly #limits: JournalLimits;
+
+  constructor(limits: JournalLimits) {
+    this.#limits = limits;
+  }
+
+  grown({ agent, state }: FactOf<'grown'>): void {
+    const { runBytesMax, operationsMax, unfinishedBytesHardMax } = this.#limits;
+    const runs = runsIn(agent, state);
+    for (const { id, bytes, operations } of runs) {
+      if (bytes > runBytesMax + slackBytes)
+        throw new Violation(this.name, `${id} takes ${bytes} bytes at ${agent}, and the limit is ${runBytesMax}`);
+      // The questions of a budget are not the function's operations.
+      const count = operations
+        .values()
+        .filter(({ approval }) => !approval?.isForBudget)
+        .toArray().length;
+      if (count > operationsMax)
+        throw new Violation(this.name, `${id} has ${count} operations, and the limit is ${operationsMax}`);
+    }
+    const bytes = unfinishedBytesOf(runs);
+    if (bytes > unfinishedBytesHardMax + slackBytes)
+      throw new Violation(
+        this.name,
+        `the unfinished runs of ${agent} take ${bytes} bytes, and the limit is ${unfinishedBytesHardMax}`,
+      );
+  }
+
+  full({ agent, state }: FactOf<'full'>): void {
+    const [bytes, bytesMax] = [unfinishedBytesOf(runsIn(agent, state)), this.#limits.unfinishedBytesMax];
+    if (bytes <= bytesMax)
+      throw new Violation(
+        this.name,
+        `${agent} refuses a start, and its unfinished runs take ${bytes} of ${bytesMax} bytes`,
+      );
+  }
+}
+
+function runsIn(agent: string, state: Uint8Array): Run[] {
+  const journal = new Journal({ agent, type: '', nowMs: () => 0 });
+  journal.restore(state);
+  journal.endRestore();
+  return [...journal.runs.values()];
+}
+
+const unfinishedBytesOf = (runs: readonly Run[]): number =>
+  runs.reduce((sum, { end, bytes }) => (end === undefined ? sum + bytes : sum), 0);
