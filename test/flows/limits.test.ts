@@ -22,6 +22,18 @@ test.each([
   expect((await cluster.settle(cluster.service.retry({ ...ended, ...run }))).run.status).toBe('failed');
 });
 
+test('the costs that its calls report end a run at the limit of its journal', async () => {
+  const cluster = new SmallCluster({ limits: { runBytesMax: 10_000 } });
+  const spender = flow('spender', async (run) => {
+    for (let at = 0; at < 8; at++) await run.step('model', () => cluster.model('question', () => 'answer'));
+    await run.event('never');
+  });
+  cluster.deploy('work', [flow('work', (run) => Promise.all(many(10, () => run.call(spender, null)))), spender]);
+  const run = await cluster.start('work');
+  await cluster.pass(5_000);
+  expect((await cluster.detail(run)).error?.message).toContain('at most 10000 bytes');
+});
+
 test.each([
   ['a long question', (run: Run) => run.approval('?'.repeat(flowLimits.textLengthMax + 1)), 'at most 2000 characters'],
   ['the latest date', (run: Run) => run.sleep(new Date(8.64e15)), 'a date'],

@@ -3,7 +3,15 @@ import type { Sending } from '../../core/tasks/agent-outputs.ts';
 import { bytesOf } from '../model/value.ts';
 import { askPermit, grantPermit, releasePermit, tellParent } from './budget.ts';
 import type { Journal } from './journal.ts';
-import { addStreamEvent, cancelRun, closeOperation, failRun, retryRun, reviewBudget } from './lifecycle.ts';
+import {
+  addStreamEvent,
+  cancelRun,
+  closeOperation,
+  endIfTooLarge,
+  failRun,
+  retryRun,
+  reviewBudget,
+} from './lifecycle.ts';
 import { type Note, toParent } from './records.ts';
 import type { Link, Run } from './run.ts';
 
@@ -145,6 +153,8 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
   for (const note of [...ends, ...news]) hear(journal, run, name, note);
   if (isRefused) refuse(journal, run);
+  // The costs and permits of its calls grow a run that does nothing itself.
+  else if (news.length > 0) endIfTooLarge(journal, run);
   reviewBudget(journal, run);
   // A run whose end is acknowledged may be forgotten, and a start that is sent again would then begin it a second time.
   return unanswered[0]?.kind === 'start' && notes.some(({ kind }) => kind === 'end') ? 'full' : 'heard';
