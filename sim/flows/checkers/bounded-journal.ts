@@ -3,11 +3,10 @@ import type { Run } from '../../../node/flows/journal/run.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 
-/**
- * A limit is checked before some records only, and a run that has reached it still ends, cancels its calls and hears from
- * them. With the scripts of the simulation, that takes less than this.
- */
-export const slackBytes = 6_000;
+/** A limit is not checked at every record. With the scripts of the simulation, runs pass it by about 1 kB. */
+const slackBytes = 3_000;
+/** A run that has reached its limit still ends, cancels its calls, hears from them, and is retried. */
+const endedSlackBytes = 8_000;
 
 /**
  * The runs of an agent stay within the limits of its journal, and a start is refused only by a full agent. The checker
@@ -24,8 +23,8 @@ export class BoundedJournal implements FlowChecker {
   grown({ agent, state }: FactOf<'grown'>): void {
     const { runBytesMax, operationsMax, unfinishedBytesHardMax } = this.#limits;
     const runs = runsIn(agent, state);
-    for (const { id, bytes, operations } of runs) {
-      if (bytes > runBytesMax + slackBytes)
+    for (const { id, bytes, operations, end } of runs) {
+      if (bytes > runBytesMax + (end === undefined ? slackBytes : endedSlackBytes))
         throw new Violation(this.name, `${id} takes ${bytes} bytes at ${agent}, and the limit is ${runBytesMax}`);
       // The questions of a budget are not the function's operations.
       const count = operations
