@@ -21,6 +21,7 @@ import { Detector, type DetectorEvents } from './membership/detector.ts';
 import { ExitReasons } from './membership/exit-reasons.ts';
 import { Fitness } from './membership/fitness.ts';
 import { Founding, type FoundingEvents } from './membership/founding.ts';
+import { GoneMembers } from './membership/gone-members.ts';
 import { KeyRotation, type KeysInit } from './membership/key-rotation.ts';
 import { KnownDisks } from './membership/known-disks.ts';
 import { LoadBoard } from './membership/load-board.ts';
@@ -236,7 +237,8 @@ export class Node {
     this.#autonomy = autonomy;
 
     // The decisions of a leader, and the requests of users.
-    const manager = new Manager({ context, decisions, detector, loads, holder, branches: autonomy.board });
+    const gone = new GoneMembers(context, decisions);
+    const manager = new Manager({ context, decisions, detector, loads, gone, holder, branches: autonomy.board });
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
     this.#timeouts = new TimeoutsController(context, decisions, manager.logUpgrade);
@@ -254,7 +256,7 @@ export class Node {
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
 
-    this.#membership = new Membership(context, decisions, peers, hosting, manager.logUpgrade, this.#ownStatus);
+    this.#membership = new Membership(context, decisions, peers, hosting, manager.logUpgrade, gone, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);

@@ -5,6 +5,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { DeadMembers } from '../membership/dead-members.ts';
 import type { Detector } from '../membership/detector.ts';
+import type { GoneMembers } from '../membership/gone-members.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { LogUpgrade } from '../membership/log-upgrade.ts';
 import { VoterChanges } from '../membership/voter-changes.ts';
@@ -83,6 +84,7 @@ interface ManagerInit {
   decisions: Decisions;
   detector: Detector;
   loads: LoadBoard;
+  gone: Pick<GoneMembers, 'goneForMs'>;
   holder: Holder;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
 }
@@ -192,7 +194,7 @@ export class Manager {
     this.leases = new LeaseController(context, decisions);
 
     // Which nodes vote, and which keep the states of agents.
-    this.logUpgrade = new LogUpgrade(context, decisions, loads);
+    this.logUpgrade = new LogUpgrade(context, decisions, loads, init.gone);
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,

@@ -33,6 +33,12 @@ export class GoneMembers {
     if (members.length > 0) this.#decisions.proposeOnce('members', 'forget', { kind: 'membersForget', members });
   }
 
+  /** The time since this node first saw the member gone, ms. */
+  goneForMs({ node, since }: Member): number {
+    const seen = this.#goneSince.get(node);
+    return seen?.since === since ? this.#context.nowMs - seen.atMs : 0;
+  }
+
   #observe(): readonly Member[] {
     const { members } = this.#decisions.state;
     const gone = members.gone();
@@ -45,10 +51,8 @@ export class GoneMembers {
 
   #toForget(gone: readonly Member[]): Member[] {
     const { state } = this.#decisions;
-    const { nowMs, settings } = this.#context;
     const lacking = state.members.size + limits.membersSpare - membersMaxOf(state);
-    const isLongGone = ({ node }: Member): boolean =>
-      nowMs - (this.#goneSince.get(node)?.atMs ?? nowMs) >= settings.memberForgetMs;
+    const isLongGone = (member: Member): boolean => this.goneForMs(member) >= this.#context.settings.memberForgetMs;
     // The index rules out most members that have to stay, without a pass over all agents.
     const unused = gone.filter(({ node }) => state.agents.idsOn(node).size === 0);
     if (!unused.some((member) => lacking > 0 || isLongGone(member))) return [];

@@ -3,6 +3,7 @@ import type { Decisions } from '../log/decisions.ts';
 import { type LogFeature, logVersionFor, logVersion as newestVersion } from '../model/settings.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
+import type { GoneMembers } from './gone-members.ts';
 import type { LoadBoard } from './load-board.ts';
 import { logVersionKnownTo } from './member-program.ts';
 
@@ -40,12 +41,12 @@ export class LogUpgrade {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
+  readonly #gone: Pick<GoneMembers, 'goneForMs'>;
   /** The members whose program may be older than this one. */
   readonly #behind: () => Member[];
-  /** When this node, as the leader, first saw that a member has left. */
-  readonly #leftMs = new WeakMap<Member, number>();
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard) {
+  constructor(context: Context, decisions: Decisions, loads: LoadBoard, gone: Pick<GoneMembers, 'goneForMs'>) {
+    this.#gone = gone;
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
@@ -58,8 +59,6 @@ export class LogUpgrade {
   /** Raises the version for a cluster that has grown: it needs snapshots in steps, and soon the higher limits. */
   tick(): void {
     const { agents, members } = this.#decisions.state;
-    for (const member of members.gone())
-      if (member.membership === 'left' && !this.#leftMs.has(member)) this.#leftMs.set(member, this.#context.nowMs);
     const isLarge = agents.size > this.#context.settings.snapshotStepAgents || members.size > manyMembers;
     if (isLarge) this.raiseUnasked('largeCluster');
   }
@@ -75,11 +74,13 @@ export class LogUpgrade {
 
   /**
    * Like `raise`, where no user has asked for a new feature. That must not shut out a node that is being restarted, so
-   * one that has left still counts for a while.
+   * one that has left and is not removed still counts for a while.
    */
   raiseUnasked(feature: LogFeature): string | undefined {
-    const { nowMs } = this.#context;
-    return this.#raise(feature, (member) => nowMs - (this.#leftMs.get(member) ?? nowMs) >= mayReturnMs);
+    const { removals } = this.#decisions.state.admissions;
+    const staysAway = (member: Member): boolean =>
+      removals.has(member.node) || this.#gone.goneForMs(member) >= mayReturnMs;
+    return this.#raise(feature, (member) => member.membership === 'left' && staysAway(member));
   }
 
   /** Says which members need an upgrade before the feature can be used; undefined when none does. */

@@ -12,7 +12,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
 import type { Detector } from './detector.ts';
-import { GoneMembers } from './gone-members.ts';
+import type { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
 import { type LogUpgrade, nameOfJoin } from './log-upgrade.ts';
@@ -78,11 +78,12 @@ export class Membership {
     peers: Peers,
     hosting: Hosting,
     logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
+    goneMembers: GoneMembers,
     of: { cluster: () => string; waitsFor: () => readonly string[]; disks: () => DisksForJoin },
   ) {
     this.#context = context;
     this.#decisions = decisions;
-    this.#goneMembers = new GoneMembers(context, decisions);
+    this.#goneMembers = goneMembers;
     this.#changes = decisions.state.members.watch();
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
