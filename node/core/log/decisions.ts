@@ -235,7 +235,7 @@ export class Decisions {
   }
 
   /** The commands that this node has proposed and not applied yet, in their order. */
-  proposedDrafts(): Iterable<Draft> {
+  proposedDrafts(): IteratorObject<Draft> {
     return this.#proposals.proposers().map(({ draft }) => draft);
   }
 

@@ -43,7 +43,7 @@ export class Registry {
     if (remote === undefined || remote.protocol !== undefined) return true;
     const registrant = state.registrants.get(placement?.registrant ?? '');
     if (registrant === undefined || placement?.lost !== undefined) return false;
-    return ![...this.#decisions.proposedDrafts()].some((draft) => this.#mayReplace(draft, registrant));
+    return !this.#decisions.proposedDrafts().some((draft) => this.#mayReplace(draft, registrant));
   }
 
   /** Whether a command may remove the record of an active registrant, or change its protocol. */

@@ -14,7 +14,7 @@ function leader(...proposed: Draft[]) {
     const draft = { kind: 'groupSet', agentType: 't', source } as Draft;
     const features: string[] = [];
     const logUpgrade = { raiseUnasked: (feature: string) => void features.push(feature) };
-    keepVersionNumber({ state: log.state, proposedDrafts: () => proposed }, logUpgrade, draft);
+    keepVersionNumber({ state: log.state, proposedDrafts: () => proposed.values() }, logUpgrade, draft);
     proposed.push(draft);
     return features.length > 0;
   };

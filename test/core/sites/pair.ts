@@ -59,7 +59,7 @@ export class Side {
     const decisions = {
       state,
       mayLead: () => true,
-      proposedDrafts: () => this.#proposed.map(([draft]) => draft),
+      proposedDrafts: () => this.#proposed.values().map(([draft]) => draft),
       read: (done: (isLeader: boolean) => void) => done(!this.isDeposed),
       ...proposals((draft, done: (result: Result) => void) => void this.#proposed.push([draft, done])),
       get decidedIndex() {
