@@ -7,8 +7,6 @@ import { type MoveCost, planRebalance, rebalanceRules } from './rebalance.ts';
 import { swapBetween } from './swaps.ts';
 
 export interface BatchOptions {
-  /** Places no agent unless all of them can be placed. */
-  allOrNone?: boolean;
   /**
    * Maximum number of attempts to make room, for callers with little time; when omitted, only the limits below apply.
    */
@@ -109,7 +107,7 @@ class Batch {
   }
 
   #try({ order, asks }: Attempt): Ask[] {
-    this.giveUp();
+    this.#giveUp();
     this.#asks = asks;
     this.#shiftsLeft = Math.min(shiftsMax, this.#triesMax);
     this.#looksLeft = looksPerTry * this.#triesMax;
@@ -131,7 +129,7 @@ class Batch {
     return this.#exchange(left);
   }
 
-  giveUp(): void {
+  #giveUp(): void {
     for (const agent of this.#asks.keys()) this.#planner.release(agent);
   }
 
@@ -261,16 +259,13 @@ class Batch {
 
 /**
  * Places a batch of agents, with a better result than one by one: agents that the fewest nodes can take come first,
- * others are moved to make room, and the load is evened out at the end. Returns the agents that found no node; with
- * `allOrNone`, nothing is reserved if there are any. Agents that have a reservation keep it.
+ * others are moved to make room, and the load is evened out at the end. Returns the agents that found no node.
+ * Agents that have a reservation keep it.
  */
 export function placeBatch(
   planner: Planner,
   asks: readonly Ask[],
-  { allOrNone = false, triesMax = Number.POSITIVE_INFINITY }: BatchOptions = {},
+  { triesMax = Number.POSITIVE_INFINITY }: BatchOptions = {},
 ): Ask[] {
-  const batch = new Batch(planner, asks, triesMax);
-  const unplaced = batch.place();
-  if (allOrNone && unplaced.length > 0) batch.giveUp();
-  return unplaced;
+  return new Batch(planner, asks, triesMax).place();
 }

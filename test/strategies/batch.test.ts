@@ -61,12 +61,11 @@ describe('placing a batch of agents', () => {
     fc.array(anyNeed, { maxLength: 5 }),
     fc.array(anyNeed, { maxLength: 16 }),
     fc.constantFrom(...strategies.keys()),
-    fc.boolean(),
   );
 
   test('a batch overfills no node, moves nobody unnecessarily, and is deterministic', () => {
     fc.assert(
-      fc.property(anyBatch, ([nodes, before, needs, strategy, allOrNone]) => {
+      fc.property(anyBatch, ([nodes, before, needs, strategy]) => {
         const planner = plannerOf(nodes);
         const there = asksOf(before, 'least_loaded', 'before');
         for (const ask of there) planner.place(ask);
@@ -75,15 +74,12 @@ describe('placing a batch of agents', () => {
         const again = plannerOf(nodes);
         for (const ask of there) again.place(ask);
 
-        const unplaced = placeBatch(planner, asks, { allOrNone });
+        const unplaced = placeBatch(planner, asks);
         checkNodes(planner, nodes, [...there, ...asks]);
         expect(there.map(({ agent }) => planner.nodeOf(agent))).toEqual(where);
         const without = asks.filter(({ agent }) => planner.nodeOf(agent) === undefined);
-        const none = allOrNone && unplaced.length > 0;
-        expect(without.map(({ agent }) => agent).sort()).toEqual(
-          (none ? asks : unplaced).map(({ agent }) => agent).sort(),
-        );
-        expect(placeBatch(again, asks, { allOrNone })).toEqual(unplaced);
+        expect(without.map(({ agent }) => agent).sort()).toEqual(unplaced.map(({ agent }) => agent).sort());
+        expect(placeBatch(again, asks)).toEqual(unplaced);
         for (const { agent } of asks) expect(again.nodeOf(agent)).toBe(planner.nodeOf(agent));
       }),
       { numRuns: 500 },

@@ -71,7 +71,7 @@ export class LastResort {
     if (this.#searches.count >= searchesMax) return undefined;
     this.#searches.count += 1;
     const isOpen = (node: NodeId): boolean =>
-      !this.#health.isAvoided(node) && !this.#isSilent(node) && !this.#placer.lacksEngine(node, need);
+      !this.#health.isAvoided(node) && !this.#isSilent(node) && !this.#placer.lacksEngine(agent, node);
     const room = roomFor(this.#state, agent, tenantsOf(this.#state, isOpen));
     if (room === undefined) this.#againMs.set(need, againMs.set(priorityOf(agent), nowMs + lookAgainMs));
     return room;

@@ -50,11 +50,12 @@ export const loadOf = (loads: LoadBoard, node: NodeId): Pick<Candidate, 'cpu' | 
   measured: { agents: loads.of(node)?.agents ?? 0, ageMs: loads.ageMs(node) },
 });
 
-/** Whether the agent runs in a container, and the container engine of its host does not answer. */
+/** Whether the agent runs in a container, and the container engine of the node, by default its host, does not answer. */
 export const lacksEngine = (
   loads: LoadBoard,
   { capabilities, placement }: Pick<AgentRecord, 'capabilities' | 'placement'>,
-): boolean => loads.of(placement?.host ?? '')?.engineDown === true && needsEngine(capabilities);
+  node = placement?.host,
+): boolean => loads.of(node ?? '')?.engineDown === true && needsEngine(capabilities);
 
 /** The request to the planner for a node of the agent. */
 export const askOf = (agent: AgentToPlace, turn: number): Ask => ({

@@ -1,4 +1,3 @@
-import { needsEngine } from '../../../strategies/capability.ts';
 import type { Need } from '../../../strategies/need.ts';
 import { type Ask, Planner } from '../../../strategies/planner/planner.ts';
 import type { Choice } from '../../../strategies/planner/ranking.ts';
@@ -13,7 +12,7 @@ import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster
 import { nameOf } from '../state-machine/member-name.ts';
 import { placesOf } from '../state-machine/reservations.ts';
 import type { Load, NodeId } from '../wire/message.ts';
-import { type AgentToPlace, askOf, decide, instead, statesOf, undecided } from './placement.ts';
+import { type AgentToPlace, askOf, decide, instead, lacksEngine, statesOf, undecided } from './placement.ts';
 import { profileSeen, release, reserve } from './planner-input.ts';
 import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
 
@@ -278,9 +277,8 @@ export class Placer {
     return !(drains || silent || degraded);
   }
 
-  /** Whether a need includes a container engine, and that of the node does not answer. */
-  lacksEngine(node: NodeId, { capabilities }: Need): boolean {
-    return needsEngine(capabilities) && this.#loads.of(node)?.engineDown === true;
+  lacksEngine(agent: AgentRecord, node: NodeId): boolean {
+    return lacksEngine(this.#loads, agent, node);
   }
 
   isExpected(agent: string): boolean {
