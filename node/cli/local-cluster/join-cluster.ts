@@ -156,13 +156,13 @@ async function waitUntilMember(options: JoinClusterOptions, startedMs: number, i
     const steps = lines.filter(({ step, level }) => step === 'join' && level < levels.warn);
     for (const { msg } of steps.slice(shown)) onProgress({ phase: 'cluster', text: msg });
     shown = steps.length;
+    const warnings = lines.filter(({ step, level }) => step === 'join' && level >= levels.warn);
     if (isReady) {
       onProgress({ phase: 'cluster', text: `${node.name} is a member`, done: true });
-      const warnings = lines.filter(({ step, level }) => step === 'join' && level >= levels.warn);
       return { node, notices: warnings.map(({ msg }) => msg) };
     }
     if (node.state === 'exited') throw await whyEnded(fleet, node, lines, isNew);
-    if (performance.now() > deadlineMs) throw outOfTime(fleet, node, lines.at(-1)?.msg, timeoutMs);
+    if (performance.now() > deadlineMs) throw outOfTime(fleet, node, (warnings.at(-1) ?? lines.at(-1))?.msg, timeoutMs);
     const lookAtMs = performance.now() + lookEveryMs;
     while (!isReady && performance.now() < lookAtMs) {
       await delay(readyPollMs, undefined, signal === undefined ? {} : { signal });

@@ -105,21 +105,22 @@ async function newHost() {
   return { dataDirectory, files, lines, start };
 }
 
-/** A host that has joined and run, and whose network key is outdated. */
+/** A host that has joined and run, has lost its store, and whose network key is outdated. */
 async function joinedHost() {
   const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
   await host.start(invitation);
   await rename(join(host.files.directory, 'identity.key'), join(host.dataDirectory, 'identity.key'));
   await writeFile(host.files.networkKey, 'outdated');
-  return { leader, invitation, host };
+  await writeFile(join(host.dataDirectory, 'rejoining'), '');
+  return { leader, invitation, host, next: { ...invitation, id: 'i2', expiresMs: Date.now() + dayMs } };
 }
 
 describe('a new invitation for a host that has joined', () => {
   test('renews the keys once, under the identity that the node has', async () => {
-    const { leader, invitation, host } = await joinedHost();
+    const { leader, invitation, host, next } = await joinedHost();
     await host.start(invitation);
     expect(leader.redeemedBy).toHaveLength(1);
-    for (const _ of [1, 2]) await host.start({ ...invitation, id: 'i2' });
+    for (const _ of [1, 2]) await host.start(next);
     expect(await readFile(host.files.networkKey)).toEqual(networkKey);
     expect([leader.redeemedBy.length, new Set(leader.redeemedBy).size]).toEqual([2, 1]);
     expect(existsSync(join(host.files.directory, 'identity.key')), 'an identity that would replace it').toBe(false);
@@ -129,21 +130,20 @@ describe('a new invitation for a host that has joined', () => {
     ['is refused', errors.invitationUsedUp({ id: 'i2', uses: 1 })],
     ['finds no leader', errors.leaderUnknown({})],
   ])('that %s does not keep the node from starting, and is tried again at the next start', async (_name, error) => {
-    const { leader, invitation, host } = await joinedHost();
+    const { leader, invitation, host, next } = await joinedHost();
     leader.errors = [error];
-    expect(await host.start({ ...invitation, id: 'i2' })).toEqual(invitation.addresses);
+    expect(await host.start(next)).toEqual(invitation.addresses);
     expect(host.lines.at(-1)).toContain('starts with the keys that it has');
-    await host.start({ ...invitation, id: 'i2' });
+    await host.start(next);
     expect(await readFile(host.files.networkKey)).toEqual(networkKey);
   });
 
-  test('is told from the first by its end if an older version has noted no id', async () => {
-    const { leader, invitation, host } = await joinedHost();
-    await writeFile(join(host.files.directory, 'cluster.json'), '{"cluster":"ours","addresses":[]}');
-    await host.start(invitation);
+  test('is not tried once it has ended, nor by a member', async () => {
+    const { leader, host, next } = await joinedHost();
+    await host.start({ ...next, expiresMs: 1 });
+    await rm(join(host.dataDirectory, 'rejoining'));
+    await host.start(next);
     expect(leader.redeemedBy).toHaveLength(1);
-    await host.start({ ...invitation, id: 'i2', expiresMs: Date.now() + dayMs });
-    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
   });
 });
 
