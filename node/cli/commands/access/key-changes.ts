@@ -6,9 +6,13 @@ import type { Client } from '../../client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../local-cluster/home-keys.ts';
 import { signToken } from '../../local-cluster/token.ts';
+import type { StatusJson } from '../status.ts';
 
 const pollMs = 50;
 const timedOut = 124;
+
+/** Programs that know only earlier versions of the log retire a key that replaces a lost one. */
+const sparingLogVersion = 7;
 
 /** Changes the keys of a cluster, and keeps the files in the operator's home in step. Every step can be repeated. */
 export class KeyChanges {
@@ -102,7 +106,7 @@ export class KeyChanges {
     const listed =
       own === undefined ? undefined : keys.signing.find(({ public_key: key }) => key === publicHalfOf(own));
     // The cluster spares a key that replaces a lost one. While the list is full, no rotation can make that key's successor.
-    const makesRoom = listed?.generation === 0 && keys.signing.length >= signingKeysMax;
+    const makesRoom = listed?.generation === 0 && keys.signing.length >= signingKeysMax && (await this.#doAllSpare());
     if (listed === undefined || (listed !== keys.signing.at(-1) && !makesRoom)) {
       throw new FleetError(
         `The newest signing key is not in ${this.#home.directory}, so no token from here would be valid afterwards. ` +
@@ -110,6 +114,12 @@ export class KeyChanges {
       );
     }
     this.#client = this.#client.withToken(await signToken(this.#home));
+  }
+
+  /** Whether the programs of all nodes spare a key that replaces a lost one. */
+  async #doAllSpare(): Promise<boolean> {
+    const { nodes } = await this.#client.getFromLeader<Pick<StatusJson, 'nodes'>>('/nodes');
+    return nodes.every(({ program }) => (program?.formats.log ?? 1) >= sparingLogVersion);
   }
 
   /** Waits until every living member has the last change on its disk. */
