@@ -35,11 +35,24 @@ test('a call fails at an agent that has no room for called runs either, and a re
   const failed = await cluster.detail(run);
   expect(failed.error).toEqual({
     name: 'LimitExceeded',
-    message: 'The unfinished runs of child-1 take more than 30000 bytes. Deploy more agents, and retry the run.',
+    message:
+      'The unfinished runs of child-1 take more than 30000 bytes. Retry the run when that agent has room, and deploy more agents for later calls.',
   });
   await cluster.pass(60_000);
   await cluster.settle(cluster.service.retry({ ...failed, ...run }));
   expect(await cluster.end(run)).toBe('answer');
+});
+
+test('a caller turns to another agent once a full one has answered', async () => {
+  const cluster = await filledByCalls();
+  cluster.deploy('child', [flow('child', (run) => run.sleep('1 min').then(() => 'answer'))], 2);
+  const statuses = [];
+  for (const id of ['a', 'b', 'c', 'd']) {
+    const run = await cluster.start('g', null, id);
+    await cluster.pass(100);
+    statuses.push((await cluster.detail(run)).status);
+  }
+  expect(statuses.filter((status) => status === 'failed')).toHaveLength(1);
 });
 
 test('a full agent takes no further call while it cannot forget the calls that it has failed', async () => {

@@ -34,6 +34,9 @@ import type { FlowPorts } from './ports.ts';
 import { RunTraces } from './run-traces.ts';
 import { StartFence } from './start-fence.ts';
 
+/** More than the runs that any agent has to execute. */
+const loadOfFullAgent = 1_000_000;
+
 export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
   /** The version that new runs get. */
   manifest: Manifest;
@@ -193,7 +196,11 @@ export class FlowAgent implements NodeAgent {
     const [sender = ''] = agentsIn(readMessageId(task)?.sender ?? '').agents;
     if (!this.#ports.types().some(({ agents }) => agents.some(({ id }) => id === sender)))
       return errors.bodyMalformed({ reason: 'only an agent with flows can send "conclave.notes"' });
-    return { receipt: receive(this.#journal, sender, envelope), busy: this.#executions.busy };
+    const journal = this.#journal;
+    const receipt = receive(journal, sender, envelope);
+    // Runs that wait are no load, and refused calls end at once, so a full agent would look like the idlest one.
+    const isFull = journal.unfinishedBytes > journal.limits.unfinishedBytesMax;
+    return { receipt, busy: this.#executions.busy + (isFull ? loadOfFullAgent : 0) };
   }
 
   #onReply(reply: Reply): null {

@@ -111,7 +111,7 @@ const calledBytesMaxOf = ({ limits }: Journal): number =>
 
 /** The runs that fill the agent may all wait for calls, so a call that waited for room could wait for ever. */
 function refuse(journal: Journal, run: Run): void {
-  const message = `The unfinished runs of ${run.agent} take more than ${calledBytesMaxOf(journal)} bytes. Deploy more agents, and retry the run.`;
+  const message = `The unfinished runs of ${run.agent} take more than ${calledBytesMaxOf(journal)} bytes. Retry the run when that agent has room, and deploy more agents for later calls.`;
   failRun(journal, run, { name: 'LimitExceeded', message });
   journal.refused.add(run);
 }
