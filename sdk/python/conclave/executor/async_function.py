@@ -40,6 +40,9 @@ class _OperationTask(asyncio.Task):  # type: ignore[type-arg]
             on_awaited()
 
     def _notice(self) -> None:
+        # A library in a step may look at all tasks of the shared loop, which steers no function.
+        if current_step.get() is not None:
+            return
         self._is_awaited = True
         if self._on_awaited is not None:
             self._on_awaited()
