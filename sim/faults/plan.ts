@@ -1,5 +1,6 @@
 import type { RaftOptions } from '../../consensus/options.ts';
 import { limits as realLimits, type Settings } from '../../node/core/model/settings.ts';
+import type { JournalLimits } from '../../node/flows/journal/journal.ts';
 import { crewNode } from '../agents/crews.ts';
 import { labelled, type Needs, offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
@@ -109,7 +110,7 @@ export interface FlowSettings {
   /** Size of the finished runs that an agent keeps. */
   finishedBytesMax: number;
   /** Limits of a journal that the users' runs reach; those of production when omitted. */
-  limits?: Record<'unfinishedBytesMax' | 'unfinishedBytesHardMax' | 'runBytesMax' | 'operationsMax', number>;
+  limits?: Omit<JournalLimits, 'finishedBytesMax'>;
   /** Size of the parts in which a journal is cleaned. */
   segmentBytes: number;
   /** Time for which a function that waits stays in its executor, ms. */

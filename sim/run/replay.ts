@@ -117,8 +117,11 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   return undefined;
 }
 
-const isSetting = ([name, value]: [string, { capabilities?: unknown } | undefined]): boolean =>
-  name === 'remoteSpec' ? Array.isArray(value?.capabilities) : typeof value === 'number' || typeof value === 'string';
+function isSetting([name, value]: [string, { capabilities?: unknown } | undefined]): boolean {
+  if (name === 'remoteSpec') return Array.isArray(value?.capabilities);
+  if (name === 'limits') return Object.values(value ?? [undefined]).every(Number.isInteger);
+  return typeof value === 'number' || typeof value === 'string';
+}
 
 function areRegistrants({
   foundBy,

@@ -190,11 +190,15 @@ const simpler: readonly Candidate[] = [
   ({ gateways, ...plan }) => gateways && plan,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
-  (plan) => {
-    if (plan.flows?.newNodes === undefined) return undefined;
-    const { newNodes: _, ...flows } = plan.flows;
-    return { ...plan, flows };
-  },
+  ...(['newNodes', 'limits', 'overlapChance', 'exhaustChance'] as const).map(
+    (setting): Candidate =>
+      (plan) => {
+        if (!plan.flows?.[setting]) return undefined;
+        const flows = { ...plan.flows };
+        delete flows[setting];
+        return { ...plan, flows };
+      },
+  ),
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),

@@ -43,3 +43,11 @@ test('a run with flows has crashes, retries, reused answers and a restore, and i
   const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash, steps, footprints: '' });
   expect(runFlowsPlan(readReplay(text, { version: '1', hash: 'p' }, false).plan, code).hash).toBe(hash);
 });
+
+test('the replay file of a plan with limits of the journal is read back', () => {
+  const limits = { unfinishedBytesMax: 1, unfinishedBytesHardMax: 2, runBytesMax: 3, operationsMax: 4 };
+  const drawn = drawFlowsPlan('1');
+  const plan = { ...drawn, flows: { ...drawn.flows!, limits } };
+  const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash: '', steps: 0, footprints: '' });
+  expect(readReplay(text, { version: '1', hash: 'p' }, false).plan).toEqual(plan);
+});
