@@ -108,7 +108,7 @@ export class Flows {
       new StepOnce(),
       new PaidOnce(),
       new BegunOnce(),
-      new BoundedJournal({ ...flowLimits, ...settings.limits }),
+      new BoundedJournal({ ...flowLimits, ...settings.limits }, () => this.#scripts.bytesMax),
       new OneAnswer(),
       new Positions(),
       new StaysForgotten(),

@@ -42,6 +42,8 @@ export const actionsIn = (actions: readonly Action[]): Action[] =>
 /** Draws scripts, and lists them for the checkers. */
 export class Scripts {
   readonly scripts = new Map<string, Script>();
+  /** The size of the largest script, as the input in a record of a journal. */
+  bytesMax = 0;
   readonly #actions = new Map<string, Listed>();
   readonly #chances: Chances;
   #count = 0;
@@ -60,6 +62,7 @@ export class Scripts {
   add(script: Script, root = script.id, above: readonly string[] = []): Script {
     const budgets = 'budget' in scriptedFlows[script.flow] ? [...above, script.id] : above;
     this.scripts.set(script.id, script);
+    this.bytesMax = Math.max(this.bytesMax, JSON.stringify(JSON.stringify(script)).length);
     for (const action of actionsIn(script.actions)) {
       this.#actions.set(action.id, { action, root, budgets });
       if (action.kind === 'call') this.add(action.script, root, budgets);

@@ -3,7 +3,7 @@ import type { Run } from '../../../node/flows/journal/run.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 
-/** A limit is not checked at every record. With the scripts of the simulation, runs pass it by about 1 kB. */
+/** A limit is not checked at every record. Apart from the inputs of calls, runs pass it by about 1 kB. */
 const slackBytes = 3_000;
 /** A run that has reached its limit still ends, cancels its calls, hears from them, and is retried. */
 const endedSlackBytes = 8_000;
@@ -15,16 +15,20 @@ const endedSlackBytes = 8_000;
 export class BoundedJournal implements FlowChecker {
   readonly name = 'anytime-bounded-journal';
   readonly #limits: JournalLimits;
+  readonly #inputBytesMax: () => number;
 
-  constructor(limits: JournalLimits) {
+  /** `inputBytesMax`: the size of the largest input so far. A call writes it twice, after the limits were checked. */
+  constructor(limits: JournalLimits, inputBytesMax = () => 0) {
+    this.#inputBytesMax = inputBytesMax;
     this.#limits = limits;
   }
 
   grown({ agent, state }: FactOf<'grown'>): void {
     const { runBytesMax, operationsMax, unfinishedBytesHardMax } = this.#limits;
     const runs = runsIn(agent, state);
+    const callBytes = 2 * this.#inputBytesMax();
     for (const { id, bytes, operations, end } of runs) {
-      if (bytes > runBytesMax + (end === undefined ? slackBytes : endedSlackBytes))
+      if (bytes > runBytesMax + callBytes + (end === undefined ? slackBytes : endedSlackBytes))
         throw new Violation(this.name, `${id} takes ${bytes} bytes at ${agent}, and the limit is ${runBytesMax}`);
       // The questions of a budget are not the function's operations.
       const count = operations
@@ -35,7 +39,7 @@ export class BoundedJournal implements FlowChecker {
         throw new Violation(this.name, `${id} has ${count} operations, and the limit is ${operationsMax}`);
     }
     const bytes = unfinishedBytesOf(runs);
-    if (bytes > unfinishedBytesHardMax + slackBytes)
+    if (bytes > unfinishedBytesHardMax + callBytes + slackBytes)
       throw new Violation(
         this.name,
         `the unfinished runs of ${agent} take ${bytes} bytes, and the limit is ${unfinishedBytesHardMax}`,
