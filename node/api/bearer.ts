@@ -1,9 +1,9 @@
-import { createHash, type KeyObject } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
 import { roles } from '../core/model/access/listed-token.ts';
 import { errors } from '../core/model/errors.ts';
 import { tokenKeysOf } from './public-keys.ts';
-import type { Caller } from './routes/access.ts';
+import { type Caller, keyIdOf } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
 /** The audience of tokens that allow everything. Older nodes know no roles, and accept only this one. */
@@ -28,9 +28,6 @@ interface Keyring {
   /** The callers of tokens with a verified signature. Each signature is verified only once. */
   good: Map<string, Caller>;
 }
-
-/** The `Caller.keyId` of a public key, which is given as SPKI in DER. */
-export const keyIdOf = (spki: Uint8Array): string => createHash('sha256').update(spki).digest('base64url').slice(0, 22);
 
 const idOf = (key: KeyObject): string => keyIdOf(key.export({ type: 'spki', format: 'der' }));
 

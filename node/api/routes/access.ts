@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import { type Role, roles } from '../../core/model/access/listed-token.ts';
 import { errors } from '../../core/model/errors.ts';
@@ -17,6 +18,9 @@ export interface Caller {
   /** End of the token, ms since 1970. */
   expiresMs: number;
 }
+
+/** The `Caller.keyId` of a public key, which is given as SPKI in DER. */
+export const keyIdOf = (spki: Uint8Array): string => createHash('sha256').update(spki).digest('base64url').slice(0, 22);
 
 export interface AccessRules {
   method: string;

@@ -1,8 +1,8 @@
 import { type Static, Type } from 'typebox';
 import { type KeysView, keyKinds, publicKeyPattern } from '../../../core/model/access/keys.ts';
 import { errors } from '../../../core/model/errors.ts';
-import { keyIdOf } from '../../bearer.ts';
 import { list, number, orNull, text } from '../../json/fields.ts';
+import { keyIdOf } from '../access.ts';
 import { type Api, base, perform, type Route, read } from '../route.ts';
 
 const madeMs = orNull(number(), 'null for a key from the files of the nodes');

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { FleetError } from '../../../../docker/fleet.ts';
 import type { KeyFilesAnswer, KeysAnswer } from '../../../api/routes/access/key-routes.ts';
-import { type KeyKind, signingKeysMax } from '../../../core/model/access/keys.ts';
+import type { KeyKind, signingKeysMax } from '../../../core/model/access/keys.ts';
 import type { Client } from '../../client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../local-cluster/home-keys.ts';
@@ -13,6 +13,7 @@ const timedOut = 124;
 
 /** Programs that know only earlier versions of the log retire a key that replaces a lost one. */
 const sparingLogVersion = 7;
+const keysMax: typeof signingKeysMax = 4;
 
 /** Changes the keys of a cluster, and keeps the files in the operator's home in step. Every step can be repeated. */
 export class KeyChanges {
@@ -106,7 +107,7 @@ export class KeyChanges {
     const listed =
       own === undefined ? undefined : keys.signing.find(({ public_key: key }) => key === publicHalfOf(own));
     // The cluster spares a key that replaces a lost one. While the list is full, no rotation can make that key's successor.
-    const makesRoom = listed?.generation === 0 && keys.signing.length >= signingKeysMax && (await this.#doAllSpare());
+    const makesRoom = listed?.generation === 0 && keys.signing.length >= keysMax && (await this.#doAllSpare());
     if (listed === undefined || (listed !== keys.signing.at(-1) && !makesRoom)) {
       throw new FleetError(
         `The newest signing key is not in ${this.#home.directory}, so no token from here would be valid afterwards. ` +
