@@ -82,7 +82,7 @@ class ScriptedCode {
     this.#border.tell({ type: 'asked', action: id });
     switch (action.kind) {
       case 'step': {
-        const options = action.exhausts === undefined ? {} : exhaustedOptions;
+        const options = action.exhausts === undefined ? {} : exhaustedOptions[action.exhausts];
         return run.step(id, (context) => this.#step(action, context, this.currentStep ?? ''), options);
       }
       case 'stream':

@@ -19,8 +19,8 @@ export interface StepAction {
   exhausts?: 'retries' | 'timeout';
 }
 
-/** The options of a step that `exhausts`. The timeout is well above the time that a healthy try takes. */
-export const exhaustedOptions = { retries: 1, timeout: 1_000 } as const;
+/** The options of a step that `exhausts`. The timeout is well above the time of a healthy try without a model. */
+export const exhaustedOptions = { retries: { retries: 1 }, timeout: { retries: 1, timeout: 1_000 } } as const;
 
 /** An action that is one operation of the run. */
 export type SingleAction =

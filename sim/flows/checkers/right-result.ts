@@ -69,7 +69,7 @@ export class RightResult implements FlowChecker {
         if (action.fails !== 'caught') return isProduced();
         return (
           value === `"${brokenName}"` &&
-          (this.#tries.get(action.id) ?? 0) > (action.exhausts ? exhaustedOptions.retries : 0)
+          (this.#tries.get(action.id) ?? 0) > (action.exhausts ? exhaustedOptions[action.exhausts].retries : 0)
         );
       case 'stream':
         return isProduced() && marksIn(value).length === action.pieces;
