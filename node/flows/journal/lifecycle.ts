@@ -113,8 +113,9 @@ export function addPiece(journal: Journal, run: Run, step: Operation, text: stri
 }
 
 export function addStreamEvent(journal: Journal, run: Run, event: StreamEvent): void {
-  // After a retry the readers need what a called run has streamed before it learned of the failure.
-  if (run.end?.status === 'succeeded' || endIfTooLarge(journal, run)) return;
+  // After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
+  // failure at a full agent, too. Only a run that is too large by itself never goes on.
+  if (run.end?.status === 'succeeded' || run.bytes > journal.limits.runBytesMax) return;
   journal.write(run, { t: 'streamed', event });
   tellParent(journal, run, { kind: 'stream', event });
 }
