@@ -1,4 +1,3 @@
-import type { Candidate } from './candidate.ts';
 import type { Need } from './need.ts';
 import type { Reason } from './reason.ts';
 import type { SiteStanding } from './strategy.ts';
@@ -24,13 +23,6 @@ export class SiteSpread {
     this.#isOpen = least !== Number.POSITIVE_INFINITY;
     this.#least = Math.min(least, most);
     this.#most = most;
-  }
-
-  static of(candidates: readonly Candidate[], eligible: readonly Candidate[], { agentType }: Need): SiteSpread {
-    const counts = new Map<string, number>();
-    for (const { site, byType } of candidates)
-      counts.set(site, (counts.get(site) ?? 0) + (byType?.get(agentType) ?? 0));
-    return new SiteSpread(counts, new Set(eligible.map(({ site }) => site)));
   }
 
   standing(site: string): SiteStanding {

@@ -1,5 +1,5 @@
 import { byNode, type Candidate } from '../../../strategies/candidate.ts';
-import { whyInfeasible } from '../../../strategies/feasibility.ts';
+import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { Need } from '../../../strategies/need.ts';
 import { SiteSpread } from '../../../strategies/site-spread.ts';
 import { Usage } from '../../../strategies/usage.ts';
@@ -10,7 +10,7 @@ import type { NodeId } from '../wire/message.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 import type { PreemptedAgent } from './command.ts';
 import { priorityOf } from './priority.ts';
-import { candidateOf, type Placed, withUsage } from './reservations.ts';
+import { candidateOf, type Placed, placesOf, withUsage } from './reservations.ts';
 
 /** A node that could take an agent if other agents there were preempted. */
 export interface Room {
@@ -32,17 +32,20 @@ export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, ep
 
 /** The nodes and what their agents need, as the part that looks for room sees them. */
 export interface Tenants {
-  /** Nodes that may take agents, in the order of their ids. */
+  /** All living nodes, in the order of their ids. */
   readonly candidates: readonly Candidate[];
   /** What an agent needed when it was placed. */
   needOf(agent: string): Need | undefined;
 }
 
-/** The nodes and agents according to the reservations in the log. */
+/**
+ * The nodes and agents according to the reservations in the log. A node that is not open is shown as silent: it takes
+ * no agent, but its agents count for a spread.
+ */
 export function tenantsOf(state: ClusterState, isOpen: (node: NodeId) => boolean = () => true): Tenants {
-  const members = state.alive().filter(({ node }) => isOpen(node));
+  const nodes = state.alive().map((member) => candidateOf(member, state.reservations.on(member.node)));
   return {
-    candidates: members.sort(byNode).map((member) => candidateOf(member, state.reservations.on(member.node))),
+    candidates: nodes.sort(byNode).map((one) => (isOpen(one.node) ? one : { ...one, silent: true })),
     needOf(id) {
       const agent = state.agents.get(id);
       return agent && needOf(agent);
@@ -82,12 +85,25 @@ export function mayGetRoom(state: ClusterState, agent: Important): boolean {
   return openTo(tenants, agent).some((candidate) => fewestToPreempt(state, tenants, candidate, agent) !== undefined);
 }
 
-/** Nodes on sites that may have one more agent of this type. */
+const fixedFilters = filters.filter(({ fixed }) => fixed);
+
+/**
+ * Nodes that could take the agent if they had room, on sites that may have one more agent of its type. Sites are
+ * counted as by the planner: with the agents on all nodes, but without the agent itself.
+ */
 function openTo({ candidates }: Tenants, agent: Important): readonly Candidate[] {
   const need = needOf(agent);
-  if (need.spread?.skewMax === undefined) return candidates;
-  const sites = SiteSpread.of(candidates, candidates, need);
-  return candidates.filter(({ site }) => sites.whyNot(site, need) === undefined);
+  const eligible = candidates.filter((candidate) => whyInfeasible(candidate, need, fixedFilters) === undefined);
+  if (need.spread?.skewMax === undefined) return eligible;
+  const places = placesOf(agent);
+  const counts = new Map<string, number>();
+  for (const { node, site, byType, agentIds } of candidates) {
+    // A plan has released the agent already.
+    const own = places.includes(node) && agentIds?.has(agent.id) === true ? 1 : 0;
+    counts.set(site, (counts.get(site) ?? 0) + (byType?.get(need.agentType) ?? 0) - own);
+  }
+  const sites = new SiteSpread(counts, new Set(eligible.map(({ site }) => site)));
+  return eligible.filter(({ site }) => sites.whyNot(site, need) === undefined);
 }
 
 /** The agents that have to leave a node: none if it has room beside them, undefined if preemption cannot make room. */

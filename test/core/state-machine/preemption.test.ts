@@ -13,14 +13,14 @@ import { createAgent } from '../create-agent.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
-/** A log of two nodes with 1,000 MB each. */
+/** A log of nodes with 1,000 MB each; `sites` has the site of each node. */
 class Log {
   readonly state = new ClusterState();
 
-  constructor() {
-    for (const node of ['n1', 'n2']) {
+  constructor(sites: Record<string, string> = { n1: 's', n2: 's' }) {
+    for (const [node, site] of Object.entries(sites)) {
       const offer = { labels: [], taints: [], dedicated: [], capacity: [{ name: 'memory', amount: 1_000 }] };
-      const profile = { name: node, addresses: [], site: 's', capabilities: [], admin: '', agentsMax: 10, offer };
+      const profile = { name: node, addresses: [], site, capabilities: [], admin: '', agentsMax: 10, offer };
       this.apply({ kind: 'memberJoin', node, boot: 1, start: node, profile });
     }
   }
@@ -152,6 +152,49 @@ describe('the choice of preempted agents', () => {
     expect(roomFor(log.state, log.create('x', 5, 500, true))).toBeUndefined();
     expect(roomFor(log.state, log.create('y', 5, 400, true))).toEqual({ node: 'n2', preempted: [log.at('b')] });
     expect(roomFor(log.state, log.create('z', 9, 1_001, true))).toBeUndefined();
+  });
+});
+
+describe('preemption for an agent with a spread', () => {
+  const constraints = { resources: { memory: 500 }, spread: { skewMax: 1 } };
+
+  /** Creates an agent of the type "web", and places it if a host is given. */
+  function web(log: Log, name: string, host?: string) {
+    log.apply(createAgent(name, { agentType: 'web', constraints, priority: 7, preempts: true }));
+    if (host !== undefined) expect(log.place(name, host).ok).toBe(true);
+    return log.agent(name);
+  }
+
+  const drain = (log: Log, node: string) =>
+    log.apply({ kind: 'drainBegin', node, boot: undefined, deadlineMs: undefined });
+
+  test('does not count the agent on the site that it leaves', () => {
+    const log = new Log({ n1: 'a', n2: 'a', n3: 'b' });
+    log.run('low', 1, 900, 'n2');
+    log.run('high', 9, 900, 'n3');
+    const agent = web(log, 'web-1', 'n1');
+    drain(log, 'n1');
+    expect(roomFor(log.state, agent)).toEqual({ node: 'n2', preempted: [log.at('low')] });
+  });
+
+  test('counts the agents on nodes that do not answer', () => {
+    const log = new Log({ n1: 'a', n2: 'a', n3: 'b' });
+    web(log, 'web-1', 'n1');
+    log.run('lowest', 1, 900, 'n2');
+    log.run('low', 2, 900, 'n3');
+    const tenants = tenantsOf(log.state, (node) => node !== 'n1');
+    expect(roomFor(log.state, web(log, 'web-2'), tenants)).toEqual({ node: 'n3', preempted: [log.at('low')] });
+  });
+
+  test.each(['drains', 'does not answer'])('does not compare with a site whose only node %s', (how) => {
+    const log = new Log({ n1: 'a', n2: 'b' });
+    web(log, 'web-1', 'n1');
+    log.run('low', 1, 500, 'n1');
+    const agent = web(log, 'web-2');
+    expect(roomFor(log.state, agent)).toBeUndefined();
+    if (how === 'drains') drain(log, 'n2');
+    const tenants = tenantsOf(log.state, (node) => how === 'drains' || node !== 'n2');
+    expect(roomFor(log.state, agent, tenants)).toEqual({ node: 'n1', preempted: [log.at('low')] });
   });
 });
 
