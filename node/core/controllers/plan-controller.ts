@@ -1,9 +1,14 @@
+import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
+import { needOf } from '../model/constraints.ts';
 import type { Plan, PlanAsked } from '../model/plan.ts';
 import type { Placer } from '../placement/placer.ts';
 import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
+import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
+import type { AgentRecord } from '../state-machine/cluster-state.ts';
+import { whyNotRegistrant } from '../state-machine/remote-placement.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { HolderBoard } from './holder-board.ts';
 import type { MigrationController } from './migration-controller.ts';
@@ -67,8 +72,27 @@ export class PlanController {
       const isSettled = agent?.active !== undefined && agent.active.epoch === agent.placement?.epoch;
       if (!isSettled || agent.migration !== undefined || !migrations.mayBegin(id)) continue;
       moving += 1;
-      if (drains) migrations.begin(agent, to, 'its host is drained, as planned', { drains });
+      if (drains) this.#drain(agent, to);
       else migrations.begin(agent, to, 'as planned', {});
     }
+  }
+
+  /** An outdated agent moves by the present needs of its group if the planned node meets them, and else by its own. */
+  #drain(agent: AgentRecord, to: NodeId): void {
+    if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
+    const { migrations } = this.#init;
+    const reason = 'its host is drained, as planned';
+    const wanted = withNewNeeds(this.#decisions.state, agent);
+    if (wanted?.group !== undefined && this.#canTake(to, agent, wanted))
+      migrations.begin(wanted, to, reason, { drains: true, group: wanted.group.since });
+    else migrations.begin(agent, to, reason, { drains: true });
+  }
+
+  /** Whether a node can take an agent with other needs, beside the moves that are on their way to the log. */
+  #canTake(host: NodeId, agent: AgentRecord, wanted: AgentRecord): boolean {
+    const candidate = this.#init.placer.planner.candidates().find(({ node }) => node === host);
+    if (candidate === undefined || whyInfeasible(candidate, needOf(wanted)) !== undefined) return false;
+    const where = { host, registrant: agent.placement?.registrant };
+    return whyNotRegistrant(this.#decisions.state, agent, wanted.remote, where) === undefined;
   }
 }

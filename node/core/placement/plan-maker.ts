@@ -10,6 +10,7 @@ import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
 import { errors } from '../model/errors.ts';
 import { type NodeLoad, type Plan, type PlanAsked, plannedMax } from '../model/plan.ts';
+import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { roomFor } from '../state-machine/preemption.ts';
@@ -74,6 +75,8 @@ interface Leaving {
   pauseMs?: number;
   /** The agent stays on its host when no other node can take it. */
   mayStay?: true;
+  /** The agent with the present needs of its group, which are tried before its own. */
+  wanted?: AgentRecord | undefined;
   /** The agent was preempted. */
   isPreempted?: true;
   /** The agents that this one preempts on its next node. */
@@ -174,7 +177,8 @@ class PlanMaker {
       if (placement === undefined) continue;
       if (placement.holders.includes(node)) this.#countCopies(agent, 1);
       if (placement.host !== node || this.#isOnItsWay(agent)) continue;
-      this.#placeAnew(agent, { reason: `its host ${name} is drained`, pauseMs: pauseMsOf.move, mayStay: true });
+      const wanted = withNewNeeds(state, agent);
+      this.#placeAnew(agent, { reason: `its host ${name} is drained`, pauseMs: pauseMsOf.move, mayStay: true, wanted });
     }
   }
 
@@ -325,11 +329,28 @@ class PlanMaker {
       return;
     }
     this.#release(agent);
+    if (leaving.wanted !== undefined && this.#moveByNewNeeds(leaving.wanted, leaving)) return;
     const ask = askOf(agent, this.#turn);
-    const { registrants, planner } = this.#grounds;
-    const remote = registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
+    const remote = this.#decideRemote(agent);
     if (remote === undefined) this.#place(ask, agent, leaving);
     else this.#placeHost(ask, agent, remote, leaving);
+  }
+
+  /** Plans an outdated agent onto a node that meets its group's present needs, and returns whether there is one. */
+  #moveByNewNeeds(wanted: AgentRecord, leaving: Leaving): boolean {
+    const ask = askOf(wanted, this.#turn);
+    const node = (this.#decideRemote(wanted) ?? this.#grounds.planner.choose(ask))?.node;
+    if (node === undefined) return false;
+    this.#decisionCount += 1;
+    this.#trial.reserve(wanted.id, node, ask.need);
+    this.#move(ask, wanted, node, leaving);
+    return true;
+  }
+
+  /** Undefined for an agent that is not remote. */
+  #decideRemote(agent: AgentRecord): Decision | undefined {
+    const { registrants, planner } = this.#grounds;
+    return registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
   }
 
   /** Plans the host of a remote agent, which has to reach the agent's registrant. */

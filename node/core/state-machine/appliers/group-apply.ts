@@ -37,6 +37,13 @@ export function needsFor(
   return { strategy, capabilities, constraints, ...remote, holdersWanted, topics, priority, preempts, group: mark };
 }
 
+/** An outdated agent as it will be with the present needs of its group; undefined for all other agents. */
+export function withNewNeeds(state: ClusterState, agent: AgentRecord): AgentRecord | undefined {
+  const group = state.groups.get(agent.group?.name ?? '');
+  if (group === undefined || group.since === agent.group?.since) return undefined;
+  return { ...agent, ...needsFor(state, agent, group) };
+}
+
 /**
  * What a move on behalf of the agent's group requires of its target, or why that is not known; undefined for all other
  * moves. The agent adopts the other needs of the group by `groupAdopt` once it is there.

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, StatusView } from '../../../../node/core/interface/operation.ts';
 import type { GroupView } from '../../../../node/core/model/group.ts';
+import type { Plan } from '../../../../node/core/model/plan.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
 import { Cluster, settleWithinMs } from '../../cluster.ts';
@@ -91,6 +92,37 @@ describe('a group', () => {
       ({ kind, text, details }) => kind === 'migrationBegun' && text.startsWith('web-') && details['host'] === 'n1',
     );
     expect(moves.map(({ details }) => details['target'])).toEqual([target, target]);
+  });
+
+  test.each([
+    { required: 'new', planned: ['n3', 'n3'] },
+    { required: 'nowhere', planned: ['n2', 'n2'] },
+  ])('the plan of a drain and its moves go by the new requirements if a node meets them: %o', (example) => {
+    const cluster = smallCluster('drain');
+    const { world, simulation } = cluster;
+    for (const [node, capability] of Object.entries({ n1: 'old', n2: 'old', n3: 'new' }))
+      world.host(node).profile.capabilities.push(capability);
+    const { leader } = cluster.begin();
+    insist(cluster, { ...declared, replicas: 6, capabilities: ['old'] } as Operation);
+    const hosts = () => [1, 2, 3, 4, 5, 6].map((n) => simulation.ledger.agents.get(`web-${n}`)?.active?.host);
+    world.runUntil(() => !hosts().includes(undefined), 5_000, 'that the agents run');
+    // While n3 drains the group finds no node, and then it pauses before it looks again.
+    cluster.ask(leader, { type: 'drain', node: 'n3' });
+    insist(cluster, { ...declared, replicas: 6, capabilities: [example.required] } as Operation);
+    world.runFor(300);
+    cluster.ask(leader, { type: 'undrain', node: 'n3' });
+    const made = cluster.ask(leader, { type: 'plan', consistency: 'leader', asked: { kind: 'drain', node: 'n1' } });
+    const { version, moves } = (made as { result: Plan }).result;
+    expect(moves.filter(({ agent }) => agent.startsWith('web-')).map(({ to }) => to)).toEqual(example.planned);
+    const applied = { version, drain: 'n1', moves: moves.map(({ agent, to }) => ({ agent, to })) };
+    expect(cluster.ask(leader, { type: 'applyPlan', ...applied }).ok).toBe(true);
+    world.runUntil(() => !hosts().includes('n1'), 10_000, 'that the agents have left');
+    const begun = (world.reports.get(leader) ?? []).filter(
+      ({ kind, text, details }) => kind === 'migrationBegun' && text.startsWith('web-') && details['host'] === 'n1',
+    );
+    expect(begun.map(({ details }) => [details['target'], details['reason']])).toEqual(
+      example.planned.map((to) => [to, 'its host is drained, as planned']),
+    );
   });
 
   test('a group reaches its size although it is scaled while nodes die and are disconnected', () => {
