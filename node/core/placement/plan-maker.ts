@@ -15,7 +15,7 @@ import type { AgentRecord, ClusterState, Placement } from '../state-machine/clus
 import { nameOf } from '../state-machine/member-name.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import { byPriority } from '../state-machine/priority.ts';
-import { type Placed, placesOf } from '../state-machine/reservations.ts';
+import { needAt, type Placed, placesOf } from '../state-machine/reservations.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import type { NodeId } from '../wire/message.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
@@ -188,7 +188,7 @@ class PlanMaker {
     if (migration === undefined || migration.epoch !== undefined || migration.target === placement?.host) return false;
     const { target: to } = migration;
     this.#release(agent);
-    this.#trial.reserve(id, to, needOf(agent));
+    this.#trial.reserve(id, to, needAt(agent, to));
     const bytes = this.#grounds.bytesOf(agent);
     const reason = 'it is on its way there already';
     this.#plan.moves.push({ agent: id, from: placement?.host, to, reason, bytes, pauseMs: pauseMsOf.move });

@@ -143,6 +143,25 @@ describe('a plan changes nothing', () => {
     expect(where(log.plan({ kind: 'drain', node: 'n1' }))).toEqual({ a: 'n3' });
   });
 
+  test('an agent that is moving for its group keeps the new requirements on its target', () => {
+    const log = new Log(2);
+    const group = { kind: 'groupSet', group: 'web', source: 's', versioned: true, ...idle, replicas: 1 } as const;
+    const since = (): number => log.state.groups.get('web')?.since ?? 0;
+    const constraints = { ports: [9_000] };
+    log.apply(group);
+    log.apply(createAgent('web', { name: undefined, group: { name: 'web', since: since() } }));
+    log.apply(createAgent('a', { constraints }));
+    log
+      .run('web-1', 'n1')
+      .run('a', 'n1')
+      .apply({ ...group, constraints });
+    const after = log.state.agents.get('web-1')?.placement?.epoch ?? 0;
+    log.apply({ kind: 'migrationBegin', agent: 'web-1', after, target: 'n2', boot: 1, reason: '', group: since() });
+    const plan = log.plan({ kind: 'drain', node: 'n1' });
+    expect(where(plan)).toEqual({ 'web-1': 'n2' });
+    expect(plan.unplaced).toMatchObject([{ agent: 'a', reason: expect.stringContaining('9000') }]);
+  });
+
   test('after the planned loss of a node its agents are placed anew if enough of their holders are left', () => {
     const log = new Log(5).run('a', 'n1', 'n2', 'n4').run('b', 'n1', 'n3', 'n5').run('c', 'n2', 'n4');
     const one = log.plan({ kind: 'lose', nodes: ['n1'], sites: [] });
