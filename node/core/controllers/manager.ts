@@ -33,7 +33,7 @@ import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Result } from '../state-machine/applied.ts';
-import { needsFor } from '../state-machine/appliers/group-apply.ts';
+import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { byPriority } from '../state-machine/priority.ts';
@@ -518,16 +518,15 @@ export class Manager {
    * one. Without such a node the agent leaves by its own needs, so that the drain can end.
    */
   #moveByNewNeeds(agent: AgentRecord, reason: string, pass: Pass): boolean {
-    const { state } = this.#decisions;
-    const group = state.groups.get(agent.group?.name ?? '');
-    if (group === undefined || group.since === agent.group?.since) return false;
-    const wanted = this.rollouts.placedAs({ ...agent, ...needsFor(state, agent, group) });
+    const updated = withNewNeeds(this.#decisions.state, agent);
+    if (updated?.group === undefined) return false;
+    const wanted = this.rollouts.placedAs(updated);
     const best = this.#placer.decide(agent, { turn: pass.turn, wanted });
     const decision = this.#placer.withRoom(agent, best, this.holders.withoutRoom(agent), wanted);
     if (decision?.node === undefined) return false;
     pass.turn += 1;
     pass.moves += 1;
-    this.migrations.begin(wanted, decision.node, reason, { decision, drains: true, group: group.since });
+    this.migrations.begin(wanted, decision.node, reason, { decision, drains: true, group: updated.group.since });
     return true;
   }
 
