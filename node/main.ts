@@ -73,7 +73,7 @@ import { Scratch } from './runtime/runner/scratch.ts';
 import { thrownText } from './runtime/runner/thrown-text.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
-import { noteRefusal, openDisk, type Rejoin, removeRefusal } from './runtime/store/quarantine.ts';
+import { noteRefusal, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
 import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
@@ -433,7 +433,7 @@ function createHost(
     onStoreFailure: (error) => fail(error, log),
     log: (level, text, details) => log[level](details ?? {}, text),
   });
-  warnOfRefusedKey(keys, environment.networkKeyFile, () => readinessOf(host, rejoin).ready, log);
+  warnOfRefusedKey(keys, environment, () => readinessOf(host, rejoin).ready, log);
   return host;
 }
 
@@ -751,7 +751,7 @@ function onAdmitted({ dataDirectory }: Environment, { admission, rejoin }: Parts
   discovery?.start();
   setTimeout(loader.keepCompiledCode, compiledAfterMs).unref();
   const returned = (): void => reportEvent('rejoined', 'it is a member again, as a new node', {});
-  Promise.all([removeRefusal(dataDirectory), rejoin?.done().then(returned)]).catch((error) => fail(error, log));
+  Promise.all([removeRefusals(dataDirectory), rejoin?.done().then(returned)]).catch((error) => fail(error, log));
 }
 
 /**

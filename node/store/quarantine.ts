@@ -5,6 +5,8 @@ export const names = {
   note: 'rejoining',
   /** Written by a node whose disk the cluster has refused as an older copy. */
   refused: 'refused',
+  /** Written by a node whose network key the others refuse. */
+  keyRefused: 'key-refused',
   /** Written by `conclave rejoin`. */
   rejoinRequest: 'rejoin',
 };

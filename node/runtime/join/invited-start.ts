@@ -44,7 +44,7 @@ interface Joined {
 
 /**
  * Redeems the invitation at the first start of a node, and writes the key files. Waits for as long as no member answers.
- * A node that rejoins redeems a new invitation, if it can. Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
+ * A node whose key was refused redeems a new invitation, if it can. Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
  */
 export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   const { dataDirectory, files } = start;
@@ -54,9 +54,8 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   if (invitation === undefined) return joined?.addresses ?? [];
   if (joined?.cluster === invitation.cluster) {
     // Hosts may share the file, and a member must not spend an invitation that is meant for a new host.
-    const rejoins = [names.note, names.rejoinRequest].some((name) => existsSync(join(dataDirectory, name)));
-    if (rejoins && joined.invitation !== invitation.id && invitation.expiresMs > Date.now())
-      await renewKeys(start, invitation);
+    const isRefused = existsSync(join(dataDirectory, names.keyRefused));
+    if (isRefused && joined.invitation !== invitation.id) await renewKeys(start, invitation);
     // A newer invitation may have newer addresses.
     return [...new Set([...invitation.addresses, ...joined.addresses])];
   }
@@ -79,8 +78,8 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
 const noteOf = ({ files }: InvitedStart): string => join(files.directory, 'cluster.json');
 
 /**
- * Fetches the present keys for a node that may have missed a rotation. The node tries once and starts in any case, since its
- * keys may be good.
+ * Fetches the present keys for a node that has missed a rotation. The node tries once and starts in any case, since an
+ * operator may have replaced its key file.
  */
 async function renewKeys(start: InvitedStart, invitation: InvitationContent): Promise<void> {
   const { dataDirectory, files, log } = start;

@@ -1,4 +1,5 @@
 import type { Logger } from 'pino';
+import { noteRefusedKey } from '../store/quarantine.ts';
 import type { KeyStore } from './key-store.ts';
 
 const refusalLogMs = 10_000;
@@ -8,7 +9,7 @@ const refusalsMin = 5;
 /** Tells the operator what to do while other nodes refuse this one and it cannot serve. */
 export function warnOfRefusedKey(
   keys: KeyStore,
-  networkKeyFile: string | undefined,
+  { dataDirectory, networkKeyFile }: { dataDirectory: string; networkKeyFile?: string | undefined },
   isReady: () => boolean,
   log: Pick<Logger, 'warn'>,
 ): void {
@@ -18,11 +19,12 @@ export function warnOfRefusedKey(
     refusals = isReady() ? 0 : refusals + 1;
     if (refusals < refusalsMin || performance.now() - warnedMs < refusalLogMs) return;
     warnedMs = performance.now();
+    noteRefusedKey(dataDirectory).catch((error) => log.warn({ err: error }, 'the refusal of the key cannot be noted'));
     log.warn(
       { address, generation: keys.networkGeneration },
       `the node at ${address} refuses this node's network key; it is tried again. If the key was changed while this ` +
-        `node was away, replace ${networkKeyFile} by the file that "conclave keys export" writes, and start the node ` +
-        'again. A node that was removed cannot come back',
+        `node was away, replace ${networkKeyFile} by the file that "conclave keys export" writes, or give an ` +
+        'invited node a new invitation, and start the node again. A node that was removed cannot come back',
     );
   };
 }

@@ -85,9 +85,14 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
 export const noteRefusal = (dataDirectory: string, reason: string): Promise<void> =>
   writeDurably(join(dataDirectory, names.refused), `${reason}\n`);
 
-/** Removes that note, when the node was admitted with its disk after all. */
-export const removeRefusal = (dataDirectory: string): Promise<void> =>
-  rm(join(dataDirectory, names.refused), { force: true });
+/** Notes that other nodes refuse the network key, so that the next start redeems a new invitation. */
+export const noteRefusedKey = (dataDirectory: string): Promise<void> =>
+  writeDurably(join(dataDirectory, names.keyRefused), '');
+
+/** Removes both notes, when the node was admitted after all. */
+export async function removeRefusals(dataDirectory: string): Promise<void> {
+  for (const name of [names.refused, names.keyRefused]) await rm(join(dataDirectory, name), { force: true });
+}
 
 const has = async (directory: string, name: string): Promise<boolean> =>
   (await inodeOf(join(directory, name))) !== undefined;

@@ -105,13 +105,13 @@ async function newHost() {
   return { dataDirectory, files, lines, start };
 }
 
-/** A host that has joined and run, has lost its store, and whose network key is outdated. */
+/** A host that has joined and run, and whose network key the others have refused. */
 async function joinedHost() {
   const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
   await host.start(invitation);
   await rename(join(host.files.directory, 'identity.key'), join(host.dataDirectory, 'identity.key'));
   await writeFile(host.files.networkKey, 'outdated');
-  await writeFile(join(host.dataDirectory, 'rejoining'), '');
+  await writeFile(join(host.dataDirectory, 'key-refused'), '');
   return { leader, invitation, host, next: { ...invitation, id: 'i2', expiresMs: Date.now() + dayMs } };
 }
 
@@ -138,10 +138,9 @@ describe('a new invitation for a host that has joined', () => {
     expect(await readFile(host.files.networkKey)).toEqual(networkKey);
   });
 
-  test('is not tried once it has ended, nor by a member', async () => {
+  test('is not spent by a node whose key is good', async () => {
     const { leader, host, next } = await joinedHost();
-    await host.start({ ...next, expiresMs: 1 });
-    await rm(join(host.dataDirectory, 'rejoining'));
+    await rm(join(host.dataDirectory, 'key-refused'));
     await host.start(next);
     expect(leader.redeemedBy).toHaveLength(1);
   });
