@@ -10,6 +10,8 @@ import type { FlowPorts } from './ports.ts';
 /** What another agent said of its load counts for this long. */
 const reportKeptMs = 5_000;
 const reportsMax = 1_024;
+/** A full agent adds this to the load that it reports. No agent has as many runs to execute. */
+export const loadOfFullAgent = 1_000_000;
 
 /** Chooses the agent for a call: one that answers, with the fewest runs to execute, on the node with the fewest calls. */
 export class Callees {
@@ -60,7 +62,8 @@ export class Callees {
     const loadOf = ({ id }: FlowAgentEntry): number => {
       const report = this.#reports.get(id);
       const reported = report !== undefined && this.#ports.nowMs() - report.atMs < reportKeptMs ? report.busy : 0;
-      return Math.max(reported, callsAt.get(id) ?? 0);
+      // Among full agents, too, the open calls spread a burst.
+      return Math.max(reported, (callsAt.get(id) ?? 0) + (reported >= loadOfFullAgent ? loadOfFullAgent : 0));
     };
     const first = ++this.#turn % agents.length;
     const byLoad = (a: FlowAgentEntry, b: FlowAgentEntry): number =>

@@ -25,7 +25,7 @@ import type { Manifest } from '../model/manifest.ts';
 import type { ModelCall } from '../model/model-call.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
-import { Callees } from './callees.ts';
+import { Callees, loadOfFullAgent } from './callees.ts';
 import { keyPrefixOf, type Try } from './execution.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
 import { Flushes, isFlush } from './flushes.ts';
@@ -33,9 +33,6 @@ import { Followers } from './followers.ts';
 import type { FlowPorts } from './ports.ts';
 import { RunTraces } from './run-traces.ts';
 import { StartFence } from './start-fence.ts';
-
-/** More than the runs that any agent has to execute. */
-const loadOfFullAgent = 1_000_000;
 
 export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
   /** The version that new runs get. */
