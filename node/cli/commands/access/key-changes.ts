@@ -107,7 +107,8 @@ export class KeyChanges {
     const listed =
       own === undefined ? undefined : keys.signing.find(({ public_key: key }) => key === publicHalfOf(own));
     // The cluster spares a key that replaces a lost one. While the list is full, no rotation can make that key's successor.
-    const makesRoom = listed?.generation === 0 && keys.signing.length >= keysMax && (await this.#doAllSpare());
+    const makesRoom = listed?.generation === 0 && keys.signing.length >= keysMax;
+    if (makesRoom) await this.#expectAllToSpare();
     if (listed === undefined || (listed !== keys.signing.at(-1) && !makesRoom)) {
       throw new FleetError(
         `The newest signing key is not in ${this.#home.directory}, so no token from here would be valid afterwards. ` +
@@ -117,10 +118,17 @@ export class KeyChanges {
     this.#client = this.#client.withToken(await signToken(this.#home));
   }
 
-  /** Whether the programs of all nodes spare a key that replaces a lost one. */
-  async #doAllSpare(): Promise<boolean> {
+  /** Throws unless the programs of all living nodes spare a key that replaces a lost one. */
+  async #expectAllToSpare(): Promise<void> {
     const { nodes } = await this.#client.getFromLeader<Pick<StatusJson, 'nodes'>>('/nodes');
-    return nodes.every(({ program }) => (program?.formats.log ?? 1) >= sparingLogVersion);
+    const older = nodes.filter(
+      ({ membership, program }) => membership === 'alive' && (program?.formats.log ?? 1) < sparingLogVersion,
+    );
+    if (older.length === 0) return;
+    const names = older.map(({ name }) => name).join(', ');
+    throw new FleetError(
+      `The program of ${names} would retire your own key. Nothing was changed. Upgrade the nodes first.`,
+    );
   }
 
   /** Waits until every living member has the last change on its disk. */

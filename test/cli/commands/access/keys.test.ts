@@ -58,7 +58,7 @@ test('an operator whose key replaces a lost one retires the others only when a r
   view.signing = [...view.signing.map((own) => ({ ...own, generation: 0 })), lost(1), lost(2)];
   expect((await here.conclave('keys', 'retire', 'signing')).err).toContain('"conclave keys rotate signing --retire"');
   view.signing.push(lost(3));
-  expect((await here.conclave('keys', 'retire', 'signing')).err, 'older nodes').toContain('Nothing was changed');
+  expect((await here.conclave('keys', 'retire', 'signing')).err, 'older nodes').toContain('Upgrade the nodes first');
   here.node.answers.nodes = () => [
     nodeView(1, { program: { version: '0.1.0', build: 'b', wire: 2, disk: 2, log: 7 } }),
   ];
