@@ -1,4 +1,7 @@
 import { expect, test } from 'vitest';
+import { Callees, loadOfFullAgent } from '../../node/flows/hosting/callees.ts';
+import { Journal } from '../../node/flows/journal/journal.ts';
+import type { Callee } from '../../node/flows/journal/lifecycle.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
@@ -53,6 +56,19 @@ test('a caller turns to another agent once a full one has answered', async () =>
     statuses.push((await cluster.detail(run)).status);
   }
   expect(statuses.filter((status) => status === 'failed')).toHaveLength(1);
+});
+
+test('a burst of calls is spread over agents that are all full', () => {
+  const agents = ['a', 'b'].map((id) => ({ id, created: 1, host: id }));
+  const journal = new Journal({ agent: 'a', type: 't', nowMs: () => 0 });
+  const callees = new Callees(journal, { types: () => [{ type: 't', agents }] as never, nowMs: () => 0 });
+  callees.onReport('a', loadOfFullAgent + 3);
+  callees.onReport('b', loadOfFullAgent + 4);
+  for (let call = 0; call < 20; call++) {
+    const { agent } = callees.choose({ start: {} } as never, { name: 'f', settings: {} as never }) as Callee;
+    journal.callsAt.set(agent, (journal.callsAt.get(agent) ?? 0) + 1);
+  }
+  expect([...journal.callsAt.values()]).toEqual([10, 10]);
 });
 
 test('a full agent takes no further call while it cannot forget the calls that it has failed', async () => {
