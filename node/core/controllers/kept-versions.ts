@@ -24,7 +24,7 @@ function codeIn(draft: Draft): Brought | undefined {
 /**
  * To be called before a command is proposed. Raises the version of the log if the command may deploy code that its type
  * still keeps: below that version the code gets a second number, and the numbers decide between `migrate` and `rollback`.
- * Other deployments leave the way back to an older program open. While a member is too old, the command goes on as it is.
+ * Other deployments still allow a downgrade of the nodes. While a member is too old, the version stays as it is.
  */
 export function keepVersionNumber(log: Log, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>, draft: Draft): void {
   const { type, source, isDeployed } = codeIn(draft) ?? {};

@@ -25,10 +25,10 @@ export const nameOfJoin = ({
 }): string => `${profile?.logVersion ?? 1} ${node} ${start}`;
 const versionIn = (nameOfJoin: string): number => Number.parseInt(nameOfJoin, 10);
 
-/** Whether the program of a member does not count. */
+/** Whether a member is ignored in the check that all members know a log version. */
 type Excuses = (member: Member) => boolean;
 
-const goneOr =
+const leftOrLeaving =
   (leaving: NodeId | undefined): Excuses =>
   ({ membership, node }) =>
     membership === 'left' || node === leaving;
@@ -69,7 +69,7 @@ export class LogUpgrade {
    * does not count.
    */
   raise(feature: LogFeature, leaving?: NodeId): string | undefined {
-    return this.#raise(feature, goneOr(leaving));
+    return this.#raise(feature, leftOrLeaving(leaving));
   }
 
   /**
@@ -85,7 +85,7 @@ export class LogUpgrade {
 
   /** Says which members need an upgrade before the feature can be used; undefined when none does. */
   whoIsTooOld(feature: LogFeature, leaving?: NodeId): string | undefined {
-    return this.#whoIsTooOld(feature, goneOr(leaving));
+    return this.#whoIsTooOld(feature, leftOrLeaving(leaving));
   }
 
   #raise(feature: LogFeature, excuses: Excuses): string | undefined {

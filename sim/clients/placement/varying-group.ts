@@ -46,8 +46,8 @@ export class VaryingGroup {
   }
 
   /**
-   * Agents are outdated only for a moment, which a drain would seldom meet by chance. So a declaration takes the same
-   * way just ahead of the drain. It requires one node, which the earlier requirements are unlikely to choose.
+   * Agents are outdated only for a moment, which a drain would seldom meet by chance. So a declaration is sent through
+   * the same entry node just before the drain. It requires one node, which the earlier requirements are unlikely to choose.
    */
   #beforeDrain(entryNode: NodeId, drained: NodeId): void {
     const others = this.#world.nodes.filter((node) => node !== drained);

@@ -118,7 +118,7 @@ export class AsDeclared implements Checker {
     if (group !== undefined) return `moves ${agent} for its group to ${target}, which ${lack}`;
     // The moves of a plan have no decision: the operator has approved their targets.
     if (drains !== true || decision === undefined) return undefined;
-    // Only the leader knows which nodes it doubted at that moment, and its decision lists them.
+    // Only the leader knows which nodes it suspected at that moment, and its decision lists them.
     const open = [...decision.ranked, ...decision.rejected.filter(({ reason }) => !closed.includes(reason))];
     const better = open.find(({ node }) => lackOf(node) === undefined);
     return better && `drains ${agent} to ${target}, which ${lack}, though ${better.node} suits its group`;
