@@ -634,6 +634,7 @@ function servicesForApi(
       ...flows.metrics(),
     ],
     leader: () => host.node?.leader(),
+    logVersion: () => host.node?.logVersion(),
     self: transport.self,
     credentials: certificate && (() => certificate.current()),
     keys,

@@ -3,10 +3,24 @@ import type { NodeId } from '../core/wire/message.ts';
 
 export const jsonType = 'application/json; charset=utf-8';
 
-/** The headers of every response. They name this node, and the leader that it knows of. */
-export const commonHeaders = (self: NodeId, leader: LeaderView | undefined): Record<string, string> => ({
-  'x-conclave-node': self,
-  ...(leader === undefined ? {} : { 'x-conclave-leader': leader.id }),
-  'x-content-type-options': 'nosniff',
-  'cache-control': 'no-store',
-});
+/** What every response says about the node that sends it. */
+export interface Responder {
+  self: NodeId;
+  /** The leader that this node knows of. */
+  leader(): LeaderView | undefined;
+  /** The version of the log, as far as this node has applied it. Undefined until the node has started. */
+  logVersion(): number | undefined;
+}
+
+/** The headers of every response. */
+export function commonHeaders(responder: Responder): Record<string, string> {
+  const leader = responder.leader();
+  const logVersion = responder.logVersion();
+  return {
+    'x-conclave-node': responder.self,
+    ...(leader !== undefined && { 'x-conclave-leader': leader.id }),
+    ...(logVersion !== undefined && { 'x-conclave-log-version': String(logVersion) }),
+    'x-content-type-options': 'nosniff',
+    'cache-control': 'no-store',
+  };
+}

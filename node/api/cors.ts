@@ -7,6 +7,7 @@ const exposed = [
   'Retry-After',
   'Traceparent',
   'X-Conclave-Leader',
+  'X-Conclave-Log-Version',
   'X-Conclave-Node',
   'X-Request-Id',
 ].join(', ');

@@ -4,13 +4,14 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
-import { commonHeaders, jsonType } from './common-headers.ts';
+import { commonHeaders, jsonType, type Responder } from './common-headers.ts';
 import { corsHeaders } from './cors.ts';
 import { createHttpServer } from './http-server.ts';
 import type { ServerInit } from './server.ts';
 
 export interface ListenerInit
-  extends Pick<ServerInit, 'self' | 'leader' | 'ready' | 'isStopping' | 'corsOrigins' | 'credentials'> {
+  extends Responder,
+    Pick<ServerInit, 'ready' | 'isStopping' | 'corsOrigins' | 'credentials'> {
   /** Loads the routes, for requests that arrive at this server. */
   load(server: Server): Promise<FastifyInstance>;
   /** The routes could not be loaded. */
@@ -63,13 +64,13 @@ export class ApiListener {
   /** Answers as `routes/health-routes.ts` does. Returns false for any other request. */
   #answerHealthCheck({ method, url, headers }: IncomingMessage, response: ServerResponse): boolean {
     if (method !== 'GET' || (url !== '/health/live' && url !== '/health/ready')) return false;
-    const { self, leader, ready, isStopping, corsOrigins } = this.#init;
+    const { ready, isStopping, corsOrigins } = this.#init;
     const readiness = url === '/health/ready' ? ready() : undefined;
     const isRefused = readiness?.ready === false;
     const body = JSON.stringify(readiness ?? { live: true });
     response.writeHead(isRefused ? 503 : 200, {
       ...corsHeaders(new Set(corsOrigins), headers.origin),
-      ...commonHeaders(self, leader()),
+      ...commonHeaders(this.#init),
       ...(isRefused && { 'retry-after': '1' }),
       ...(isStopping?.() && { connection: 'close' }),
       'content-type': jsonType,

@@ -1,14 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import type { Server } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import type { LeaderView } from '../core/interface/operation.ts';
 import { errors } from '../core/model/errors.ts';
-import type { NodeId } from '../core/wire/message.ts';
 import { FlowService } from '../flows/service/flow-service.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
-import { commonHeaders, jsonType } from './common-headers.ts';
+import { commonHeaders, jsonType, type Responder } from './common-headers.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
 import type { Extension } from './earlier/extension.ts';
 import { guard } from './guard.ts';
@@ -32,11 +30,7 @@ import { EventTickets } from './streams/event-tickets.ts';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from './streams/run-stream.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 
-export interface ServerInit extends Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {
-  /** Id of this node, which every response names. */
-  self: NodeId;
-  /** The leader that this node knows of, which every response names. */
-  leader(): LeaderView | undefined;
+export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {
   keys: Api['keys'];
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean;
@@ -138,7 +132,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
 
 function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
   const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, discovery = noDiscovery } = init;
-  const headers = (): Record<string, string> => commonHeaders(init.self, init.leader());
+  const headers = (): Record<string, string> => commonHeaders(init);
   const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
   const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
   const tickets = new EventTickets(() => init.keys.ticketKeys());

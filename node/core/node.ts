@@ -327,6 +327,11 @@ export class Node {
     return this.#cluster === '' ? this.#founding.waitsFor() : this.#membership.awaited();
   }
 
+  /** The version of the log, as far as this node has applied it. */
+  logVersion(): number {
+    return this.#decisions.state.logVersion;
+  }
+
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean {
     return this.#decisions.state.tokens.get(id)?.revokedMs !== undefined;

@@ -485,6 +485,7 @@ export class FakeNode {
   readonly logged: string[] = [];
   readonly blobs = new MemoryBlobs();
   leader: LeaderView | undefined = leader;
+  logVersion = 1;
   readiness = { ready: true, reason: '' };
   answers: Answers = {};
   /** The progress that every task reports, as JSON; undefined values are lost. */
@@ -525,6 +526,7 @@ export class FakeNode {
       ready: () => this.readiness,
       metrics: () => metrics,
       leader: () => this.leader,
+      logVersion: () => this.logVersion,
       self: nodeView(1).id,
       keys: {
         tokenKeysPem: () => tokenPublicKeyPem,

@@ -208,6 +208,7 @@ describe('the routes', () => {
       const { headers } = await served.send('GET', path);
       expect(headers['x-conclave-leader']).toBe(leader.id);
       expect(headers['x-conclave-node']).toBe(nodeView(1).id);
+      expect(headers['x-conclave-log-version']).toBe('1');
       expect(headers['x-content-type-options']).toBe('nosniff');
       expect(headers['cache-control']).toBe('no-store');
     }

@@ -11,6 +11,8 @@ export interface Greeting {
   /** The id of the leader that the node knows. */
   leader: string | undefined;
   isReady: boolean;
+  /** The version of the log that the node has applied. Older programs do not say it. */
+  logVersion?: number;
 }
 
 /** Asks which node listens at an address. Throws the error of the connection, or one with the code `ENOTNODE`. */
@@ -20,9 +22,15 @@ export async function greet(address: string, signal?: AbortSignal): Promise<Gree
     signal: signal === undefined ? timeout : AbortSignal.any([timeout, signal]),
   });
   await readText(answer);
-  const { 'x-conclave-node': node, 'x-conclave-leader': leader } = answer.headers;
+  const { 'x-conclave-node': node, 'x-conclave-leader': leader, 'x-conclave-log-version': version } = answer.headers;
   if (typeof node !== 'string') throw Object.assign(new Error(`status ${answer.statusCode}`), { code: 'ENOTNODE' });
-  return { address, node, leader: String(leader ?? '') || undefined, isReady: answer.statusCode === 200 };
+  return {
+    address,
+    node,
+    leader: String(leader ?? '') || undefined,
+    isReady: answer.statusCode === 200,
+    ...(version !== undefined && { logVersion: Number(version) }),
+  };
 }
 
 type Member = Pick<ReturnType<typeof nodeJson>, 'id' | 'admin'>;

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
+import { noteRaisedLog } from '../client/raised-log.ts';
 import type { Session } from '../client/session.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { confirmLoss } from '../output/confirm.ts';
@@ -38,7 +39,9 @@ export function registerApply(program: Command, session: Session): void {
       'after',
       '\nExamples:\n  conclave apply -f examples/cluster.yaml --dry-run\n  conclave apply -f cluster.yaml --prune --yes --wait',
     )
-    .action((options: ApplyOptions) => session.withClient((client) => apply(client, session, options)));
+    .action((options: ApplyOptions) =>
+      session.withClient((client) => noteRaisedLog(client, session.console, () => apply(client, session, options))),
+    );
 }
 
 async function apply(client: Client, session: Session, options: ApplyOptions): Promise<void> {

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
+import { noteRaisedLog } from '../../client/raised-log.ts';
 import type { Session } from '../../client/session.ts';
 import {
   type DeployOptions,
@@ -81,8 +82,9 @@ function registerDeploy(program: Command, session: Session): void {
         const flows = options.remote ? undefined : await flowFolderOf(argument);
         if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
-        const body = await deploymentOf(argument, options, client);
-        const answer = await client.post<{ agents: FullAgent[] }>('/agents/deploy', body);
+        const answer = await noteRaisedLog(client, session.console, async () =>
+          client.post<{ agents: FullAgent[] }>('/agents/deploy', await deploymentOf(argument, options, client)),
+        );
         const agents = await withFailures(client, answer.agents);
         print(session.console, json, { ...answer, agents }, () => agentsTable(agents));
         const failing = agents.find(({ crash_loop: loop }) => loop !== null);
