@@ -15,7 +15,7 @@ export const hasName = (address: string): boolean => /^\/dns[46]?\//.test(addres
 const nameMsMax = 300;
 
 /**
- * Leaves out the addresses of a node whose names do not resolve soon, unless none would be left. libp2p tries one address
+ * Leaves out the addresses of a node whose names do not resolve soon, unless none would be left. A dial tries one address
  * after the other, so a name that only another host's Docker network knows could take all the time of a dial.
  */
 export async function withoutUnknownNames(addresses: readonly string[], names: HostNames): Promise<readonly string[]> {

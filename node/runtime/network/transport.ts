@@ -3,6 +3,7 @@ import { identify } from '@libp2p/identify';
 import type { Connection, Ed25519PrivateKey, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { tcp } from '@libp2p/tcp';
+import { isPrivate } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { frameBytesMax } from '../../core/interface/codec.ts';
@@ -17,6 +18,7 @@ import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { guardOf, type KeyGuard, type NetworkKey } from './key-guard.ts';
 import { knownProtocols } from './known-protocols.ts';
 import { directProtocol, Link, type LinkEvents } from './link.ts';
+import { MemberAddresses } from './member-addresses.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
@@ -76,11 +78,8 @@ const freshMsMax = 1_000;
 const dialsMax = (freshDialsMax * dialTimeoutMs) / freshMsMin;
 /** More than there are members and join addresses, so that each gets its turn. */
 const dialQueueMax = 2_048;
-/**
- * If other nodes answered at all addresses of a member, it is not dialled again for this time: each try costs both
- * sides a handshake.
- */
-const replacedPauseMs = 30_000;
+/** The most private addresses before the public ones: a profile has room for eight, and a host may have many bridges. */
+const privateFirstMax = 6;
 /**
  * A join address that led to a node is not dialled again for this time. Behind a load balancer the next dial may reach
  * another node.
@@ -159,6 +158,10 @@ function create(
       // Only answers: nodes of earlier versions ask.
       identify: identify({ runOnConnectionOpen: false }),
       protocols: knownProtocols([gossipProtocol]),
+      // `getMultiaddrs` leaves out public addresses until a service has verified them, and no such service runs here.
+      listeners: ({ transportManager }: { transportManager: { getAddrs(): Multiaddr[] } }) => ({
+        addresses: () => transportManager.getAddrs(),
+      }),
       pubsub: gossipsub({
         emitSelf: false,
         allowPublishToZeroTopicPeers: true,
@@ -207,8 +210,7 @@ class Libp2pTransport implements Transport {
   /** Consecutive failures of the stream to a peer. */
   readonly #failures = new Map<NodeId, number>();
   readonly #dialKeys = new Set<string>();
-  /** Members with their addresses, if another node recently answered at every one of them. */
-  readonly #replacedPlaces = new Set<string>();
+  readonly #memberAddresses = new MemberAddresses();
   /**
    * Listening addresses of connected nodes. Only addresses with the IP address of the node's connection are trusted.
    */
@@ -243,7 +245,10 @@ class Libp2pTransport implements Transport {
 
   addresses(): string[] {
     if (this.#announce.length > 0) return [...this.#announce];
-    return this.#libp2p.getMultiaddrs().map((address) => address.toString().replace(/\/p2p\/[^/]+$/, ''));
+    const all = this.#libp2p.services.listeners.addresses();
+    // Other nodes dial in this order, so they use a private network where there is one.
+    const ordered = all.filter(isPrivate).toSpliced(privateFirstMax, 0, ...all.filter((one) => !isPrivate(one)));
+    return [...new Set(ordered.map(String))];
   }
 
   async start(events: TransportEvents): Promise<void> {
@@ -395,24 +400,31 @@ class Libp2pTransport implements Transport {
   }
 
   dial(node: NodeId, addresses: readonly string[]): void {
-    const place = [node, ...addresses].join(' ');
-    if (this.#connectedNodes.has(node) || this.#replacedPlaces.has(place)) return;
-    this.#queueDial(node, async () => {
-      // The peer may have connected while the dial was queued.
-      if (this.#connectedNodes.has(node)) return false;
-      const peer = peerIdFromString(node);
-      const usable = await withoutUnknownNames(addresses.slice(0, 8), this.#names);
-      const targets = usable.map((address) => multiaddr(`${address}/p2p/${peer.toString()}`));
-      try {
-        await this.#connect(targets);
-        return true;
-      } catch (error) {
-        if (!isReplaced(error as Error)) return false;
-        this.#replacedPlaces.add(place);
-        setTimeout(() => this.#replacedPlaces.delete(place), replacedPauseMs).unref();
+    const announced = addresses.slice(0, 8);
+    if (this.#connectedNodes.has(node) || this.#memberAddresses.inOrder(node, announced).length === 0) return;
+    this.#queueDial(node, () => this.#dialMember(node, announced));
+  }
+
+  /** Tries one address after the other, and begins none after the time limit of a dial. */
+  async #dialMember(node: NodeId, announced: readonly string[]): Promise<boolean> {
+    // The peer may have connected while the dial was queued.
+    if (this.#connectedNodes.has(node)) return false;
+    const usable = await withoutUnknownNames(this.#memberAddresses.inOrder(node, announced), this.#names);
+    const limit = AbortSignal.timeout(dialTimeoutMs * this.#stretch);
+    for (const address of usable) {
+      if (limit.aborted) {
+        this.#memberAddresses.beginWith(node, announced, address);
         return false;
       }
-    });
+      try {
+        await this.#connect(multiaddr(`${address}/p2p/${node}`));
+        this.#memberAddresses.beginWith(node, announced, address);
+        return true;
+      } catch (error) {
+        if (isReplaced(error as Error)) this.#memberAddresses.onReplaced(node, address);
+      }
+    }
+    return false;
   }
 
   /**
@@ -461,15 +473,15 @@ class Libp2pTransport implements Transport {
     });
   }
 
-  #connect(targets: Multiaddr[]): Promise<Connection> {
-    return this.#guard.dial(targets, () =>
-      this.#libp2p.dial(targets, { signal: AbortSignal.timeout(dialTimeoutMs * this.#stretch) }),
+  #connect(target: Multiaddr): Promise<Connection> {
+    return this.#guard.dial([target], () =>
+      this.#libp2p.dial(target, { signal: AbortSignal.timeout(dialTimeoutMs * this.#stretch) }),
     );
   }
 
   async #reach(place: string): Promise<DialResult> {
     try {
-      await this.#connect([multiaddr(place)]);
+      await this.#connect(multiaddr(place));
       this.#reachedPlaces.add(place);
       setTimeout(() => this.#reachedPlaces.delete(place), reachedPauseMs).unref();
       return 'reached';
@@ -526,6 +538,7 @@ class Libp2pTransport implements Transport {
   shutOut(node: NodeId, notice: Uint8Array): void {
     if (this.#shutOut.has(node)) return;
     this.#shutOut.add(node, notice);
+    this.#memberAddresses.forget(node);
     this.#drop(node);
     // The id comes from an operator, and need not be a valid one.
     const isToNode = ({ remotePeer }: Connection): boolean => remotePeer.toString() === node;
@@ -572,11 +585,8 @@ class Libp2pTransport implements Transport {
 /** The part of a multiaddr that names the host, such as `/ip4/10.0.0.7`. */
 const hostOf = (address: string): string => address.split('/', 3).join('/');
 
-/** Whether another node than the expected one answered at every address. */
-function isReplaced(error: Error): boolean {
-  if (error instanceof AggregateError) return error.errors.every(isReplaced);
-  return /does not match expected remote identity/.test(error.message);
-}
+/** Whether another node than the expected one answered. */
+const isReplaced = (error: Error): boolean => /does not match expected remote identity/.test(error.message);
 
 /** Extracts the lines with an address and its problem from an error text that also contains stack traces. */
 function whyNoListener(text: string): string {

@@ -1,7 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { LookupAddress } from 'node:dns';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, Server, type Socket } from 'node:net';
+import os from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
@@ -181,6 +182,58 @@ describe('the transport', () => {
     const silent = await openDoor(() => {});
     for (let n = 0; n < 20; n++) a.transport.dial(await newId(), [silent]);
     a.transport.dial(b.transport.self, b.transport.addresses());
+    await vi.waitFor(() => expect(a.connected).toEqual([b.transport.self]), 60_000);
+  });
+
+  test('public addresses are announced after private ones, and among the eight of a profile', async () => {
+    // The socket itself stays on loopback.
+    const listen = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server, _options, opened) {
+      listen.mockRestore();
+      return this.listen({ host: '127.0.0.1', port: 0 }, opened);
+    });
+    const { transport } = await start(sharedKey, { listen: ['/ip4/0.0.0.0/tcp/0'] });
+    const announcedWith = (hosts: string[]) => {
+      const eth0 = hosts.map((address) => ({ address, family: 'IPv4' }) as os.NetworkInterfaceInfo);
+      const interfaces = vi.spyOn(os, 'networkInterfaces').mockReturnValue({ eth0 });
+      const addresses = transport.addresses();
+      interfaces.mockRestore();
+      return addresses.map((address) => address.split('/')[2]);
+    };
+    // Nothing connects to these. The ranges for documentation would not do: libp2p counts them as private.
+    expect(announcedWith(['127.0.0.1', '11.0.0.7', '10.0.0.7'])).toEqual(['127.0.0.1', '10.0.0.7', '11.0.0.7']);
+    const bridges = Array.from({ length: 10 }, (_, n) => `172.${17 + n}.0.1`);
+    expect(announcedWith(['11.0.0.7', ...bridges]).slice(0, 8)).toContain('11.0.0.7');
+  });
+
+  test('a silent address does not hide the next one, which is dialled first from then on', async () => {
+    const [a, b] = [await start(), await start()];
+    const limits: AbortController[] = [];
+    const timeout = vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => {
+      const limit = new AbortController();
+      limits.push(limit);
+      return limit.signal;
+    });
+    onTestFinished(() => timeout.mockRestore());
+    let silentTries = 0;
+    const silent = await openDoor(() => {
+      silentTries += 1;
+      for (const limit of limits.splice(0)) limit.abort();
+    });
+    for (const round of [1, 2]) {
+      await vi.waitFor(() => {
+        a.transport.dial(b.transport.self, [silent, ...b.transport.addresses()]);
+        expect(a.connected.length === round || silentTries > 1).toBe(true);
+      }, 60_000);
+      expect(silentTries).toBe(1);
+      a.transport.hangUp(b.transport.self);
+    }
+  });
+
+  test('one dial passes addresses that refuse or lead to another node', async () => {
+    const [a, b, other, closed] = [await start(), await start(), await start(), await start()];
+    const addresses = [closed, other, b].flatMap(({ transport }) => transport.addresses());
+    await closed.transport.stop();
+    a.transport.dial(b.transport.self, addresses);
     await vi.waitFor(() => expect(a.connected).toEqual([b.transport.self]), 60_000);
   });
 
