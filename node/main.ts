@@ -208,7 +208,8 @@ async function openParts(environment: Environment) {
     invitedIn,
   });
   const { listen, announce, name } = environment;
-  await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey: keys.guard });
+  const names = namesAt(environment.dnsServers);
+  await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey: keys.guard, lookup: names.lookup });
   const records = await store.load();
   const sponsor = new Sponsor();
   const transport = await createTransport({
@@ -217,7 +218,7 @@ async function openParts(environment: Environment) {
     announce,
     networkKey: keys.guard,
     onJoin: sponsor.serve,
-    names: namesAt(environment.dnsServers),
+    names,
     onJoinAttempt: (attempt) => waitLog.onJoinAttempt(attempt.address, attemptText(attempt)),
   });
   return {

@@ -1,4 +1,4 @@
-import { connect } from 'node:net';
+import { connect, type LookupFunction } from 'node:net';
 import { resolve } from 'node:path';
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { tcp } from '@libp2p/tcp';
@@ -31,6 +31,8 @@ export interface OriginalInit {
   /** Addresses at which other nodes will reach this process, if they differ from those that it listens on. */
   announce: readonly string[];
   networkKey: NetworkKey;
+  /** Resolves the names of nodes. */
+  lookup: LookupFunction;
   /** Time for an answer where a connection is accepted. */
   answerMsMax?: number;
 }
@@ -44,15 +46,15 @@ export interface OriginalInit {
  * accepts connections for it. Either is enough to end this process: a node that is gone has neither.
  */
 export async function checkNoOriginalRuns(init: OriginalInit): Promise<void> {
-  const { dataDirectory, announce, networkKey, answerMsMax = answerMsMaxDefault } = init;
+  const { dataDirectory, announce, lookup, answerMsMax = answerMsMaxDefault } = init;
   const original = await readRunningNote(dataDirectory);
   if (original === undefined) return;
   const { node, addresses, pid } = original;
   if (pid !== undefined)
     throw new OriginalRuns(whyCopy(init, original, `as process ${pid} at ${addresses.join(', ')}`));
-  const accepting = await Promise.all(addresses.map(isAccepted));
+  const accepting = await Promise.all(addresses.map((address) => isAccepted(address, lookup)));
   const found = addresses.filter((_, at) => accepting[at]);
-  const { answering, silent } = await lookFor(node, found, networkKey, answerMsMax);
+  const { answering, silent } = await lookFor(node, found, init, answerMsMax);
   if (answering !== undefined) throw new OriginalRuns(whyCopy(init, original, `at ${answering}`));
   // At an address of this process, a proxy may accept connections and wait for this process itself.
   const paused = silent.find((address) => !announce.includes(address));
@@ -72,10 +74,10 @@ const whySilent = (init: OriginalInit, { name, directory }: RunningNote, address
   'process again. Start a further node with an empty data directory.';
 
 /** Whether any program accepts connections at the address, such as `/ip4/10.0.0.7/tcp/7000`. */
-function isAccepted(address: string): Promise<boolean> {
+function isAccepted(address: string, lookup: LookupFunction): Promise<boolean> {
   const [, , host = '', , port] = address.split('/');
   return new Promise((done) => {
-    const socket = connect({ host, port: Number(port) });
+    const socket = connect({ host, port: Number(port), lookup });
     const end = (accepted: boolean): void => {
       socket.destroy();
       done(accepted);
@@ -97,15 +99,16 @@ interface Found {
 async function lookFor(
   node: NodeId,
   addresses: readonly string[],
-  networkKey: NetworkKey,
+  { networkKey, lookup }: OriginalInit,
   answerMsMax: number,
 ): Promise<Found> {
   const silent: string[] = [];
   if (addresses.length === 0) return { answering: undefined, silent };
   const guard = guardOf(networkKey);
+  const dialOpts = { keepAlive: true, lookup };
   const libp2p = await createLibp2p({
     privateKey: await generateKeyPair('Ed25519'),
-    transports: [tcp()],
+    transports: [tcp({ dialOpts })],
     connectionEncrypters: [noiseWithLengths({ crypto: noiseCrypto })],
     streamMuxers: [yamux()],
     ...(guard.protector && { connectionProtector: guard.protector }),

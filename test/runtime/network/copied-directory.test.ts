@@ -6,10 +6,12 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateKeyPair } from '@libp2p/crypto/keys';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { checkNoOriginalRuns } from '../../../node/runtime/network/copied-directory.ts';
+import { namesAt } from '../../../node/runtime/network/dns-servers.ts';
 import { removeRunningNote, writeRunningNote } from '../../../node/runtime/network/running-note.ts';
 import { createTransport } from '../../../node/runtime/network/transport.ts';
+import { DnsServer } from '../../dns-server.ts';
 
 let root = '';
 beforeEach(async () => {
@@ -34,6 +36,7 @@ async function copied() {
   const note = { node: transport.self, name: 'node-1', directory, addresses: transport.addresses() };
   await writeRunningNote(note, noPid);
   await cp(directory, copy, { recursive: true });
+  const dns = await DnsServer.start();
   const check = (dataDirectory: string, answerMsMax?: number, announce: string[] = []) =>
     checkNoOriginalRuns({
       name: 'node-9',
@@ -41,9 +44,10 @@ async function copied() {
       listen,
       announce,
       networkKey: undefined,
+      lookup: namesAt([dns.address]).lookup,
       ...(answerMsMax !== undefined && { answerMsMax }),
     });
-  return { transport, note, copy, check, connected };
+  return { transport, note, copy, check, connected, dns };
 }
 
 test('a process on a copied data directory learns which node runs where, and on which directory', async () => {
@@ -60,6 +64,24 @@ test('a process on a copied data directory learns which node runs where, and on 
   } finally {
     await transport.stop();
   }
+});
+
+test("the node's name is resolved by the configured DNS servers", async () => {
+  const { transport, note, copy, check, dns } = await copied();
+  onTestFinished(() => transport.stop());
+  // The system resolves this name without a server, to an address at which nothing listens.
+  dns.addresses.set('localhost', ['127.0.0.2']);
+  const port = Number(note.addresses[0]?.split('/').at(-1));
+  const onwards = createServer((socket) => {
+    const original = connect(port, '127.0.0.1').on('error', () => socket.destroy());
+    socket.on('error', () => original.destroy());
+    socket.pipe(original).pipe(socket);
+  });
+  await once(onwards.listen(0, '127.0.0.2'), 'listening');
+  onTestFinished(() => void onwards.close());
+  const address = `/dns4/localhost/tcp/${(onwards.address() as AddressInfo).port}`;
+  await writeRunningNote({ ...note, directory: copy, addresses: [address] }, noPid);
+  await expect(check(copy)).rejects.toThrow(`node-1, runs at ${address}`);
 });
 
 test('a process on a copied data directory waits for the answer of a paused node', async () => {
