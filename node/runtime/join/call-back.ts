@@ -2,6 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type LookupFunction, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { getNetConfig } from '@libp2p/utils';
+import { multiaddr } from '@multiformats/multiaddr';
 import { addressText, endpointOf } from '../../core/primitives/invitation-text.ts';
 import { whyNoConnection } from '../network/connection-failure.ts';
 import { ListenFailed } from '../network/transport.ts';
@@ -26,11 +28,11 @@ export async function listenForCallBack(listen: readonly string[]): Promise<Call
     await Promise.all(servers.map((server) => new Promise((closed) => server.close(closed))));
   };
   for (const address of listen) {
-    const [, family, host, , port] = address.split('/');
+    const { type, host, port } = getNetConfig(multiaddr(address));
     const server = createServer((socket) => socket.on('error', () => {}).end(word, () => socket.destroy()));
     server.maxConnections = callsMax;
     try {
-      await once(server.listen({ host, port: Number(port), ipv6Only: family === 'ip6' }), 'listening');
+      await once(server.listen({ host, port, ipv6Only: type === 'ip6' }), 'listening');
     } catch (error) {
       await close();
       throw new ListenFailed(`${address}: ${(error as Error).message}`);

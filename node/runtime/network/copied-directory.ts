@@ -2,6 +2,7 @@ import { connect, type LookupFunction } from 'node:net';
 import { resolve } from 'node:path';
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { tcp } from '@libp2p/tcp';
+import { getNetConfig } from '@libp2p/utils';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
@@ -75,9 +76,9 @@ const whySilent = (init: OriginalInit, { name, directory }: RunningNote, address
 
 /** Whether any program accepts connections at the address, such as `/ip4/10.0.0.7/tcp/7000`. */
 function isAccepted(address: string, lookup: LookupFunction): Promise<boolean> {
-  const [, , host = '', , port] = address.split('/');
-  return new Promise((done) => {
-    const socket = connect({ host, port: Number(port), lookup });
+  const tried = new Promise<boolean>((done) => {
+    const { host, port = 0 } = getNetConfig(multiaddr(address));
+    const socket = connect({ host, port, lookup });
     const end = (accepted: boolean): void => {
       socket.destroy();
       done(accepted);
@@ -86,6 +87,8 @@ function isAccepted(address: string, lookup: LookupFunction): Promise<boolean> {
     socket.once('connect', () => end(true));
     socket.once('error', () => end(false));
   });
+  // An unreadable address must not prevent every further start: the note only helps to find the original.
+  return tried.catch(() => false);
 }
 
 interface Found {

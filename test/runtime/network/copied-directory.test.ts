@@ -154,3 +154,11 @@ test('a node starts after a crash, and on a copy of a stopped node', async () =>
   await removeRunningNote(copy);
   await check(copy);
 });
+
+test('a node starts after a crash with an IPv6 zone in its address, or an unreadable address in its note', async () => {
+  const { transport, note, check } = await copied();
+  await transport.stop();
+  const port = note.addresses[0]?.split('/').at(-1);
+  await writeRunningNote({ ...note, addresses: [`/ip6zone/lo/ip6/::1/tcp/${port}`, 'nonsense'] }, noPid);
+  await check(note.directory);
+});
