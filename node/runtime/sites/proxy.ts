@@ -26,10 +26,23 @@ export function readProxy(given: Variables): ProxySettings | undefined {
   if (value === undefined || value === 'off') return undefined;
   const url = URL.parse(value.includes('://') ? value : `http://${value}`);
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') throw new Error(`${name} is no http or https URL`);
+  url.username = withValidEscapes(url.username);
+  url.password = withValidEscapes(url.password);
   const listed = (variables['NO_PROXY'] || variables['no_proxy'] || '').split(/[\s,]+/).filter(Boolean);
   // A proxy that is set for all programs is not meant for this machine's own ports.
   return { url: url.href, exceptions: name === 'CONCLAVE_SITE_PROXY' ? listed : [...listed, ...loopback] };
 }
+
+/** Escapes percent signs that begin no valid escape. A URL may have them, but the agent for the proxy cannot decode them. */
+const withValidEscapes = (text: string): string =>
+  text.replace(/(%[0-9a-f]{2})+|%/gi, (escapes) => {
+    try {
+      decodeURIComponent(escapes);
+      return escapes;
+    } catch {
+      return escapes.replaceAll('%', '%25');
+    }
+  });
 
 /** The host of a URL, without the brackets of an IPv6 address. */
 const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[(.*)\]$/, '$1');

@@ -55,6 +55,18 @@ describe('the ways to an address', () => {
       /^HTTPS_PROXY is no http or https URL$/,
     );
   });
+
+  test.each([
+    ['50%off', '50%off'],
+    ['50%25off', '50%off'],
+    ['100%', '100%'],
+    ['%ab%40', '%ab%40'],
+    ['gr%C3%BCn 5%', 'grün 5%'],
+  ])('take a percent sign in the login %s literally where it begins no valid escape', (given, meant) => {
+    const { username, password } = new URL(readProxy({ HTTPS_PROXY: `http://${given}:${given}@gate.test` })?.url ?? '');
+    // As the agent for the proxy reads them.
+    expect([username, password].map(decodeURIComponent)).toEqual([meant, meant]);
+  });
 });
 
 describe('the addresses of home', () => {
