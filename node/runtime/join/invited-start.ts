@@ -12,7 +12,7 @@ import {
 } from '../../core/primitives/invitation-text.ts';
 import { names } from '../../store/quarantine.ts';
 import { loadIdentity } from '../network/identity.ts';
-import { writeDurably } from '../store/durable-file.ts';
+import { syncDirectory, writeDurably } from '../store/durable-file.ts';
 import { listenForCallBack } from './call-back.ts';
 import type { JoinKeys } from './exchange.ts';
 import { askToJoin } from './newcomer.ts';
@@ -71,6 +71,7 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   await mkdir(files.directory, { recursive: true, mode: 0o700 });
   // The identity is on disk before it is used: a second try is then the same node, and spends no second use.
   const identity = await loadIdentity(files.directory);
+  await syncDirectory(files.directory);
   await keep(start, invitation, await redeem(start, invitation, identity, { waits: true }));
   return invitation.addresses;
 }

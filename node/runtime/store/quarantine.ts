@@ -47,8 +47,8 @@ export interface Disk {
  *
  * A damaged store also costs the node its identity: a node without its log must not act as the member that wrote it,
  * because it could break promises such as its votes (docs/adr/0008 and 0012). Both are moved away, and the node starts
- * again under a new id. The same applies to an identity whose store is missing, and to an older copy of a
- * store when an operator has asked for it.
+ * again under a new id. The same applies to an identity whose store is missing, to a written store whose identity
+ * is missing, and to an older copy of a store when an operator has asked for it.
  *
  * Throws `StoreDamaged` if rejoining is off or there are no join addresses, and the errors of `openStore` and
  * `loadIdentity`. In these cases nothing is changed.
@@ -72,9 +72,11 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
     // Before the node promises anything: a request that outlived a crash would discard the new store, too.
     if (isRequested) await removeDurably(dataDirectory, [names.rejoinRequest, names.refused]);
     // Only after the store, because an identity without a store means that the store was lost.
-    if (init.invitedIn !== undefined)
-      await renameIfThere(join(init.invitedIn, names.identity), join(dataDirectory, names.identity));
-    return { store, identity: await loadIdentity(dataDirectory), rejoin: await readNote(dataDirectory) };
+    if (init.invitedIn !== undefined) await moveIdentity(init.invitedIn, dataDirectory);
+    const identity = await loadIdentity(dataDirectory);
+    // Before the first batch, because a written store without an identity means that the identity was lost.
+    if (store.batch === 0) await syncDirectory(dataDirectory);
+    return { store, identity, rejoin: await readNote(dataDirectory) };
   } catch (error) {
     await store.close();
     throw error;
@@ -102,6 +104,12 @@ async function removeDurably(directory: string, files: readonly string[]): Promi
   await syncDirectory(directory);
 }
 
+async function moveIdentity(from: string, to: string): Promise<void> {
+  if (!(await has(from, names.identity))) return;
+  await rename(join(from, names.identity), join(to, names.identity));
+  for (const directory of [to, from]) await syncDirectory(directory);
+}
+
 const nobodyToJoin =
   'CONCLAVE_JOIN names no node through which it could come back as a new member. Set it and start the node again. Only if it ' +
   "was the only node, remove this node's data directory: it begins a new cluster then.";
@@ -111,7 +119,11 @@ async function openWithIdentity(dataDirectory: string, directory: string): Promi
   const identity = await has(dataDirectory, names.identity);
   const missing = whyMissing({ store: !isUnmade(files), identity });
   if (missing !== undefined) throw new StoreDamaged(directory, missing);
-  return openStore(directory);
+  const store = await openStore(directory);
+  // A node writes its first batch only when its identity is durable.
+  if (identity || store.batch === 0) return store;
+  await store.close();
+  throw new StoreDamaged(directory, `its ${names.identity} is gone`);
 }
 
 /** Moves a damaged store and its identity away. */

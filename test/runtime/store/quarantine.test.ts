@@ -2,7 +2,9 @@ import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Level } from 'level';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { loadIdentity } from '../../../node/runtime/network/identity.ts';
+import * as durableFile from '../../../node/runtime/store/durable-file.ts';
 import { type DiskInit, noteRefusal, openDisk } from '../../../node/runtime/store/quarantine.ts';
 import { StoreDamaged, StoreOutdated, StoreUnavailable } from '../../../node/runtime/store/store-errors.ts';
 import { headKey } from '../../../node/store/ledger.ts';
@@ -143,6 +145,42 @@ describe('a node whose store is missing', () => {
     const after = await start(directory);
     expect(after.id).not.toBe(id);
     expect(after.rejoin?.reason).toMatch(/it is gone/);
+  });
+});
+
+describe('a node whose identity is missing', () => {
+  test('the node stops if damage stops it, and goes on when the file is back', async () => {
+    const directory = await newDirectory();
+    const { id } = await start(directory);
+    await rename(join(directory, 'identity.key'), join(directory, 'kept'));
+    await expect(start(directory, { rejoins: false })).rejects.toThrow(/damaged: its identity.key is gone/);
+    await rename(join(directory, 'kept'), join(directory, 'identity.key'));
+    expect(await start(directory)).toEqual({ id, keys: ['meta/boot'], rejoin: undefined });
+  });
+
+  test('the node does not use its store under a new id', async () => {
+    const directory = await newDirectory();
+    await start(directory);
+    await rm(join(directory, 'identity.key'));
+    expect(await start(directory)).toMatchObject({ keys: [], rejoin: { reason: 'its identity.key is gone' } });
+  });
+
+  test('a first start that ended between its store and its identity has left no damage', async () => {
+    const directory = await newDirectory();
+    const { store } = await openDisk({ dataDirectory: directory, rejoins: false, canJoin: false });
+    await store.close();
+    await rm(join(directory, 'identity.key'));
+    expect((await start(directory, { rejoins: false })).rejoin).toBeUndefined();
+  });
+
+  test('a new identity is durable before the store is written, also that of an invited node', async () => {
+    const [first, invitedIn, invited] = [await newDirectory(), await newDirectory(), await newDirectory()];
+    const sync = vi.spyOn(durableFile, 'syncDirectory');
+    onTestFinished(() => sync.mockRestore());
+    await start(first);
+    await loadIdentity(invitedIn);
+    await start(invited, { invitedIn });
+    expect(new Set(sync.mock.calls.flat())).toEqual(new Set([first, invitedIn, invited]));
   });
 });
 
