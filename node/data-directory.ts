@@ -38,10 +38,14 @@ async function readIfThere(file: string): Promise<string | undefined> {
   }
 }
 
-const unusable = (what: string, error: unknown): DataDirectoryError =>
-  new DataDirectoryError(
-    `${what}: ${(error as Error).message}. Nothing was changed. Set CONCLAVE_DATA to a directory that this user may write to.`,
+function unusable(what: string, error: unknown): unknown {
+  const { code, message } = error as NodeJS.ErrnoException;
+  // A full disk has an exit code of its own, after which the node is started again.
+  if (code === 'ENOSPC' || code === 'EDQUOT') return error;
+  return new DataDirectoryError(
+    `${what}: ${message}. Nothing was changed. Set CONCLAVE_DATA to a directory that this user may write to.`,
   );
+}
 
 /**
  * Makes sure that the directory exists and belongs to this cluster's network: the directory keeps a fingerprint of the

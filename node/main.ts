@@ -74,7 +74,7 @@ import { thrownText } from './runtime/runner/thrown-text.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
 import { noteRefusal, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
-import { StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
+import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
@@ -771,6 +771,7 @@ function fail(error: unknown, log: Logger): void {
     code = exitCodes.damaged;
   else if (error instanceof ListenFailed) code = exitCodes.portTaken;
   else if (error instanceof OriginalRuns) code = exitCodes.runsAlready;
+  else if (isDiskFull(error)) text = `The disk is full: ${known.message}. Free some space and start the node again.`;
   else if (known.code === 'EACCES' && known.syscall === 'listen') {
     code = exitCodes.portTaken;
     text = `This user may not listen on a port: ${known.message}. Nothing was changed. Set CONCLAVE_ADMIN_PORT to one from 1024 on.`;

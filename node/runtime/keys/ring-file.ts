@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { KeyRing } from '../../core/model/access/keys.ts';
 import { writeDurably } from '../store/durable-file.ts';
+import { isDiskFull, StoreFull, StoreWriteFailed } from '../store/store-errors.ts';
 
 /** The key ring of a data directory is damaged. It was not changed. */
 export class KeyRingDamaged extends Error {
@@ -29,5 +30,8 @@ export async function readRing(directory: string): Promise<KeyRing | undefined> 
   );
 }
 
+/** Rejects with `StoreFull` or `StoreWriteFailed`. */
 export const writeRing = (directory: string, ring: KeyRing): Promise<void> =>
-  writeDurably(join(directory, ringFileName), seal(JSON.stringify(ring)));
+  writeDurably(join(directory, ringFileName), seal(JSON.stringify(ring))).catch((error: Error) => {
+    throw isDiskFull(error) ? new StoreFull(directory) : new StoreWriteFailed(directory, error.message);
+  });

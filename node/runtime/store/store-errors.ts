@@ -63,7 +63,7 @@ export class StoreFull extends Error {
 
 /** The store cannot be opened or written for another reason. */
 export class StoreUnavailable extends Error {
-  override readonly name = 'StoreUnavailable';
+  override readonly name: string = 'StoreUnavailable';
 
   constructor(directory: string, reason: string) {
     super(
@@ -74,11 +74,23 @@ export class StoreUnavailable extends Error {
 }
 
 /**
+ * A write of a running node failed, and the cause may pass. Another start is as safe as one after a crash: the write was
+ * not acknowledged, the start checks the store, and LevelDB writes what it reads from its log to a new, synced file.
+ */
+export class StoreWriteFailed extends StoreUnavailable {
+  override readonly name = 'StoreWriteFailed';
+}
+
+/** Whether an error of `node:fs` says that the disk is full. */
+export const isDiskFull = (error: unknown): boolean =>
+  ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException | undefined)?.code ?? '');
+
+/**
  * Returns the exit code for an error, after sysexits.h: 65 for a damaged store, 73 for one that is in use, of another
- * version or cannot be opened, 74 for a full disk, 70 for any other error.
+ * version or cannot be opened, 74 for a full disk or a failed write, 70 for any other error.
  */
 export function storeExitCode(error: unknown): number {
   if (error instanceof StoreDamaged) return 65;
-  if ([StoreBusy, StoreOutdated, StoreUnavailable].some((kind) => error instanceof kind)) return 73;
-  return error instanceof StoreFull ? 74 : 70;
+  if (error instanceof StoreFull || error instanceof StoreWriteFailed || isDiskFull(error)) return 74;
+  return [StoreBusy, StoreOutdated, StoreUnavailable].some((kind) => error instanceof kind) ? 73 : 70;
 }

@@ -15,6 +15,7 @@ import {
   StoreFull,
   StoreOutdated,
   StoreUnavailable,
+  StoreWriteFailed,
 } from './store-errors.ts';
 import { withStoreLocked } from './store-lock.ts';
 import { MarkFile } from './store-mark.ts';
@@ -114,7 +115,7 @@ class LevelStore implements Store {
       else await this.#database.batch(this.#counted(this.#ledger.add(batch)), { sync: true });
     } catch (error) {
       // After a failed sync it is unknown what is on the disk, so the store fails for the rest of this process.
-      this.#failure ??= writeError(this.#directory, error);
+      this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
       throw this.#failure;
     }
     this.#durable = this.#ledger.mark();
@@ -161,7 +162,7 @@ class LevelStore implements Store {
     this.#lastMark = this.#lastMark
       .then(() => this.#marks.write(this.#durable))
       .catch((error: unknown) => {
-        this.#failure ??= writeError(this.#directory, error);
+        this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
       });
   }
 
@@ -180,11 +181,9 @@ function causeOf(error: unknown): string {
   return cause instanceof Error ? `${message}: ${cause.message}` : String(message);
 }
 
-function writeError(directory: string, error: unknown): Error {
+function diskError(directory: string, error: unknown, Otherwise = StoreUnavailable): Error {
   const cause = causeOf(error);
-  return /No space left|ENOSPC|EDQUOT|quota/i.test(cause)
-    ? new StoreFull(directory)
-    : new StoreUnavailable(directory, cause);
+  return /No space left|ENOSPC|EDQUOT|quota/i.test(cause) ? new StoreFull(directory) : new Otherwise(directory, cause);
 }
 
 export interface StoreOptions {
@@ -210,7 +209,7 @@ export async function openStore(directory: string, options: StoreOptions = {}): 
     const cause = causeOf(error);
     if (isLockHeld(cause)) throw new StoreBusy(directory);
     if (isCorruption(cause)) throw new StoreDamaged(directory, cause);
-    throw writeError(directory, error);
+    throw diskError(directory, error);
   }
   try {
     return new LevelStore(directory, database, await readAll(directory, database), options.reopenAfterBytes);
@@ -261,7 +260,7 @@ async function readAll(directory: string, database: Database): Promise<Opened> {
     await marks?.close();
     if (error instanceof StoreDamaged || error instanceof StoreOutdated) throw error;
     const cause = causeOf(error);
-    throw isCorruption(cause) ? new StoreDamaged(directory, cause) : writeError(directory, error);
+    throw isCorruption(cause) ? new StoreDamaged(directory, cause) : diskError(directory, error);
   }
 }
 

@@ -5,7 +5,13 @@ import { Level } from 'level';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { type Database, openStore } from '../../../node/runtime/store/store.ts';
-import { StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } from '../../../node/runtime/store/store-errors.ts';
+import {
+  StoreDamaged,
+  StoreFull,
+  StoreOutdated,
+  StoreUnavailable,
+  storeExitCode,
+} from '../../../node/runtime/store/store-errors.ts';
 import { headKey } from '../../../node/store/ledger.ts';
 
 const made: string[] = [];
@@ -346,6 +352,7 @@ describe('a failed sync', () => {
     const failed = store.write([put('a', '2')]);
     const behind = store.write([put('b', '3')]);
     await expect(failed).rejects.toThrow(kind);
+    expect(await failed.catch(storeExitCode)).toBe(74);
     await expect(behind).rejects.toThrow(kind);
     await expect(store.write([put('c', '4')])).rejects.toThrow(kind);
     expect(calls).toBe(2);
