@@ -26,6 +26,10 @@ export class PreparedThreads {
     this.#timeoutMs = timeoutMs;
   }
 
+  get size(): number {
+    return this.#byAgent.size;
+  }
+
   /**
    * Prepares a thread and reports the result as `prepared`. Throws the system's error when there are no more threads.
    */

@@ -60,6 +60,7 @@ export class ThreadPool {
   #restUntilMs = 0;
   #surplusTimer: NodeJS.Timeout | undefined;
   #createdCount = 0;
+  #endedCount = 0;
   readonly #endings = new Set<Promise<unknown>>();
   #hasEnded = false;
 
@@ -85,6 +86,11 @@ export class ThreadPool {
   /** Number of idle threads. */
   get spares(): number {
     return this.#spares.size;
+  }
+
+  /** Number of threads that were ever told to end. */
+  get ended(): number {
+    return this.#endedCount;
   }
 
   /**
@@ -181,6 +187,7 @@ export class ThreadPool {
 
   /** Ends a thread, even a busy one. Its events are no longer reported. */
   end(worker: Worker): void {
+    this.#endedCount += 1;
     worker.removeAllListeners();
     this.#hasBooted(worker);
     // A thread that is ending may still throw, and without a listener that would end the whole process.

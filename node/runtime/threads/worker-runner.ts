@@ -7,6 +7,7 @@ import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/run
 import { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { PreparedThreads } from './prepared-threads.ts';
+import { ResidentLimit } from './resident-limit.ts';
 import { AgentThread, type AgentThreadLimits } from './thread.ts';
 import { ThreadPool } from './thread-pool.ts';
 import type { SlotEvents, ThreadSlot } from './thread-slot.ts';
@@ -117,6 +118,7 @@ class WorkerRunner implements Runner {
   /** Shared threads, by the type and the module that their agents have in common. */
   readonly #sharedThreads = new Map<string, Set<AgentThread>>();
   readonly #separatedAgents = new SeparatedAgents();
+  readonly #residentLimit = new ResidentLimit();
   #measureTimer: NodeJS.Timeout | undefined;
   #measureTurn = 0;
   #isStopped = false;
@@ -331,9 +333,13 @@ class WorkerRunner implements Runner {
    */
   #measureAll(): void {
     const threads = [...this.#runningThreads];
-    const besideMb = this.#limits.residentMarginMb + this.#threads.spares * spareMb;
-    const mayHaveMb = threads.reduce((sum, { mbMax }) => sum + mbMax, besideMb);
-    if (process.memoryUsage.rss() <= mayHaveMb * mb) return;
+    const { residentMarginMb, heapMbMax, externalMbMax } = this.#limits;
+    const preparedMb = this.#preparedThreads.size * (heapMbMax + externalMbMax);
+    const besideMb = residentMarginMb + this.#threads.spares * spareMb + preparedMb;
+    const sumMb = threads.reduce((sum, { mbMax }) => sum + mbMax, besideMb);
+    const residentMb = process.memoryUsage.rss() / mb;
+    const mayHaveMb = this.#residentLimit.next(residentMb, sumMb, this.#threads.ended);
+    if (residentMb <= mayHaveMb) return;
     const [largest] = threads.sort((a, b) => Number(b.isBusy) - Number(a.isBusy) || b.heldMb - a.heldMb);
     largest?.breakFor(`its process needs more than the ${mayHaveMb} MB of memory that all agents in it have together`);
   }
