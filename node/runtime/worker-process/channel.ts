@@ -8,6 +8,15 @@ export interface ChannelMessage {
   bytes: Uint8Array[];
 }
 
+/** A message that waits for the next write. */
+interface QueuedMessage {
+  /** A list of the head and the lengths of the byte arrays. */
+  json: string;
+  bytes: Uint8Array[];
+  /** Size of the byte arrays together. */
+  size: number;
+}
+
 export interface WorkerProcessChannelInit {
   stream: Duplex;
   /**
@@ -34,7 +43,7 @@ const frameBytesMax = 64 * 1024 * 1024;
 /** Channel between a node and its worker process. The messages of one turn are batched into one write. */
 export class WorkerProcessChannel {
   readonly #init: WorkerProcessChannelInit;
-  #messages: ChannelMessage[] = [];
+  #messages: QueuedMessage[] = [];
   #queuedBytes = 0;
   /** Callbacks of the next write. */
   #behind: (() => void)[] = [];
@@ -67,8 +76,16 @@ export class WorkerProcessChannel {
   }
 
   send(head: unknown, ...bytes: Uint8Array[]): void {
-    for (const { byteLength } of bytes) this.#queuedBytes += byteLength;
-    if (this.#messages.push({ head, bytes }) === 1) this.#init.later(() => this.write());
+    let json = `[${JSON.stringify(head)}`;
+    let size = 0;
+    for (const { byteLength } of bytes) {
+      json += `,${byteLength}`;
+      size += byteLength;
+    }
+    json += ']';
+    // A head may be large, as with an agent's code. Its characters count as bytes, which is near enough for the limits.
+    this.#queuedBytes += json.length + size;
+    if (this.#messages.push({ json, bytes, size }) === 1) this.#init.later(() => this.write());
   }
 
   /** Calls back when all earlier messages are written, at the end of the turn, or can no longer be written. */
@@ -114,16 +131,19 @@ function writtenAtOnce(fd: number, bytes: Buffer): number {
   }
 }
 
-function encodeFrames(messages: readonly ChannelMessage[]): Buffer {
+function encodeFrames(messages: readonly QueuedMessage[]): Buffer {
   const frames: Buffer[] = [];
   let from = 0;
   let size = 0;
-  for (const [at, { bytes }] of messages.entries()) {
-    for (const { byteLength } of bytes) size += byteLength;
-    if (size < frameBytesWanted && at < messages.length - 1) continue;
+  let jsonLength = 0;
+  for (const [at, message] of messages.entries()) {
+    size += message.size;
+    jsonLength += message.json.length;
+    if (jsonLength + size < frameBytesWanted && at < messages.length - 1) continue;
     frames.push(encodeFrame(messages.slice(from, at + 1), size));
     from = at + 1;
     size = 0;
+    jsonLength = 0;
   }
   return frames.length === 1 && frames[0] !== undefined ? frames[0] : Buffer.concat(frames);
 }
@@ -131,8 +151,8 @@ function encodeFrames(messages: readonly ChannelMessage[]): Buffer {
 /**
  * Frame layout: length of the rest (4 bytes), length of the JSON (4 bytes), the JSON, then all byte arrays in order.
  */
-function encodeFrame(messages: readonly ChannelMessage[], size: number): Buffer {
-  const json = JSON.stringify(messages.map(({ head, bytes }) => [head, ...bytes.map(({ byteLength }) => byteLength)]));
+function encodeFrame(messages: readonly QueuedMessage[], size: number): Buffer {
+  const json = `[${messages.map((message) => message.json).join(',')}]`;
   const jsonBytes = Buffer.byteLength(json);
   const frame = Buffer.allocUnsafe(2 * lengthBytes + jsonBytes + size);
   frame.writeUInt32BE(lengthBytes + jsonBytes + size, 0);

@@ -61,7 +61,7 @@ interface Resident {
   thread: number | undefined;
   /** The state that the agent is being started from, if it is a single buffer. */
   from: Uint8Array | undefined;
-  /** Chunks of a large state that are not sent yet, and the messages that must follow them. */
+  /** Set until the start is sent: the chunks of its state, and the messages that must follow it. */
   upload: { views: Uint8Array[]; at: number; behind: (() => void)[] } | undefined;
 }
 
@@ -134,8 +134,10 @@ export class WorkerProcessRunner implements Runner {
     }
     const views = state && [state, ...more];
     const size = views?.reduce((sum, { byteLength }) => sum + byteLength, 0) ?? 0;
-    if (views === undefined || size <= chunkBytes) return this.#sendStart(resident, views && [joined(views)]);
-    resident.upload = { views: views.flatMap(pieces), at: 0, behind: [] };
+    // When all agents restart at once, their code and states together may be more than the process may leave unread.
+    if (size <= chunkBytes && !this.#process?.isBackedUp) return this.#sendStart(resident, views && [joined(views)]);
+    const chunks = views && (size <= chunkBytes ? [joined(views)] : views.flatMap(pieces));
+    resident.upload = { views: chunks ?? [], at: 0, behind: [] };
     this.#uploads.push(resident);
     if (this.#isUploading) return;
     this.#isUploading = true;
@@ -231,7 +233,7 @@ export class WorkerProcessRunner implements Runner {
     return begun;
   }
 
-  /** Sends a message in order: after the rest of the agent's state, if that is still being sent. */
+  /** Sends a message in order: after the agent's start, if that is not sent yet. */
   #send(resident: Resident, message: ToWorkerProcess, ...bytes: Uint8Array[]): void {
     if (resident.upload === undefined) this.#process?.send(message, ...bytes);
     else resident.upload.behind.push(() => this.#process?.send(message, ...bytes));
@@ -242,27 +244,31 @@ export class WorkerProcessRunner implements Runner {
     this.#process?.send({ type: 'start', id, order: fullOrder }, ...last);
   }
 
-  /** Sends large states one after the other, in chunks. Each chunk waits until the one before is written. */
+  /**
+   * Sends the starts that wait, one after the other. A chunk of a large state waits until the one before is written;
+   * starts with small states go together until the channel is backed up.
+   */
   #uploadNext(): void {
-    const [resident] = this.#uploads;
-    this.#isUploading = resident !== undefined;
-    if (resident === undefined) return;
-    const { upload } = resident;
     const process = this.#process;
-    if (upload === undefined || process === undefined || this.#residents.get(resident.id) !== resident) {
-      this.#uploads.shift();
-      return this.#uploadNext();
+    for (let resident = this.#uploads[0]; resident !== undefined; resident = this.#uploads[0]) {
+      const { upload } = resident;
+      if (upload === undefined || process === undefined || this.#residents.get(resident.id) !== resident) {
+        this.#uploads.shift();
+        continue;
+      }
+      const piece = upload.views.slice(upload.at, upload.at + piecesWithin(upload.views, upload.at));
+      upload.at += piece.length;
+      if (upload.at < upload.views.length) process.send({ type: 'state', id: resident.id }, ...piece);
+      else {
+        this.#uploads.shift();
+        this.#sendStart(resident, piece);
+        resident.upload = undefined;
+        for (const say of upload.behind) say();
+      }
+      const isWhole = piece.length === upload.views.length;
+      if (!isWhole || process.isBackedUp) return process.whenTaken(() => setImmediate(() => this.#uploadNext()));
     }
-    const piece = upload.views.slice(upload.at, upload.at + piecesWithin(upload.views, upload.at));
-    upload.at += piece.length;
-    if (upload.at < upload.views.length) process.send({ type: 'state', id: resident.id }, ...piece);
-    else {
-      this.#uploads.shift();
-      this.#sendStart(resident, piece);
-      resident.upload = undefined;
-      for (const say of upload.behind) say();
-    }
-    process.whenTaken(() => setImmediate(() => this.#uploadNext()));
+    this.#isUploading = false;
   }
 
   #isolationOf({ agent, isolation }: Pick<StartedInstance, 'agent' | 'isolation'>): StartedInstance['isolation'] {

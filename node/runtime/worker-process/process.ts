@@ -61,6 +61,8 @@ const shell = '/bin/sh';
  */
 const setpriv = '/usr/bin/setpriv';
 const mb = 1024 * 1024;
+/** Share of the limit of unread bytes from which the channel is backed up. */
+const backedUpShare = 1 / 32;
 /** Time limit from the start of the process to its first answer. */
 const bootMsMax = 15_000;
 /** Time after the exit of the process in which its last output is still read. */
@@ -139,6 +141,11 @@ export class WorkerProcess {
   /** Whether the process has sent any message yet. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
+  }
+
+  /** Whether so much is unread that messages which can wait should do so. The limit is still far away then. */
+  get isBackedUp(): boolean {
+    return this.#channel.unreadBytes > backedUpShare * this.#init.unreadBytesMax;
   }
 
   send(message: ToWorkerProcess, ...bytes: Uint8Array[]): void {

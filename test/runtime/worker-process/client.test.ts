@@ -106,6 +106,18 @@ describe('the process that worker agents share', () => {
     expect((await stage.failure('a')).reason).toMatch(/left more than 2 MB of its input unread/);
   });
 
+  test.each([
+    ['code', `${scripted}//${'x'.repeat(200_000)}`, undefined],
+    ['states', scripted, bytes({ tasks: 0, filler: 'x'.repeat(120_000) })],
+  ])('agents start together although their %s would exceed the limit of unread bytes', async (_, source, state) => {
+    create({ unreadBytesMax: 4_000_000 });
+    const agents = Array.from({ length: 40 }, (_, at) => `a${at}`);
+    for (const agent of agents)
+      stage.runner.start({ agent, agentType: 'scripted', epoch: 1, source, isolation: 'type', state });
+    const answers = Promise.all(agents.map(async (agent) => (await stage.run(agent, 't', '')).value));
+    expect(await Promise.race([answers, stage.first('failed')])).toEqual(agents.map(() => 1));
+  });
+
   test('a process that was paused begins no task whose deadline has passed', async () => {
     await begin('a');
     const pid = await pidOf('a');
