@@ -31,8 +31,13 @@ export class ThreadBoard {
   }
 
   static forSlots(slots: number): ThreadBoard {
-    const cells = firstSlot + cellsOfSlot * slots;
+    const cells = firstSlot + cellsOfSlot * (slots + 1);
     return new ThreadBoard(new SharedArrayBuffer(cells * Float64Array.BYTES_PER_ELEMENT));
+  }
+
+  /** An extra slot, after those of the agents, for all code that stopped agents have left behind, such as timers. */
+  get leftoverSlot(): number {
+    return (this.#cells.length - firstSlot) / cellsOfSlot - 1;
   }
 
   nowMs(): number {

@@ -56,3 +56,6 @@ export interface ThreadSlot {
   /** The state that the agent is being started from, if it is a single buffer. */
   from: Uint8Array | undefined;
 }
+
+/** The cause of a thread's end: an agent, or code that a stopped agent has left behind. */
+export type Culprit = ThreadSlot | 'leftover';

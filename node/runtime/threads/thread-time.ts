@@ -1,7 +1,7 @@
 import type { Worker } from 'node:worker_threads';
 import { cpuIsOver, Overrun } from '../runner/overrun.ts';
 import type { ThreadBoard } from './thread-board.ts';
-import type { ThreadSlot } from './thread-slot.ts';
+import type { Culprit, ThreadSlot } from './thread-slot.ts';
 
 /** A thread that is idle for less than this share of the time does not pause. */
 const pauseShare = 0.01;
@@ -18,7 +18,7 @@ export interface ThreadTimeInit {
 
 /** Why a thread must end, and the agent that caused it, if known. */
 export interface Overspent {
-  culprit: ThreadSlot | undefined;
+  culprit: Culprit | undefined;
   reason: string;
 }
 
@@ -74,10 +74,9 @@ export class ThreadTime {
     // to an agent that has left.
     const [busiest] = slots.toSorted((a, b) => board.busyMs(b.number) - board.busyMs(a.number));
     const isKnown = busiest !== undefined && (!isShared || board.busyMs(busiest.number) > spentMs / 2);
-    return {
-      culprit: isKnown ? busiest : undefined,
-      reason: `it used more than ${cpuMsMax} ms of processor time outside its tasks`,
-    };
+    const reason = `it used more than ${cpuMsMax} ms of processor time outside its tasks`;
+    if (isKnown) return { culprit: busiest, reason };
+    return { culprit: board.busyMs(board.leftoverSlot) > spentMs / 2 ? 'leftover' : undefined, reason };
   }
 
   #judgeTasks(slots: readonly ThreadSlot[], usedMs: number): Overspent | undefined {

@@ -13,7 +13,7 @@ import { ThreadBoard } from './thread-board.ts';
 import { checkedMessage } from './thread-message.ts';
 import { ThreadPost } from './thread-post.ts';
 import { ThreadPrograms } from './thread-programs.ts';
-import type { SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
+import type { Culprit, SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
 import { isAtIt, ThreadTime } from './thread-time.ts';
 import { beginGrace, extendedLeftMs, isBlocked, nextLookMs, silenceMsMax, timeLeftMs } from './time-limits.ts';
 import type { ToWorker } from './worker.ts';
@@ -214,9 +214,10 @@ export class AgentThread {
       this.#heldMb = (heapBytes + externalBytes) / mb;
       const { externalMbMax } = limits;
       const growing = this.#growing();
-      const task = growing?.work?.task;
+      const slot = growing === 'leftover' ? undefined : growing;
+      const task = slot?.work?.task;
       const verdict = this.#buffers.judge(externalBytes, externalMbMax * mb, task, performance.now());
-      if (verdict === 'ask' && growing) this.cancel(growing, task ?? '', memoryIsOver(externalMbMax, 'buffers'));
+      if (verdict === 'ask' && slot) this.cancel(slot, task ?? '', memoryIsOver(externalMbMax, 'buffers'));
       if (verdict === 'end') {
         this.#break(growing, `it needs more than the ${externalMbMax} MB of buffers that ${this.#owner}`);
       } else {
@@ -402,12 +403,13 @@ export class AgentThread {
   }
 
   /** The agent whose code runs, or ran last. */
-  #current(): ThreadSlot | undefined {
+  #current(): Culprit | undefined {
+    if (this.#board.currentSlot === this.#board.leftoverSlot) return 'leftover';
     return this.#slots[this.#isShared ? (this.#board.currentSlot ?? -1) : 0];
   }
 
   /** The agent that probably makes the thread's memory grow: the one whose code runs, or else the only busy one. */
-  #growing(): ThreadSlot | undefined {
+  #growing(): Culprit | undefined {
     const busy = this.#residents().filter(({ work }) => work !== undefined);
     return this.#current() ?? (busy.length === 1 ? busy[0] : undefined);
   }
@@ -425,13 +427,14 @@ export class AgentThread {
    * thread had not begun is not the cause. Otherwise it may be, since a message that is too large to be received ends
    * the thread as well.
    */
-  #break(culprit: ThreadSlot | undefined, reason: string, isOfTime = false): void {
+  #break(culprit: Culprit | undefined, reason: string, isOfTime = false): void {
     if (this.#hasEnded) return;
     const residents = this.#residents().filter(({ isLeaving }) => !isLeaving);
     const atRest = new Set(isOfTime ? residents.filter((slot) => !isAtIt(slot, this.#board)) : []);
     this.end();
-    if (this.#isShared) culprit?.events.broke();
-    const others = `the thread that it shared was ended because of agent ${culprit?.agent}: ${reason}`;
+    if (this.#isShared && culprit !== 'leftover') culprit?.events.broke();
+    const cause = culprit === 'leftover' ? 'code that a stopped agent left behind' : `agent ${culprit?.agent}`;
+    const others = `the thread that it shared was ended because of ${cause}: ${reason}`;
     for (const slot of residents) {
       const isInnocent = culprit !== undefined && slot !== culprit;
       slot.events.failed(isInnocent ? others : reason, isInnocent, atRest.has(slot));

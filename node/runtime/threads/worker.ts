@@ -248,18 +248,21 @@ function runningSlot(): number | undefined {
 /** From here on the board shows which agent's code runs, and output is marked with that agent's slot. */
 function share(shown: ThreadBoard): void {
   isShared = true;
+  // The timers of a stopped agent are not cleared: those that its module set for all agents count as its own, too.
+  const shownSlot = (): number | undefined =>
+    runningSlot() ?? (residentNow.getStore() === undefined ? undefined : shown.leftoverSlot);
   // Callbacks can nest, as with `AsyncResource.bind`, and the outer code continues after the inner.
   const outerSlots: (number | undefined)[] = [];
   createHook({
     before: () => {
       // Outside any callback no agent runs, even if the board still shows one whose uncaught error was handled.
       outerSlots.push(outerSlots.length === 0 ? undefined : shown.currentSlot);
-      shown.enter(runningSlot());
+      shown.enter(shownSlot());
     },
     after: () => shown.enter(outerSlots.pop()),
   }).enable();
   // The exception ends the thread, and the node reads from the board whose code threw it.
-  process.on('uncaughtExceptionMonitor', () => shown.enter(runningSlot()));
+  process.on('uncaughtExceptionMonitor', () => shown.enter(shownSlot()));
   for (const stream of [process.stdout, process.stderr]) markOutput(stream, runningSlot);
 }
 

@@ -338,6 +338,30 @@ describe('an agent that is stopped in a shared thread', () => {
     expect(await outcomeOf('b')).toBe('done');
   });
 
+  test.each([
+    ['throws', "throw new Error('loose')", /it threw outside its tasks: .*loose/],
+    ['rejects', "void Promise.reject(new Error('lost'))", /it threw outside its tasks: .*lost/],
+    ['ends the thread', 'process.exit(3)', /ended with code 3/],
+    ['never pauses', 'const turn = () => { spin(5); setImmediate(turn); }; turn()', /200 ms of processor time/],
+  ])('no other agent is blamed if a timer that it left behind %s', async (_name, script, why) => {
+    create({ taskCpuMsMax: 200, measureRestTurns: 1 });
+    await beginAll('a', 'b');
+    await stage.run(
+      'a',
+      't',
+      `const timer = setInterval(() => { if (globalThis.go) { clearInterval(timer); ${script} } }, 5)`,
+    );
+    stage.runner.stop('a', 1);
+    await stage.run('b', 'after a has left', '');
+    await begin('in the slot of a');
+    tell('b', 't', 'globalThis.go = true');
+    const { reason } = await stage.failure('b');
+    await stage.failure('in the slot of a');
+    expect(innocents().sort()).toEqual(['b', 'in the slot of a']);
+    expect(reason).toMatch(/because of code that a stopped agent left behind: /);
+    expect(reason).toMatch(why);
+  });
+
   test('a task that does not end within its grace period ends the thread', async () => {
     create({ taskTimeoutMs: 500, taskGraceMs: 200 });
     await beginAll('a', 'b');
