@@ -31,6 +31,8 @@ export interface AgentProcessInit extends AgentOutputInit {
  */
 const setpriv = '/usr/bin/setpriv';
 const shell = '/bin/sh';
+/** `ulimit -f` counts blocks of 512 bytes. */
+const blocksPerMb = 2_048;
 /** The last output of a process may arrive up to this long after its exit. */
 const lastWordsMs = 100;
 
@@ -112,15 +114,17 @@ export class AgentProcess {
   }
 
   #spawn(): ChildProcessWithoutNullStreams {
-    const { interpreter, file, variables, dataMbMax, filesMax = openFilesMax } = this.#init;
+    const { interpreter, file, variables, scratch, dataMbMax, filesMax = openFilesMax } = this.#init;
     const own = {
       PATH: '/usr/local/bin:/usr/bin:/bin',
       HOME: this.#directory,
       TMPDIR: this.#directory,
       ...localeOf(variables),
     };
+    // Twice the directory's limit, so that a growing file meets that one first, with its warning and its reason.
+    const blocks = 2 * scratch.mbMax * blocksPerMb;
     // The limits also apply to children: no core dumps, few open files, no huge files, and a maximum of data.
-    const limits = `ulimit -c 0; ulimit -n ${filesMax}; ulimit -f 262144; ulimit -d ${dataMbMax * 1024}; exec "$@"`;
+    const limits = `ulimit -c 0; ulimit -n ${filesMax}; ulimit -f ${blocks}; ulimit -d ${dataMbMax * 1024}; exec "$@"`;
     const withNode = existsSync(setpriv) ? [setpriv, '--pdeathsig', 'KILL', '--'] : [];
     return spawn(shell, ['-c', limits, 'agent', ...withNode, interpreter, file], {
       cwd: this.#directory,

@@ -57,6 +57,11 @@ export class Scratch {
     }
   }
 
+  /** Limit for one directory, MB. */
+  get mbMax(): number {
+    return this.#mbMax;
+  }
+
   /**
    * Creates a directory. `tooMuch` is called once if the directory still exceeds the limit after `warn`. Throws the file
    * system's error.

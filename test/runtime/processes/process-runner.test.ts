@@ -57,6 +57,18 @@ describe('an agent as a process', () => {
     expect(await start('b', processBytes, Buffer.from([10]))).toMatchObject({ state: '\n' });
   });
 
+  test('one file may be as large as the limit of the directory, but not of any size', async () => {
+    await start('a');
+    // A sparse file takes no space on the disk.
+    const grow = (mb: number) => ({
+      run: `const fs = require('node:fs'); fs.writeFileSync('f', ''); fs.truncateSync('f', ${mb} * 2 ** 20); fs.rmSync('f'); 1`,
+    });
+    expect(await stage.run('a', 't1', grow(1_024))).toMatchObject({ ok: true });
+    expect(await stage.run('a', 't2', grow(2_049))).toMatchObject({
+      value: { reason: expect.stringMatching('EFBIG') },
+    });
+  });
+
   test('an agent that learns its epoch only at its start is restarted for a new one, without blame', async () => {
     const source = processCounter.replace("serve('json', {", "serve('json', { old: true,");
     await start('a', source);
