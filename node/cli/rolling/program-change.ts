@@ -124,7 +124,7 @@ async function goalOf(program: Program, roll: Roll, { fleet, home, back, dryRun 
   };
   const command = `"conclave upgrade-nodes --back --name ${fleet.name}"`;
   const advice = `Both programs work side by side. The same command goes on${back ? '' : `; ${command} goes back`}.`;
-  return { name, wanted, check, advice };
+  return { name, wanted, check, advice, isBack: back };
 }
 
 /** Returns a status with the log version and the programs, which early builds leave out; the given one if none tells. */

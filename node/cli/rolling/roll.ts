@@ -13,7 +13,7 @@ import { forgetUnusedPrograms, noteInJournal, readJournal, type Step } from '../
 import { CallRefused } from '../output/command-error.ts';
 import { namesText } from '../output/program-text.ts';
 import { type Watch, watch } from './watch.ts';
-import { isOut, memberOf, type Status, wellnessCheck, whyNotThere } from './wellness.ts';
+import { isOut, memberOf, type Status, wellnessCheck, whyMembersUnwell, whyNotThere } from './wellness.ts';
 
 /** A cluster that is not well within this time is not only between two reports. */
 const checkWithinMs = 20_000;
@@ -50,6 +50,8 @@ export interface Goal {
   name: string;
   /** How to go on or back after a stop. */
   advice: string;
+  /** Whether the change undoes an upgrade, which may have made the cluster unwell. */
+  isBack?: boolean | undefined;
 }
 
 /** Thrown when a rolling change has stopped on its way. The message has the state of the cluster. */
@@ -70,6 +72,8 @@ export class Roll {
   #step: Step | undefined;
   /** Agents that did not run before the first step. */
   #excused: ReadonlySet<string> | undefined;
+  /** Whether the nodes go back although agents are unwell: only the last replacement may end their trouble. */
+  #ignoresAgents = false;
   #whyUnwell = this.#newCheck();
   #position = '';
 
@@ -113,6 +117,7 @@ export class Roll {
   }
 
   #newCheck(): (status: Status) => string[] {
+    if (this.#ignoresAgents) return whyMembersUnwell;
     return wellnessCheck(({ id }) => this.#excused?.has(id) ?? true);
   }
 
@@ -125,7 +130,7 @@ export class Roll {
    * is not checked: its node may be down, and finishing the step is what makes the cluster well.
    */
   async check(changes: readonly Change[], goal: Goal): Promise<Change[]> {
-    const { fleet, allowPause, timeoutMs = timeoutMsDefault } = this.#options;
+    const { fleet, allowPause } = this.#options;
     const isNeeded = (node: FleetNode): boolean => !isRemoved(node) && node.name !== this.#step?.before.name;
     const down = (await fleet.list()).filter((node) => isNeeded(node) && (node.state !== 'running' || !node.connected));
     if (down.length > 0) {
@@ -134,12 +139,13 @@ export class Roll {
           `"conclave up ${Math.max(...this.setups.map(({ number }) => number))} --name ${fleet.name}" starts them.`,
       );
     }
-    const missing = (status: Status | undefined) => (status && this.#step === undefined ? this.#whyUnwell(status) : []);
-    const seen = await this.#watch({ withinMs: Math.min(checkWithinMs, timeoutMs), missing });
+    this.#ignoresAgents = Boolean(goal.isBack && allowPause) && !(await this.#firstLook(true)).ok;
+    this.#whyUnwell = this.#newCheck();
+    const seen = await this.#firstLook(this.#step === undefined);
     if (!seen.ok && this.#step !== undefined) return this.#inOrder(changes, undefined);
     if (!seen.ok) {
       throw new FleetError(
-        `The cluster is not well: ${seen.reasons}. Nothing was changed. "conclave verify --name ${fleet.name}" says what to do.`,
+        `The cluster is not well: ${seen.reasons}. Nothing was changed. "conclave verify --name ${fleet.name}" says what to do.${this.#wayBack(goal)}`,
       );
     }
     this.#excused = new Set(seen.status.agents.filter(isOut).map(({ id }) => id));
@@ -150,6 +156,17 @@ export class Roll {
       `A node cannot be restarted without a pause: ${pause}. Nothing was changed. Add a node, or accept with ` +
         '"--allow-pause" that tasks wait or fail meanwhile.',
     );
+  }
+
+  #wayBack({ isBack }: Goal): string {
+    return isBack && !this.#options.allowPause ? ' With "--allow-pause" it goes back although agents are unwell.' : '';
+  }
+
+  /** Waits briefly for the leader's status, and with `mustBeWell` for a cluster that is well. */
+  #firstLook(mustBeWell: boolean) {
+    const { timeoutMs = timeoutMsDefault } = this.#options;
+    const missing = (status: Status | undefined) => (status && mustBeWell ? this.#whyUnwell(status) : []);
+    return this.#watch({ withinMs: Math.min(checkWithinMs, timeoutMs), missing });
   }
 
   async #whyPause(changes: readonly Change[], status: Status): Promise<string | undefined> {
@@ -190,7 +207,7 @@ export class Roll {
       }
     } catch (error) {
       const cause = signal?.aborted ? new FleetError('Interrupted.', exitCodes.interrupted) : (error as Error);
-      const text = `${cause.message}\n${await this.#stateText(goal)} ${goal.advice}`;
+      const text = `${cause.message}\n${await this.#stateText(goal)} ${goal.advice}${this.#wayBack(goal)}`;
       throw new RollStopped(text, cause instanceof FleetError ? cause.exitCode : 1, { cause });
     }
     await forgetUnusedPrograms(
@@ -224,13 +241,16 @@ export class Roll {
     // The node of an interrupted step may be down, or may not have its container yet.
     const isRunning = (await this.#nodeOf(name))?.state === 'running';
     const isUp = this.#step === undefined || (isRunning && (await this.#whyNotBack(name)) === undefined);
+    // The setup that an earlier command gave this node may be what keeps the cluster unwell.
+    const former = this.#step?.before;
+    const isRepair = former !== undefined && (goal.wanted(former) === undefined || former.build !== before.build);
     if (this.#step === undefined) {
       const status = await this.#untilWell('before its drain');
       this.#step = { before, wasDrained: Boolean(memberOf(status, name)?.drain) };
       await noteInJournal(home, { step: this.#step });
     }
     if (after !== before || !isUp) {
-      const isDrained = isUp && (await this.#drain(name, goal));
+      const isDrained = isUp && (await this.#drain(name, goal, isRepair));
       this.#tell('being replaced');
       // Asked to stop, an early build answers the requests that it has passed on with an error. It has nothing else left,
       // and clients whose connection closes ask another node, as they must while the port is closed.
@@ -248,8 +268,11 @@ export class Roll {
     return this.#untilWell('after its start');
   }
 
-  /** Returns whether the drain is complete, which it need not be with `allowPause`. */
-  async #drain(name: string, goal: Goal): Promise<boolean> {
+  /**
+   * Returns whether the drain is complete, which it need not be with `allowPause`. `isRepair`: the node may be the cause of
+   * the agents' trouble, so that trouble is no reason to wait, and the node stays drained after a failure.
+   */
+  async #drain(name: string, goal: Goal, isRepair: boolean): Promise<boolean> {
     const { allowPause, timeoutMs = timeoutMsDefault } = this.#options;
     await (await this.client()).post(`/nodes/${name}/drain`, {});
     this.#tell('being drained');
@@ -267,11 +290,11 @@ export class Roll {
       if (!drained.ok && !allowPause)
         throw new FleetError(`${name} was not drained in time; it waits for ${drained.reasons}.`, exitCodes.timedOut);
       // Another node may have failed meanwhile, or the log may have got a new version.
-      const status = await this.#untilWell('after its drain');
+      const status = await this.#untilWell('after its drain', isRepair ? whyMembersUnwell : this.#whyUnwell);
       await goal.check?.(status);
       return drained.ok;
     } catch (error) {
-      await this.#endStep().catch(() => {});
+      if (!isRepair) await this.#endStep().catch(() => {});
       throw error;
     }
   }
@@ -329,11 +352,11 @@ export class Roll {
     await noteInJournal(this.#options.home, { step: undefined });
   }
 
-  async #untilWell(when: string): Promise<Status> {
+  async #untilWell(when: string, whyUnwell = this.#whyUnwell): Promise<Status> {
     const { timeoutMs = timeoutMsDefault } = this.#options;
     const seen = await this.#watch({
       withinMs: timeoutMs,
-      missing: (status) => (status ? this.#whyUnwell(status) : []),
+      missing: (status) => (status ? whyUnwell(status) : []),
     });
     if (seen.ok) return seen.status;
     throw new FleetError(

@@ -54,16 +54,24 @@ export function wellnessCheck(isExcused: (agent: Agent) => boolean): (status: St
   return (status) => whyUnwell(status, isExcused, caughtUp);
 }
 
-function whyUnwell(status: Status, isExcused: (agent: Agent) => boolean, caughtUp: Set<string>): string[] {
-  if (status.mode !== 'quorum' || status.leader === null) return ['there is no leader with a majority'];
+/** The part of the check that ignores agents: the leader has a majority, and reaches the members. */
+export function whyMembersUnwell(status: Status): string[] {
+  if (!hasLeader(status)) return ['there is no leader with a majority'];
   // A dead member without a vote matters only through the states that it held.
   const away = status.nodes.filter((node) => !isThere(node) && (node.voter || node.membership === 'alive'));
+  return away.length > 0 ? [`no answer comes from ${namesText(away.map(({ name }) => name))}`] : [];
+}
+
+const hasLeader = ({ mode, leader }: Status): boolean => mode === 'quorum' && leader !== null;
+
+function whyUnwell(status: Status, isExcused: (agent: Agent) => boolean, caughtUp: Set<string>): string[] {
+  if (!hasLeader(status)) return whyMembersUnwell(status);
   const agents = status.agents.filter((agent) => !(isOut(agent) && isExcused(agent)));
   const troubles = [...Map.groupBy(agents, (agent) => troubleOf(agent, caughtUp))].filter(
     ([trouble]) => trouble !== undefined,
   );
   return [
-    ...(away.length > 0 ? [`no answer comes from ${namesText(away.map(({ name }) => name))}`] : []),
+    ...whyMembersUnwell(status),
     ...troubles.map(([trouble, own]) => `${trouble} ${namesText(own.map(({ id }) => id))}`),
   ];
 }

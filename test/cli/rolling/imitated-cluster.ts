@@ -23,6 +23,8 @@ export class ImitatedCluster {
   drainWaitsFor: string[] = [];
   /** Called when a node gets a setup; the node ends if it returns false. */
   onReplace: (setup: NodeSetup) => boolean = () => true;
+  /** Called before each answer of the API. */
+  onRequest: () => void = () => {};
   readonly home: Home;
   readonly #directory: string;
   readonly #server: Server;
@@ -101,6 +103,7 @@ export class ImitatedCluster {
       this.done.push(`${method === 'POST' ? 'drain' : 'undo'} ${node}`);
       this.drained[method === 'POST' ? 'add' : 'delete'](node);
     }
+    this.onRequest();
     const drain = { done: this.drainWaitsFor.length === 0, waits_for: this.drainWaitsFor };
     const nodes = ['node-1', 'node-2', 'node-3'].map((name) => ({
       id: name,

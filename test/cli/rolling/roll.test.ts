@@ -107,6 +107,40 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, cluster.drained.size]).toEqual(['aaa', 0]);
   });
 
+  /** Makes a holder lag for as long as a node has the new program and `when` holds. */
+  function lagWithNewProgram(when = () => true): void {
+    const lagging = agent({ failures: { holders: 3, reachable: 3, caught_up: 2 } });
+    cluster.onRequest = () => {
+      cluster.agents = [cluster.builds.includes('b') && when() ? lagging : agent()];
+    };
+  }
+
+  test('takes back the node that makes the cluster unwell, which stays drained until then', async () => {
+    lagWithNewProgram();
+    await expect(upgrade(impatient)).rejects.toThrow(/a holder is behind.*Still drained: node-2/s);
+    cluster.drainWaitsFor = ['agent a-1: it moves next'];
+    await expect(upgrade({ back: true, ...impatient })).rejects.toThrow(/not drained in time.*Still drained: node-2/s);
+    cluster.drainWaitsFor = [];
+    await upgrade({ back: true, ...impatient });
+    expect([cluster.builds, cluster.drained.size]).toEqual(['aaa', 0]);
+  });
+
+  test('does not take that node back while another voter is away', async () => {
+    lagWithNewProgram();
+    await expect(upgrade(impatient)).rejects.toThrow('a holder is behind');
+    cluster.onRequest = () => void cluster.down.add('node-3');
+    await expect(upgrade({ back: true, ...impatient })).rejects.toThrow('no answer comes from node-3');
+    expect([cluster.builds, [...cluster.drained]]).toEqual(['aba', ['node-2']]);
+  });
+
+  test('goes back from the trouble of a node whose step is over only if a pause is accepted', async () => {
+    lagWithNewProgram(() => !cluster.drained.has('node-2'));
+    await expect(upgrade(impatient)).rejects.toThrow('a holder is behind');
+    await expect(upgrade({ back: true, ...impatient })).rejects.toThrow(/not well.*--allow-pause/s);
+    await upgrade({ back: true, allowPause: true, ...impatient });
+    expect([cluster.builds, cluster.drained.size]).toEqual(['aaa', 0]);
+  });
+
   test('leaves a node drained that an operator had drained', async () => {
     cluster.drained.add('node-3');
     await upgrade({ allowPause: true });
