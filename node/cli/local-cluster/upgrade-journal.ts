@@ -22,6 +22,8 @@ export interface Journal {
   previous?: string | undefined;
   /** The log version that the previous build is known to read. Early builds do not say it in their files. */
   previousLog?: number | undefined;
+  /** The agents that did not run before the upgrade to `target` began. Omitted once it is complete, or if they are too many. */
+  excused?: string[] | undefined;
   step?: Step | undefined;
 }
 

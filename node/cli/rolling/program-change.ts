@@ -17,6 +17,8 @@ type Formats = NonNullable<Program['formats']>;
 /** What every early build knows. The last of them knew log version 3, and came with HTTPS. */
 const earlyFormats: Formats = { wire: 2, disk: 2, log: 1 };
 const earlyLogMax = 3;
+/** Limit for the agents that the journal names. */
+const excusedMax = 10_000;
 
 export interface UpgradeOptions extends RollOptions {
   /** The directory of a package or of its built program, or the beginning of a kept build. */
@@ -49,15 +51,20 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
     const build = buildOf(program.hash);
     const goal = await goalOf(program, roll, options);
     const found = roll.changesFor(goal);
+    // A second run must not excuse the agents that the first one broke. The way back has to excuse them.
+    const goesOn = !back && journal.target === build && roll.setups.some((setup) => setup.build === build);
+    if (goesOn && journal.excused !== undefined) roll.excused = new Set(journal.excused);
     const changes = found.length === 0 ? [] : await roll.check(found, goal);
     const noted = back ? journal : withTarget(journal, build, changes);
     const from = (name: string) => roll.setups.find((setup) => setup.name === name)?.build ?? null;
     let names = changes.map(({ before }) => before.name);
     if (!dryRun && changes.length > 0) {
       await accessHome(home.directory, () => kept.keep(program.directory));
-      await noteInJournal(home, noted);
+      const excused = !back && roll.excused && roll.excused.size <= excusedMax ? [...roll.excused] : undefined;
+      await noteInJournal(home, { ...noted, excused });
       names = await roll.run(changes, goal);
     }
+    if (!dryRun && (changes.length > 0 || goesOn)) await noteInJournal(home, { excused: undefined });
     const version = versionText({ version: program.version, build });
     return {
       version,

@@ -70,8 +70,8 @@ export class Roll {
   /** The setups of all nodes that were not removed, that of an interrupted step included. */
   readonly setups: readonly NodeSetup[];
   #step: Step | undefined;
-  /** Agents that did not run before the first step. */
-  #excused: ReadonlySet<string> | undefined;
+  /** Agents that did not run before the first step. `check` finds them, unless they were set from an earlier run. */
+  excused: ReadonlySet<string> | undefined;
   /** Whether the nodes go back although agents are unwell: only the last replacement may end their trouble. */
   #ignoresAgents = false;
   #whyUnwell = this.#newCheck();
@@ -118,7 +118,7 @@ export class Roll {
 
   #newCheck(): (status: Status) => string[] {
     if (this.#ignoresAgents) return whyMembersUnwell;
-    return wellnessCheck(({ id }) => this.#excused?.has(id) ?? true);
+    return wellnessCheck(({ id }) => this.excused?.has(id) ?? true);
   }
 
   #isResumed({ name }: NodeSetup): boolean {
@@ -144,11 +144,12 @@ export class Roll {
     const seen = await this.#firstLook(this.#step === undefined);
     if (!seen.ok && this.#step !== undefined) return this.#inOrder(changes, undefined);
     if (!seen.ok) {
+      const next = this.excused === undefined ? this.#wayBack(goal) : ` ${goal.advice}`;
       throw new FleetError(
-        `The cluster is not well: ${seen.reasons}. Nothing was changed. "conclave verify --name ${fleet.name}" says what to do.${this.#wayBack(goal)}`,
+        `The cluster is not well: ${seen.reasons}. Nothing was changed. "conclave verify --name ${fleet.name}" says what to do.${next}`,
       );
     }
-    this.#excused = new Set(seen.status.agents.filter(isOut).map(({ id }) => id));
+    this.excused ??= new Set(seen.status.agents.filter(isOut).map(({ id }) => id));
     await goal.check?.(seen.status);
     const pause = allowPause || this.#step !== undefined ? undefined : await this.#whyPause(changes, seen.status);
     if (pause === undefined) return this.#inOrder(changes, seen.status);
@@ -177,7 +178,7 @@ export class Roll {
     const client = await this.client();
     for (const { name } of changes.map(({ before }) => before)) {
       const { unplaced } = await client.post<ReturnType<typeof planJson>>('/plan', { kind: 'drain', node: name });
-      const [first] = unplaced.filter(({ agent }) => !this.#excused?.has(agent));
+      const [first] = unplaced.filter(({ agent }) => !this.excused?.has(agent));
       if (first !== undefined) return `${first.agent} cannot leave ${name} (${first.reason})`;
     }
     return undefined;

@@ -107,6 +107,32 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, cluster.drained.size]).toEqual(['aaa', 0]);
   });
 
+  test.each([
+    ['at its start', 'node-2'],
+    ['when the next drain moves the agent there', 'node-3'],
+  ])('does not go on in a second run after the new program broke an agent %s', async (_when, drained) => {
+    const old = agent({ id: 'old', status: 'crash_looping' });
+    cluster.agents = [old, agent()];
+    cluster.onRequest = () => {
+      if (cluster.builds === 'aba' && cluster.drained.has(drained))
+        cluster.agents[1] = agent({ status: 'crash_looping' });
+    };
+    for (const _twice of [1, 2]) await expect(upgrade(impatient)).rejects.toThrow(/keeps failing in a-1\..*--back/s);
+    expect(cluster.builds).toBe('aba');
+    cluster.onRequest = () => {};
+    cluster.agents = [old, agent()];
+    await upgrade(impatient);
+    expect(cluster.builds).toBe('bbb');
+  });
+
+  test('excuses the agents that fail by then when it begins anew after --back', async () => {
+    cluster.onReplace = () => Boolean(cluster.agents.splice(0, 1, agent({ status: 'crash_looping' })));
+    await expect(upgrade(impatient)).rejects.toThrow('keeps failing in a-1');
+    await upgrade({ back: true, ...impatient });
+    await upgrade(impatient);
+    expect(cluster.builds).toBe('bbb');
+  });
+
   /** Makes a holder lag for as long as a node has the new program and `when` holds. */
   function lagWithNewProgram(when = () => true): void {
     const lagging = agent({ failures: { holders: 3, reachable: 3, caught_up: 2 } });
