@@ -99,6 +99,15 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, cluster.down.size, cluster.drained.size]).toEqual(['aba', 0, 0]);
   });
 
+  test('that changed no node leaves nothing for --back to undo, and keeps the program before', async () => {
+    await upgrade();
+    cluster.onReplace = ({ build }) => build !== 'c'.repeat(12);
+    await expect(upgrade({ to: await cluster.program('c') })).rejects.toThrow('was put back');
+    expect((await upgrade({ back: true })).nodes).toEqual([]);
+    await upgrade({ to: 'aaaa' });
+    expect(cluster.builds).toBe('aaa');
+  });
+
   test('stops for an agent that fails since it began, and not for one that failed before', async () => {
     cluster.agents = [agent({ id: 'old', status: 'crash_looping' }), agent()];
     cluster.onReplace = () => Boolean(cluster.agents.splice(1, 1, agent({ status: 'crash_looping' })));
