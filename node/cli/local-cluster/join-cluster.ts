@@ -44,10 +44,17 @@ export async function joinCluster(options: JoinClusterOptions): Promise<JoinResu
       (await home.note())?.founded === true || (before !== undefined && (await isHealthy(before.admin, 'ready')));
     await checkPlace(options, before, founded);
     isOwn = true;
+    const former = founded && before !== undefined ? await storedInvitation(home) : undefined;
     await prepare(options, before, founded);
     const startedMs = Date.now();
     const { notices } = await fleet.up(1, onProgress, signal);
-    const joined = await waitUntilMember(options, startedMs, before === undefined);
+    const joined = await waitUntilMember(options, startedMs, before === undefined).catch(async (error: unknown) => {
+      const isOther = former !== undefined && former.cluster !== (options.invitation ?? former).cluster;
+      if (!isOther || (await fleet.list())[0]?.exitCode !== exitCodeRefused) throw error;
+      // The node would refuse every later start with this invitation.
+      await home.writeInvitation(formatInvitation(former));
+      throw await joinedAlready(options, former);
+    });
     founded = true;
     return { node: joined.node, notices: [...notices, ...joined.notices] };
   } finally {
@@ -68,7 +75,7 @@ async function storedInvitation(home: Home): Promise<InvitationContent | undefin
 
 /** Throws `FleetError` when the state directory is that of another node or cluster. */
 async function checkPlace(options: JoinClusterOptions, node: FleetNode | undefined, isMember: boolean): Promise<void> {
-  const { fleet, home, invitation } = options;
+  const { home, invitation } = options;
   const { nodeName } = await home.hostSettings();
   if (nodeName === undefined && (node !== undefined || (await home.secrets()) !== undefined)) {
     throw new FleetError(
@@ -86,14 +93,21 @@ async function checkPlace(options: JoinClusterOptions, node: FleetNode | undefin
   if (invitation === undefined || node === undefined || !isMember) return;
   const stored = await storedInvitation(home);
   if (stored?.id === invitation.id) return;
-  // A node that cannot serve may lack the newest network key, which it gets for a new invitation.
-  const isSameNode = stored?.cluster === invitation.cluster && (options.nodeName ?? nodeName) === nodeName;
+  // A node that cannot serve may lack the newest network key, which it gets for a new invitation. A recovery gives the
+  // cluster another id, which only the node can read in its store.
+  const isSameNode = stored !== undefined && (options.nodeName ?? nodeName) === nodeName;
   if (isSameNode && !isRemoved(node) && (node.state !== 'running' || !(await isHealthy(node.admin, 'ready')))) return;
-  const isOther = stored !== undefined && stored.cluster !== invitation.cluster;
+  throw await joinedAlready(options, stored);
+}
+
+async function joinedAlready(options: JoinClusterOptions, stored: InvitationContent | undefined): Promise<FleetError> {
+  const { fleet, home, invitation } = options;
+  const { nodeName } = await home.hostSettings();
+  const isOther = stored !== undefined && invitation !== undefined && stored.cluster !== invitation.cluster;
   const which = isOther
     ? `, and the invitation is of another cluster (${invitation.cluster}, not ${stored.cluster})`
     : '';
-  throw new FleetError(
+  return new FleetError(
     `This host has joined already, as ${nodeName}${which}. Nothing was changed. "conclave join" without an invitation starts ` +
       `that node. To join anew, delete it with "conclave down --name ${fleet.name}" first; to add a node, give another "--name".`,
   );

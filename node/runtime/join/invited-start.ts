@@ -4,15 +4,18 @@ import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
+import { keys as recordKeys } from '../../core/log/records.ts';
 import {
   addressText,
   type InvitationContent,
   invitationAddressesMax,
   rightsText,
 } from '../../core/primitives/invitation-text.ts';
+import { fromBytes, fromJson } from '../../core/primitives/text.ts';
 import { names } from '../../store/quarantine.ts';
 import { loadIdentity } from '../network/identity.ts';
 import { syncDirectory, writeDurably } from '../store/durable-file.ts';
+import { openStore } from '../store/store.ts';
 import { listenForCallBack } from './call-back.ts';
 import type { JoinKeys } from './exchange.ts';
 import { askToJoin } from './newcomer.ts';
@@ -44,14 +47,17 @@ interface Joined {
 
 /**
  * Redeems the invitation at the first start of a node, and writes the key files. Waits for as long as no member answers.
- * A node whose key was refused redeems a new invitation, if it can. Returns the addresses of members. Throws `JoinRefused` or `ListenFailed`.
+ * A node whose key was refused redeems a new invitation, if it can. Returns the addresses of members.
+ * Throws `JoinRefused`, `ListenFailed`, or like `openStore`.
  */
 export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   const { dataDirectory, files } = start;
   const note = noteOf(start);
-  const joined = existsSync(note) ? (JSON.parse(await readFile(note, 'utf8')) as Joined) : undefined;
+  let joined = existsSync(note) ? (JSON.parse(await readFile(note, 'utf8')) as Joined) : undefined;
   const invitation = await start.readInvitation(joined === undefined);
   if (invitation === undefined) return joined?.addresses ?? [];
+  if (joined !== undefined && joined.cluster !== invitation.cluster)
+    joined = await followRecovery(start, joined, invitation);
   if (joined?.cluster === invitation.cluster) {
     // Hosts may share the file, and a member must not spend an invitation that is meant for a new host.
     const isRefused = existsSync(join(dataDirectory, names.keyRefused));
@@ -65,7 +71,7 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
         ? 'a node that has key files of its own'
         : `a node of cluster ${joined.cluster}, and the invitation is of another cluster, ${invitation.cluster}`;
     throw new JoinRefused(
-      `The data directory ${dataDirectory} belongs to ${whose}. Nothing was changed. Join with an empty data directory.`,
+      `The data directory ${dataDirectory} belongs to ${whose}. Nothing was changed. Start the node as before to keep its data, or join with an empty data directory.`,
     );
   }
   await mkdir(files.directory, { recursive: true, mode: 0o700 });
@@ -77,6 +83,21 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
 }
 
 const noteOf = ({ files }: InvitedStart): string => join(files.directory, 'cluster.json');
+
+/**
+ * Returns the note with the cluster id of the node's store, which `conclave recover` may have changed. The note is
+ * rewritten when the invitation has that id, so that later starts do not depend on the store.
+ */
+async function followRecovery(start: InvitedStart, joined: Joined, invitation: InvitationContent): Promise<Joined> {
+  const directory = join(start.dataDirectory, names.store);
+  if (!existsSync(directory)) return joined;
+  const store = await openStore(directory);
+  const record = (await store.load().finally(() => store.close())).get(recordKeys.cluster);
+  if (record === undefined) return joined;
+  const present = { ...joined, cluster: fromJson(fromBytes(record)) as string };
+  if (present.cluster === invitation.cluster) await writeDurably(noteOf(start), `${JSON.stringify(present)}\n`);
+  return present;
+}
 
 /**
  * Fetches the present keys for a node that has missed a rotation. The node tries once and starts in any case, since an

@@ -20,18 +20,10 @@ const first: InvitationContent = {
   mayVote: true,
 };
 
-test.each([
-  ['starts a node that has ended', {}, {}, 'the fleet starts it'],
-  ['says how to end a node that runs and is not ready', { state: 'running' }, {}, 'conclave kill host-2'],
-  ['is refused for a removed node', { exitCode: 67 }, {}, 'has joined already'],
-  ['is refused under another node name', {}, { nodeName: 'host-3' }, 'has joined already'],
-  [
-    'is refused for another cluster',
-    {},
-    { invitation: { ...first, id: 'next', cluster: 'theirs' } },
-    'another cluster',
-  ],
-])('join with a new invitation on a host that has joined %s', async (_name, status, options, message) => {
+const theirs = { ...first, id: 'next', cluster: 'theirs' };
+
+/** A host that has joined with the first invitation, and whose node does not answer. */
+async function joinedHost(status: object, up: () => Promise<object>) {
   const directory = await mkdtemp(join(tmpdir(), 'conclave-join-'));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const home = openHome(join(directory, 'conclave'));
@@ -44,8 +36,29 @@ test.each([
     name: 'conclave',
     list: async () => [node],
     place: async () => undefined,
-    up: () => Promise.reject(new Error('the fleet starts it')),
+    logs: async () => '',
+    up,
   } as unknown as Fleet;
+  return { fleet, home };
+}
+
+test.each([
+  ['starts a node that has ended', {}, {}, 'the fleet starts it'],
+  ['says how to end a node that runs and is not ready', { state: 'running' }, {}, 'conclave kill host-2'],
+  ['is refused for a removed node', { exitCode: 67 }, {}, 'has joined already'],
+  ['is refused under another node name', {}, { nodeName: 'host-3' }, 'has joined already'],
+  ['lets the node judge another cluster id, which a recovery gives', {}, { invitation: theirs }, 'the fleet starts it'],
+])('join with a new invitation on a host that has joined %s', async (_name, status, options, message) => {
+  const host = await joinedHost(status, () => Promise.reject(new Error('the fleet starts it')));
   const invitation = { ...first, id: 'next' };
-  await expect(joinCluster({ fleet, home, invitation, ...options })).rejects.toThrow(message);
+  await expect(joinCluster({ ...host, invitation, ...options })).rejects.toThrow(message);
+});
+
+test('a host keeps its invitation when its node refuses that of another cluster', async () => {
+  const host = await joinedHost({ exitCode: 77 }, async () => ({ notices: [] }));
+  await expect(joinCluster({ ...host, invitation: theirs })).rejects.toMatchObject({
+    exitCode: 1,
+    message: expect.stringContaining('another cluster (theirs, not ours). Nothing was changed'),
+  });
+  expect(String((await host.home.secrets())?.invitation).trim()).toBe(formatInvitation(first));
 });

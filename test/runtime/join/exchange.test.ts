@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import { keys, writeJson } from '../../../node/core/log/records.ts';
 import { type ConclaveError, errors, refusal } from '../../../node/core/model/errors.ts';
 import { endpointOf, type InvitationContent } from '../../../node/core/primitives/invitation-text.ts';
 import { joinByInvitation } from '../../../node/runtime/join/invited-start.ts';
@@ -17,6 +18,7 @@ import { Sponsor } from '../../../node/runtime/join/sponsor.ts';
 import { HostNames } from '../../../node/runtime/network/host-names.ts';
 import { joinPreamble } from '../../../node/runtime/network/join-preamble.ts';
 import { createTransport } from '../../../node/runtime/network/transport.ts';
+import { openStore } from '../../../node/runtime/store/store.ts';
 import { freePorts } from '../../ports.ts';
 
 const networkKey = Buffer.from(`/key/swarm/psk/1.0.0/\n/base16/\n${randomBytes(32).toString('hex')}`);
@@ -135,6 +137,17 @@ describe('a new invitation for a host that has joined', () => {
     expect(await host.start(next)).toEqual(invitation.addresses);
     expect(host.lines.at(-1)).toContain('starts with the keys that it has');
     await host.start(next);
+    expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+  });
+
+  test('may be of the cluster that a recovery has made the node a part of', async () => {
+    const { leader, host, next } = await joinedHost();
+    const store = await openStore(join(host.dataDirectory, 'store'));
+    await store.write([writeJson(keys.cluster, 'recovered')]);
+    await store.close();
+    leader.cluster = 'recovered';
+    await expect(host.start({ ...next, cluster: 'theirs' })).rejects.toThrow('a node of cluster recovered, and');
+    await host.start({ ...next, cluster: 'recovered' });
     expect(await readFile(host.files.networkKey)).toEqual(networkKey);
   });
 
