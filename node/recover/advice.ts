@@ -2,6 +2,8 @@ import { majorityOf } from '../../consensus/quorum.ts';
 import {
   byLog,
   isRemoved,
+  longerLogStep,
+  longerLogText,
   lostVoters,
   nameOf,
   redeployedOf,
@@ -39,7 +41,8 @@ export function adviseOn(found: readonly Inspected[]): Inspection {
 }
 
 function advise(usable: readonly Survivor[], all: readonly Survivor[]): Omit<Inspection, 'inspected'> {
-  const [best] = [...usable].sort(byLog);
+  const [longest] = [...usable].sort(byLog);
+  const best = usable.find((survivor) => isUnfinished(survivor, all)) ?? longest;
   if (best === undefined) {
     const advice = 'None of these can be recovered from. Look for data directories of other nodes.';
     return { best, command: undefined, advice };
@@ -53,9 +56,11 @@ function advise(usable: readonly Survivor[], all: readonly Survivor[]): Omit<Ins
     const advice = `These are of different clusters (${ids.join(', ')}). Inspect those of one only.`;
     return { best: undefined, command: undefined, advice };
   }
-  if (others.some(({ cluster }) => cluster !== best.cluster)) {
-    const advice = `A recovery from ${best.name} was begun and is not complete. The same command completes it.`;
-    return { best, command: commandFor(best, others, begun?.from ?? ''), advice };
+  if (begun !== undefined && others.some(({ cluster }) => cluster !== best.cluster)) {
+    const longer = longerLogText(begun, others);
+    const next = longer === undefined ? 'The same command completes it.' : `${longer}. ${longerLogStep}`;
+    const advice = `A recovery from ${best.name} was begun and is not complete. ${next}`;
+    return { best, command: commandFor(best, others, begun.from), advice };
   }
   const present = best.voters.filter((voter) => all.some(({ node }) => node === voter));
   if (present.length >= majorityOf(best.voters.length)) {
@@ -69,6 +74,16 @@ function advise(usable: readonly Survivor[], all: readonly Survivor[]): Omit<Ins
     `Go on only if ${lost.join(', ')} will never come back: what only they knew is lost then.` +
     (redeployed.length > 0 ? ` ${redeployedText(redeployed)}. ${redeployedStep}` : '');
   return { best, command: commandFor(best, others, best.cluster), advice };
+}
+
+/**
+ * Whether a recovery began from this survivor, and others still belong to the lost cluster. Only this survivor has the
+ * record of it, and its log need not end last.
+ */
+function isUnfinished({ cluster, recovered }: Survivor, all: readonly Survivor[]): boolean {
+  if (recovered?.cluster !== cluster) return false;
+  const clusters = new Set(all.map((survivor) => survivor.cluster).filter((id) => id !== '' && id !== cluster));
+  return clusters.size === 1 && clusters.has(recovered.from);
 }
 
 function commandFor(best: Survivor, others: readonly Survivor[], cluster: string): string[] {

@@ -11,7 +11,10 @@ import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import {
   byLog,
+  endOf,
   isRemoved,
+  longerLogStep,
+  longerLogText,
   lostVoters,
   nameOf,
   type Recovered,
@@ -42,7 +45,7 @@ export interface RecoveryChoices {
   nonce: string;
 }
 
-export interface Recovery extends Recovered {
+export interface Recovery extends Omit<Recovered, 'logEnd'> {
   /** Node whose log the new cluster starts from. */
   node: NodeId;
   name: string;
@@ -86,6 +89,7 @@ export function planRecovery(stored: readonly StoredSurvivor[], choices: Recover
   const before = resumable(survivor, choices.confirm);
   for (const other of others) refuseStranger(survivor, other.survivor, before, choices);
   if (before === undefined) refuseUnlessBest(stored, choices);
+  else refuseLongerLog(before, others, choices);
   const { recovered, writes } =
     before === undefined ? begin(survivor, others, choices) : { recovered: before, writes: [] };
   const { cluster } = recovered;
@@ -147,6 +151,12 @@ function refuseUnlessBest(stored: readonly StoredSurvivor[], { confirm, forceThi
   );
 }
 
+function refuseLongerLog(before: Recovered, others: readonly StoredSurvivor[], choices: RecoveryChoices): void {
+  const survivors = others.map(({ survivor }) => survivor);
+  const longer = longerLogText(before, survivors);
+  if (longer !== undefined && !choices.forceThisOne) throw refused(longer, longerLogStep);
+}
+
 function refuseStranger(
   first: Survivor,
   other: Survivor,
@@ -173,8 +183,6 @@ function refuseStranger(
     'Leave it out; as a new node with an empty data directory it can join.',
   );
 }
-
-const endOf = ({ lastTerm, lastIndex }: Survivor): string => `term ${lastTerm}, index ${lastIndex}`;
 
 /**
  * Returns the commands that take the log beyond the epochs of the lost cluster, and the index that it has then. An epoch
@@ -243,7 +251,7 @@ function begin(
     });
   for (const each of [...commands, command]) add(entryKinds.command, encodeCommand(each));
   add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
-  const recovered: Recovered = { from, cluster, index: index + deleted.length + 1, epochsRaised, deleted };
+  const recovered: Recovered = { from, cluster, index: index + deleted.length + 1, epochsRaised, deleted, logEnd: log };
   const writes = [
     writeJson(keys.cluster, cluster),
     writeJson(keys.recovered, recovered),
@@ -289,5 +297,6 @@ function summaryOf(
   const followers = others.map((other) => other.survivor.node);
   // After an earlier recovery the log names the new voter only, so the lost voters are not known.
   const lost = resumed ? [] : lostVoters(survivor, [node, ...followers]).map((voter) => nameOf(survivor, voter));
-  return { ...recovered, node, name, lastTerm, lastIndex, followers, lostVoters: lost, resumed };
+  const { logEnd: _, ...shown } = recovered;
+  return { ...shown, node, name, lastTerm, lastIndex, followers, lostVoters: lost, resumed };
 }

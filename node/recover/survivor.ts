@@ -12,6 +12,8 @@ import { decodeCommand, joinsIn } from '../core/state-machine/command.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
 
+type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
+
 /** Record of a recovery, in the store of the node whose log the new cluster starts from. */
 export interface Recovered {
   /** Id of the cluster that lost its majority. */
@@ -24,6 +26,8 @@ export interface Recovered {
   epochsRaised?: boolean;
   /** The redeployed agents that the recovery deleted. */
   deleted?: string[];
+  /** End of the log from which the new cluster starts; omitted by older programs. */
+  logEnd?: LogEnd;
 }
 
 /** Content of a stopped node's data directory, as far as a recovery needs it. */
@@ -164,9 +168,23 @@ export const redeployedStep =
  * Sorts the survivor first whose log has everything that the other may have committed; 0 when they end alike (Raft,
  * 5.4.1).
  */
-export function byLog(a: Survivor, b: Survivor): number {
+export function byLog(a: LogEnd, b: LogEnd): number {
   return b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex;
 }
+
+/** Says where a log ends. */
+export const endOf = ({ lastTerm, lastIndex }: LogEnd): string => `term ${lastTerm}, index ${lastIndex}`;
+
+/** Says which survivor, not yet part of a recovered cluster, has a longer log than the recovery used; undefined if none. */
+export function longerLogText({ from, logEnd }: Recovered, others: readonly Survivor[]): string | undefined {
+  const [late] = others.filter(({ cluster }) => cluster === from).sort(byLog);
+  if (late === undefined || logEnd === undefined || byLog(late, logEnd) >= 0) return undefined;
+  return `The log of ${late.directory} ends at ${endOf(late)}, and the recovered cluster has the lost one's only up to ${endOf(logEnd)}`;
+}
+
+/** The operator's next step when a survivor with a longer log comes too late. */
+export const longerLogStep =
+  'Save what it knows with "conclave recover --snapshots <directory> --out <file>", from which "conclave restore --agent" takes single agents. Then leave it out, or overwrite its log with "--force-this-one".';
 
 /** Returns the name of a node, else the end of its id. */
 export function nameOf({ names }: Survivor, node: NodeId): string {

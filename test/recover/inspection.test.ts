@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { closedNumber, instanceName } from '../../node/core/model/branch.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { highestEpoch } from '../../node/recover/survivor.ts';
-import { commandFor, fill, recordsOf, remains, removeMachines } from './machines.ts';
+import { commandFor, fill, recordsOf, recoverFrom, remains, removeMachines } from './machines.ts';
 
 afterEach(removeMachines);
 
@@ -23,6 +23,21 @@ describe('the inspection of data directories', () => {
     expect(command).toEqual(commandFor(best, other));
     expect(advice).toMatch(/best survivor is node-1.*Go on only if node-3, node-4, node-5 will never come back/);
     expect([await recordsOf(best.directory), await recordsOf(other.directory)]).toEqual(before);
+  });
+
+  test('the inspection finds a recovery that was begun, in any order of the directories', async () => {
+    const { all, best, other } = await remains();
+    await recoverFrom(best, [other]);
+    const late = all[2];
+    await fill(late, all, { index: 7 });
+    for (const order of [
+      [other, late, best],
+      [late, best, other],
+    ]) {
+      const { command, advice } = await inspect(order.map(({ directory }) => directory));
+      expect(advice).toContain('A recovery from node-1 was begun');
+      expect(command?.slice(1, 3)).toEqual(['--force-new-cluster', best.directory]);
+    }
   });
 
   test('the inspection does not take the number of a branch for an epoch, which the log would have to exceed', () => {

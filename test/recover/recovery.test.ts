@@ -248,6 +248,18 @@ describe('a recovery of the cluster', () => {
     );
     expect(await recoverFrom(best, [other])).toMatchObject({ cluster, resumed: true });
   });
+
+  test('a survivor that is found later with a longer log needs --force-this-one', async () => {
+    const { best, other } = await remains({}, { index: 13 });
+    const { cluster } = await recoverFrom(best, []);
+    const before = await recordsOf(other.directory);
+    const reason = /node-2 ends at term 3, index 13.*only up to term 3, index 12.*--snapshots.*--force-this-one/;
+    expect((await inspect([other.directory, best.directory])).advice).toMatch(reason);
+    await expect(recoverFrom(best, [other])).rejects.toThrow(reason);
+    expect(await recordsOf(other.directory)).toEqual(before);
+    expect(await recoverFrom(best, [other], { forceThisOne: true })).toMatchObject({ cluster, resumed: true });
+    expect(await recoverFrom(best, [other])).toMatchObject({ cluster, resumed: true });
+  });
 });
 
 describe('a replica of a later agent of the same name', () => {
