@@ -15,6 +15,8 @@ export interface DisasterSettings {
   keepsRedeployed?: boolean;
   /** Whether a minority of the recovered cluster fails at the end, and the others must go on alone. */
   losesMinority?: boolean;
+  /** The survivor that the operator finds only after the recovery, if there are several. */
+  findsLate?: 'best' | 'any';
 }
 
 /** Draws the loss of the majority at the end of a run in a few runs. */
@@ -26,7 +28,9 @@ export function drawDisaster(random: Random, chance = 0.06): { disaster?: Disast
     keepsRedeployed: random.chance(0.5),
     losesMinority: random.chance(0.7),
   };
-  return { disaster };
+  // `--accept-older-state` decides by the survivors of the first command, so a late one would change the promises.
+  if (disaster.acceptsOlderState || !random.chance(0.7)) return { disaster };
+  return { disaster: { ...disaster, findsLate: random.pick(['best', 'any'] as const) } };
 }
 
 /** Kinds that destroy no disk: the disaster alone decides which are left. */

@@ -95,6 +95,10 @@ export const clusterMarks = new MarkTable()
   .on('acted', described(/^recovered from .*, [1-9]\d* behind/))
   .mark('recovery-interrupted', 'A recovery had written only some of the survivors, and was run again.')
   .on('acted', described(/^the recovery is interrupted/))
+  .mark('late-survivor-added', 'A survivor that was found after the recovery joined the new cluster.')
+  .on('acted', described(/^the late survivor is added/))
+  .mark('late-survivor-refused', 'A survivor that was found after the recovery had a longer log, and was left out.')
+  .on('acted', described(/^the late survivor is refused/))
   .mark(
     'agent-waits-after-a-recovery',
     'An agent lost most of its holders with the majority, and waited for an operator.',

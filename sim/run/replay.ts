@@ -95,6 +95,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
+  if (![undefined, 'best', 'any'].includes(plan.disaster?.findsLate)) return 'plan.disaster.findsLate';
   for (const flag of ['rareOperations', 'hasNames', 'isTraced', 'isKeyless'] as const)
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';

@@ -103,6 +103,11 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ disaster, ...plan }) => disaster && plan,
+  (plan) => {
+    if (plan.disaster?.findsLate === undefined) return undefined;
+    const { findsLate: _, ...disaster } = plan.disaster;
+    return { ...plan, disaster };
+  },
   ...(
     [
       'takeOver',

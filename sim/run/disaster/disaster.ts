@@ -33,9 +33,10 @@ import type { Losses } from '../../oracle/losses.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { inspect, recover } from './command.ts';
+import { LateSurvivor } from './late-survivor.ts';
 import { firstSerial, Load } from './load.ts';
 import { loseMinority } from './lost-minority.ts';
-import { checker, LostHistory, Promises } from './promises.ts';
+import { checker, LostHistory, Promises, type Remains } from './promises.ts';
 
 /** A cluster that has settled, and whose clients are done. */
 export interface Doomed {
@@ -48,6 +49,15 @@ export interface Doomed {
   tallies: { agents: readonly string[] } | undefined;
   desks: { agents: readonly string[] } | undefined;
   admissions: { nonVoters: ReadonlySet<NodeId> } | undefined;
+}
+
+/** A recovered cluster whose nodes have not started yet. */
+interface NewCluster {
+  cluster: string;
+  /** The node from whose log it starts. */
+  best: NodeId;
+  members: readonly NodeId[];
+  promises: Promises;
 }
 
 const pollMs = 300;
@@ -98,25 +108,47 @@ export class Disaster {
       this.#healing.heal(survivors);
       return this.#settle({ wanted: [] });
     }
-    const best = inspection.best.node;
     const counters = [...this.#counters, namesake];
-    const promises = new Promises(world, { history, best, survivors, counters, ...this.#settings });
-    // The option is given only when it is needed, so a refusal without a reason fails the run.
-    const choice = this.#settings.keepsRedeployed ? 'keep' : 'delete';
-    if (promises.redeployed.length > 0) {
-      inspection.command.push('--redeployed', choice);
-      world.act('phase', 'world', `the operator chooses to ${choice} the redeployed ${promises.redeployed.join(', ')}`);
-    }
-    const cluster = this.#recover(inspection, survivors);
+    const remains = { history, best: inspection.best.node, survivors, counters, ...this.#settings };
+    const { best, members, promises, cluster } =
+      this.#recoverInTwoSteps(remains, inspection) ?? this.#recoverAll(remains, inspection);
     for (const fate of new Set(promises.fates.values()))
       world.act('phase', 'world', `an agent ${fate} after the recovery`);
-    this.#startSurvivors(best, survivors, promises);
+    this.#startSurvivors(best, members, promises);
     if (this.#random.chance(0.4)) this.#returnWithOldDisk();
     this.#replaceLost(best);
     this.#repeatLostRollouts();
     this.#undoDrains();
     this.#mendAgents(promises);
     this.#judge(promises, cluster);
+  }
+
+  #recoverAll(remains: Remains, inspection: Inspection): NewCluster {
+    const world = this.#world;
+    const { best, survivors } = remains;
+    const promises = new Promises(world, remains);
+    // The option is given only when it is needed, so a refusal without a reason fails the run.
+    const choice = this.#settings.keepsRedeployed ? 'keep' : 'delete';
+    if (promises.redeployed.length > 0) {
+      inspection.command?.push('--redeployed', choice);
+      world.act('phase', 'world', `the operator chooses to ${choice} the redeployed ${promises.redeployed.join(', ')}`);
+    }
+    return { best, members: survivors, promises, cluster: this.#recover(inspection, survivors) };
+  }
+
+  /** Recovers without one survivor, and adds it afterwards. Returns undefined if this run has no such survivor. */
+  #recoverInTwoSteps(remains: Remains, { inspected }: Inspection): NewCluster | undefined {
+    const { findsLate } = this.#settings;
+    // The first command raises the log's version by the programs of the survivors that it is given.
+    if (findsLate === undefined || this.#cluster.plan.upgrades !== undefined) return undefined;
+    if (inspected.some(({ problem }) => problem !== undefined)) return undefined;
+    const late = LateSurvivor.choose(this.#world, this.#random.fork('late survivor'), findsLate, remains);
+    if (late === undefined) return undefined;
+    const early = remains.survivors.filter((node) => node !== late.node);
+    const cluster = this.#recover(late.inspection, early);
+    const { isAdded, promises } = late.add();
+    if (!isAdded) this.#lost.push(late.node);
+    return { best: late.inspection.best?.node ?? '', members: isAdded ? remains.survivors : early, promises, cluster };
   }
 
   /** Returns the survivors. All nodes are off then. */
