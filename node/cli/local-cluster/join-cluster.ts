@@ -45,18 +45,17 @@ export async function joinCluster(options: JoinClusterOptions): Promise<JoinResu
     await checkPlace(options, before, founded);
     isOwn = true;
     const former = founded && before !== undefined ? await storedInvitation(home) : undefined;
-    await prepare(options, before, founded);
-    const startedMs = Date.now();
-    const { notices } = await fleet.up(1, onProgress, signal);
-    const joined = await waitUntilMember(options, startedMs, before === undefined).catch(async (error: unknown) => {
-      const isOther = former !== undefined && former.cluster !== (options.invitation ?? former).cluster;
-      if (!isOther || (await fleet.list())[0]?.exitCode !== exitCodeRefused) throw error;
-      // The node would refuse every later start with this invitation.
-      await home.writeInvitation(formatInvitation(former));
-      throw await joinedAlready(options, former);
-    });
+    const start = async (): Promise<JoinResult> => {
+      await prepare(options, before, founded);
+      const startedMs = Date.now();
+      const { notices } = await fleet.up(1, onProgress, signal);
+      const joined = await waitUntilMember(options, startedMs, before === undefined);
+      return { node: joined.node, notices: [...notices, ...joined.notices] };
+    };
+    const isOther = former !== undefined && former.cluster !== (options.invitation ?? former).cluster;
+    const result = await (isOther ? tryOtherCluster(options, former, start) : start());
     founded = true;
-    return { node: joined.node, notices: [...notices, ...joined.notices] };
+    return result;
   } finally {
     const left = isOwn ? await fleet.list().catch(() => undefined) : undefined;
     if (left?.length === 0) await home.forget();
@@ -65,6 +64,27 @@ export async function joinCluster(options: JoinClusterOptions): Promise<JoinResu
       await home.writeNote({ kind: fleet.kind, name: fleet.name, founded, engine });
     }
     await release();
+  }
+}
+
+/**
+ * Starts a member with an invitation that has another cluster id. That is right only after a recovery; otherwise the node
+ * would refuse every later start. So any failure brings the former invitation and settings back.
+ */
+async function tryOtherCluster(
+  options: JoinClusterOptions,
+  former: InvitationContent,
+  start: () => Promise<JoinResult>,
+): Promise<JoinResult> {
+  const { fleet, home } = options;
+  const settings = await home.hostSettings();
+  try {
+    return await start();
+  } catch (error) {
+    await home.writeInvitation(formatInvitation(former));
+    await home.writeHostSettings(settings);
+    const [node] = await fleet.list().catch(() => []);
+    throw node?.exitCode === exitCodeRefused ? await joinedAlready(options, former) : error;
   }
 }
 
@@ -96,7 +116,8 @@ async function checkPlace(options: JoinClusterOptions, node: FleetNode | undefin
   // A node that cannot serve may lack the newest network key, which it gets for a new invitation. A recovery gives the
   // cluster another id, which only the node can read in its store.
   const isSameNode = stored !== undefined && (options.nodeName ?? nodeName) === nodeName;
-  if (isSameNode && !isRemoved(node) && (node.state !== 'running' || !(await isHealthy(node.admin, 'ready')))) return;
+  const isUnready = async () => stored?.cluster === invitation.cluster && !(await isHealthy(node.admin, 'ready'));
+  if (isSameNode && !isRemoved(node) && (node.state !== 'running' || (await isUnready()))) return;
   throw await joinedAlready(options, stored);
 }
 
@@ -107,9 +128,10 @@ async function joinedAlready(options: JoinClusterOptions, stored: InvitationCont
   const which = isOther
     ? `, and the invitation is of another cluster (${invitation.cluster}, not ${stored.cluster})`
     : '';
+  const recovered = isOther ? ' After a recovery, a stopped survivor takes an invitation of the new cluster.' : '';
   return new FleetError(
     `This host has joined already, as ${nodeName}${which}. Nothing was changed. "conclave join" without an invitation starts ` +
-      `that node. To join anew, delete it with "conclave down --name ${fleet.name}" first; to add a node, give another "--name".`,
+      `that node. To join anew, delete it with "conclave down --name ${fleet.name}" first; to add a node, give another "--name".${recovered}`,
   );
 }
 

@@ -47,6 +47,12 @@ test.each([
   ['says how to end a node that runs and is not ready', { state: 'running' }, {}, 'conclave kill host-2'],
   ['is refused for a removed node', { exitCode: 67 }, {}, 'has joined already'],
   ['is refused under another node name', {}, { nodeName: 'host-3' }, 'has joined already'],
+  [
+    'is refused for another cluster while its node runs',
+    { state: 'running' },
+    { invitation: theirs },
+    'another cluster',
+  ],
   ['lets the node judge another cluster id, which a recovery gives', {}, { invitation: theirs }, 'the fleet starts it'],
 ])('join with a new invitation on a host that has joined %s', async (_name, status, options, message) => {
   const host = await joinedHost(status, () => Promise.reject(new Error('the fleet starts it')));
@@ -61,4 +67,12 @@ test('a host keeps its invitation when its node refuses that of another cluster'
     message: expect.stringContaining('another cluster (theirs, not ours). Nothing was changed'),
   });
   expect(String((await host.home.secrets())?.invitation).trim()).toBe(formatInvitation(first));
+});
+
+test('a host keeps its invitation and address when a start for another cluster fails for any reason', async () => {
+  const host = await joinedHost({}, () => Promise.reject(new Error('interrupted')));
+  const settings = await host.home.hostSettings();
+  await expect(joinCluster({ ...host, invitation: theirs, joinAddress: '192.0.2.9' })).rejects.toThrow('interrupted');
+  expect(String((await host.home.secrets())?.invitation).trim()).toBe(formatInvitation(first));
+  expect(await host.home.hostSettings()).toEqual(settings);
 });
