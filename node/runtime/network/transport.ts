@@ -18,7 +18,7 @@ import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { guardOf, type KeyGuard, type NetworkKey } from './key-guard.ts';
 import { knownProtocols } from './known-protocols.ts';
 import { directProtocol, Link, type LinkEvents } from './link.ts';
-import { MemberAddresses } from './member-addresses.ts';
+import { isLoopback, MemberAddresses } from './member-addresses.ts';
 import { noiseCrypto } from './noise-crypto.ts';
 import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
@@ -246,9 +246,11 @@ class Libp2pTransport implements Transport {
   addresses(): string[] {
     if (this.#announce.length > 0) return [...this.#announce];
     const all = this.#libp2p.services.listeners.addresses();
+    const loopback = all.map(String).filter(isLoopback);
+    const local = all.filter((one) => isPrivate(one) && !isLoopback(String(one)));
     // Other nodes dial in this order, so they use a private network where there is one.
-    const ordered = all.filter(isPrivate).toSpliced(privateFirstMax, 0, ...all.filter((one) => !isPrivate(one)));
-    return [...new Set(ordered.map(String))];
+    const ordered = local.toSpliced(privateFirstMax, 0, ...all.filter((one) => !isPrivate(one)));
+    return [...new Set([...ordered.map(String), ...loopback])];
   }
 
   async start(events: TransportEvents): Promise<void> {
@@ -413,12 +415,12 @@ class Libp2pTransport implements Transport {
     const limit = AbortSignal.timeout(dialTimeoutMs * this.#stretch);
     for (const address of usable) {
       if (limit.aborted) {
-        this.#memberAddresses.beginWith(node, announced, address);
+        this.#memberAddresses.onTimeUp(node, announced, address);
         return false;
       }
       try {
         await this.#connect(multiaddr(`${address}/p2p/${node}`));
-        this.#memberAddresses.beginWith(node, announced, address);
+        this.#memberAddresses.onAnswered(node, announced, address);
         return true;
       } catch (error) {
         if (isReplaced(error as Error)) this.#memberAddresses.onReplaced(node, address);

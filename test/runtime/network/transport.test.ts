@@ -200,7 +200,7 @@ describe('the transport', () => {
       return addresses.map((address) => address.split('/')[2]);
     };
     // Nothing connects to these. The ranges for documentation would not do: libp2p counts them as private.
-    expect(announcedWith(['127.0.0.1', '11.0.0.7', '10.0.0.7'])).toEqual(['127.0.0.1', '10.0.0.7', '11.0.0.7']);
+    expect(announcedWith(['127.0.0.1', '11.0.0.7', '10.0.0.7'])).toEqual(['10.0.0.7', '11.0.0.7', '127.0.0.1']);
     const bridges = Array.from({ length: 10 }, (_, n) => `172.${17 + n}.0.1`);
     expect(announcedWith(['11.0.0.7', ...bridges]).slice(0, 8)).toContain('11.0.0.7');
   });
