@@ -112,7 +112,7 @@ export const providerRoutes: readonly Route[] = [
     summary: 'Deletes a provider of models',
     params: ProviderParams,
     answer: ProvidersAnswer,
-    errors: ['providerUnknown'],
+    errors: ['providerUnknown', 'commandInvalid'],
     async handle(api, request) {
       const { name } = request.params as Static<typeof ProviderParams>;
       return providersJson(await perform(api, { type: 'deleteProvider', name }));

@@ -45,6 +45,9 @@ export interface SecretView extends SecretName {
   isLost: boolean;
 }
 
-/** The command that puts a secret, for messages. */
-export const putCommand = ({ name, agentType }: SecretName): string =>
-  `conclave secret put ${name}${agentType === undefined ? '' : ` --type ${agentType}`}`;
+const argumentsOf = ({ name, agentType }: SecretName): string =>
+  agentType === undefined ? name : `${name} --type ${agentType}`;
+
+/** The commands that put and delete a secret, for messages. */
+export const putCommand = (secret: SecretName): string => `conclave secret put ${argumentsOf(secret)}`;
+export const deleteCommand = (secret: SecretName): string => `conclave secret delete ${argumentsOf(secret)}`;

@@ -2,6 +2,8 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Done, OperationOf, Results } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import { errors } from '../../model/errors.ts';
+import { defaultProvider, type Provider } from '../../model/gateway/provider.ts';
+import { deleteCommand } from '../../model/gateway/secret.ts';
 import type { UsageRow } from '../../model/gateway/usage-ledger.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import { secretViews } from '../../state-machine/appliers/gateway-apply.ts';
@@ -36,6 +38,34 @@ function resultOf({ type }: Change, state: ClusterState) {
   return type === 'setProvider' || type === 'deleteProvider' ? [...state.gateway.providers] : {};
 }
 
+const hasDefaultSecret = ({ secret }: Provider): boolean => secret === defaultProvider.secret;
+
+/**
+ * Once no provider has the default provider's secret, its value goes to OpenAI. So the last provider that has it for another
+ * address must keep it. Commands on their way to the log may be applied or refused, and the worse case counts.
+ */
+function whyKeyWouldLeak(decisions: Decisions, change: Change): string | undefined {
+  if (change.type !== 'deleteProvider' && (change.type !== 'setProvider' || hasDefaultSecret(change.provider)))
+    return undefined;
+  const name = change.type === 'setProvider' ? change.provider.name : change.name;
+  const { providers, secrets } = decisions.state.gateway;
+  const drafts = [...decisions.proposedDrafts()];
+  const set = drafts.flatMap((draft) => (draft.kind === 'providerSet' ? [draft.provider] : []));
+  const put = drafts.flatMap((draft) => (draft.kind === 'secretPut' ? [draft.secret] : []));
+  const deleted = drafts.flatMap((draft) => (draft.kind === 'providerDelete' ? [draft.name] : []));
+  const changing = new Set([name, ...deleted, ...set.map((provider) => provider.name)]);
+  if (providers.some((other) => hasDefaultSecret(other) && !changing.has(other.name))) return undefined;
+  const owner = [...providers, ...set].find(
+    (provider) => provider.name === name && hasDefaultSecret(provider) && provider.url !== defaultProvider.url,
+  );
+  const secret = [...secrets, ...put].find((one) => one.name === defaultProvider.secret);
+  if (owner === undefined || secret === undefined) return undefined;
+  return (
+    `the secret ${secret.name} is the key for ${owner.url}, and would go to ${defaultProvider.url} without the ` +
+    `provider "${name}". Run "${deleteCommand(secret)}" first`
+  );
+}
+
 export function changeGateway<T extends Change['type']>(
   { decisions, operator }: { decisions: Decisions; operator: Operator },
   change: Change,
@@ -54,7 +84,7 @@ export function changeGateway<T extends Change['type']>(
         done,
       );
   }
-  const reason = operator.raiseLogVersion('flows');
+  const reason = whyKeyWouldLeak(decisions, change) ?? operator.raiseLogVersion('flows');
   if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
   decisions.propose({ ...commandOf(change), by }, (result) =>
     done(result.ok ? { ok: true, result: resultOf(change, decisions.state) as Results[T] } : result),
