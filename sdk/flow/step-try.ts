@@ -55,7 +55,8 @@ export class StepTry {
       this.#there.send({ type: 'done', execution, key, value });
       this.#onEnd(false);
     };
-    this.#there.inStep(`${execution}/${key}`, () => this.#work()).then(succeed, (error) => this.#fail(error));
+    const header = `${execution}/${key}/${this.#counts.tries}`;
+    this.#there.inStep(header, () => this.#work()).then(succeed, (error) => this.#fail(error));
   }
 
   abort(reason: Error): void {

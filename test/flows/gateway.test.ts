@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ModelCall } from '../../node/flows/model/model-call.ts';
-import { flow } from '../../sdk/flow/flow.ts';
+import { flow, type StepContext } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const never = (): Promise<never> => new Promise(() => {});
@@ -70,4 +70,19 @@ test('the cost of streams that end after their steps counts against the budget o
   expect(await cluster.end(run)).toContain('has used 120 tokens of its budget of 100');
   cluster.crash('work-1');
   expect((await cluster.detail(run)).usage.tokens).toBe(120);
+});
+
+test('a request that a failed try sends during the next one is refused, unless its header has no number of a try', async () => {
+  const cluster = new SmallCluster();
+  const answers: string[] = [];
+  const work = (context: StepContext): Promise<never> => {
+    const ask = () => cluster.model('question', () => 'paid').catch(({ message }) => message);
+    void cluster.pause(1_000).then(async () => answers.push(`${context.try}: ${await ask()}`));
+    return context.try === 1 ? Promise.reject(new Error('The tool has failed.')) : never();
+  };
+  cluster.deploy('work', [flow('work', (run) => run.step('model', work))]);
+  const run = await cluster.start('work');
+  await cluster.until(() => answers.length === 2);
+  expect(answers).toEqual(['1: the gateway says: over', '2: paid']);
+  expect(cluster.agents.get(run.agent)?.code.beginModelCall('1/1', 'question')).toMatchObject({ run: run.run });
 });

@@ -292,10 +292,12 @@ export class FlowAgent implements NodeAgent {
       const [only] = working;
       return only !== undefined && working.length === 1 ? this.#modelCall(only.run, only.one, request) : undefined;
     }
-    const [number, key = ''] = header.split('/');
+    const [number, key = '', tries] = header.split('/');
     const execution = this.#executions.get(Number(number));
     const working = execution?.tries.get(key);
-    return execution && working ? this.#modelCall(execution.run, working, request) : 'over';
+    // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
+    const isPresent = working !== undefined && (tries === undefined || Number(tries) === working.step.tries);
+    return execution && isPresent ? this.#modelCall(execution.run, working, request) : 'over';
   }
 
   /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */

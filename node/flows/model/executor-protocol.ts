@@ -93,6 +93,6 @@ export type FromExecutor<V> =
 
 /**
  * An executor adds this header to the requests that a step sends to the model gateway. Its value is
- * `<execution>/<key>`.
+ * `<execution>/<key>/<try>`. Python code that an older program has packed leaves out the try.
  */
 export type StepHeader = 'x-conclave-step';

@@ -26,7 +26,7 @@ export interface ModelCall {
 
 /**
  * Finds the call that a request of an agent is. `step`: the header `x-conclave-step`; `request`: a hash of path and body.
- * `over`: the step that sent the request works no longer. Undefined: the request comes from no step.
+ * `over`: the try that sent the request works no longer. Undefined: the request comes from no step.
  */
 export type BeginModelCall = (
   agent: string,

@@ -137,7 +137,7 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
 
   test('only requests to the gateway name their step, also from branches, pools and tasks', async () => {
     const headers = (await result('marked')) as string[];
-    expect(headers.map((header) => header.replace(/^\d+\//, '/'))).toEqual(['/1', '/2', '/3', '/4', 'none']);
+    expect(headers.map((header) => header.replace(/^\d+\//, '/'))).toEqual(['/1/1', '/2/1', '/3/1', '/4/1', 'none']);
   });
 
   test.each([

@@ -69,7 +69,7 @@ class StepTry:
 
     def _work(self) -> None:
         step, work = self._step, self._step.given.work
-        current_step.set(f"{step.execution}/{step.key}")
+        current_step.set(f"{step.execution}/{step.key}/{self._tries}")
         try:
             # A parameter with a default, as in `lambda topic=topic: …`, does not ask for the context.
             needs_context = positional_parameters(work)[0] > 0
