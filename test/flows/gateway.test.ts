@@ -86,3 +86,17 @@ test('a request that a failed try sends during the next one is refused, unless i
   expect(answers).toEqual(['1: the gateway says: over', '2: paid']);
   expect(cluster.agents.get(run.agent)?.code.beginModelCall('1/1', 'question')).toMatchObject({ run: run.run });
 });
+
+test('an answer that is too large to keep counts for the run in each try that pays for it', async () => {
+  const cluster = new SmallCluster();
+  const work = async (context: StepContext): Promise<void> => {
+    await cluster.pause(100);
+    const call = cluster.agents.get('work-1')?.code.beginModelCall(undefined, 'question') as ModelCall;
+    await new Promise((done) => call.keep('', { tokens: 60, usd: 0 }, done));
+    if (context.try === 1) throw new Error('The tool has failed.');
+  };
+  cluster.deploy('work', [flow('work', (run) => run.step('model', work))]);
+  const run = await cluster.start('work');
+  await cluster.end(run);
+  expect((await cluster.detail(run)).usage.tokens).toBe(120);
+});

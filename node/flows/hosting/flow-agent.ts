@@ -330,7 +330,8 @@ export class FlowAgent implements NodeAgent {
       },
       keep: (answer, usage, done) => {
         if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);
-        if (!step.answers?.has(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
+        // An answer that was too large is kept as the empty value, so each try pays for its own.
+        if (!step.answers?.get(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
         this.#keeping.add(done);
         this.#flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
         this.#settle(true);
