@@ -56,6 +56,8 @@ export class Exchange {
   #streamed = '';
   #settle: Settle | undefined;
   #isPaid = false;
+  /** Whether the provider may charge for the request: undefined until it is sent, and false after an error status. */
+  #mayCost: boolean | undefined;
   readonly #outcome: ModelOutcome = { tokens: undefined, error: undefined };
 
   constructor(init: ExchangeInit) {
@@ -95,6 +97,7 @@ export class Exchange {
       if (admitted !== undefined) this.#settle = await admitted;
       await this.#ask(this.#init.request.bodyWithUsage);
     } catch (error) {
+      this.#chargeInput();
       const { name, url } = this.#init.provider;
       const message = `The provider "${name}" at ${url} gave no whole answer (${reasonOf(error)}). Try again, or check the address with "conclave provider list".`;
       this.#fail(replyTo(error instanceof Refusal ? error : new Refusal(502, 'provider_unreachable', message)));
@@ -106,8 +109,12 @@ export class Exchange {
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
     const { upstream, provider, request, headers } = this.#init;
     const body = bodyWithUsage ?? request.body;
-    const answer = await upstream.send({ url: provider.url + request.path, headers, body, signal: this.#abort.signal });
+    const { signal } = this.#abort;
+    const onSent = (): void => void (this.#mayCost ??= true);
+    this.#mayCost = undefined;
+    const answer = await upstream.send({ url: provider.url + request.path, headers, body, signal, onSent });
     const { statusCode: status = 0 } = answer;
+    this.#mayCost = status === 200;
     if (status === 200 && answer.headers['content-type']?.startsWith('text/event-stream'))
       return this.#readStream(answer, new StreamReader(request, bodyWithUsage !== undefined));
     const text = await readText(answer);
@@ -121,6 +128,7 @@ export class Exchange {
       return this.#ask(undefined);
     // The provider's own message quotes a part of the key.
     if (status === 401) throw this.#keyRefused();
+    this.#chargeInput();
     this.#fail({ status, headers: headersOf(answer), body: this.#withoutKey(text) });
   }
 
@@ -143,6 +151,13 @@ export class Exchange {
     this.#outcome.error = reader.hasFailed ? 'stream_failed' : 'stream_broken';
     if (!reader.hasFailed) return this.#fail(undefined);
     this.#abandon()?.end(this.#withoutKey(rest));
+  }
+
+  /** A provider charges for a request that it has begun to work on, also if nobody gets the answer. */
+  #chargeInput(): void {
+    if (!this.#mayCost || this.#outcome.tokens !== undefined) return;
+    const usage = this.#count({ input: this.#init.request.inputTokens, output: 0 });
+    this.#call?.charge(usage);
   }
 
   #count(tokens: Tokens): Usage {

@@ -1,5 +1,6 @@
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as requestPlain } from 'node:http';
 import { request as requestSecure, Agent as SecureAgent } from 'node:https';
+import type { TLSSocket } from 'node:tls';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import { proxyFor, readProxy } from '../sites/proxy.ts';
 import { Refusal } from './refusal.ts';
@@ -15,6 +16,8 @@ export interface UpstreamRequest {
   /** Without one, the request is a GET. */
   body?: string;
   signal: AbortSignal;
+  /** Called when the whole request has gone out on a connection. */
+  onSent?: () => void;
 }
 
 /** The connections to providers. Redirections are not followed: a key goes only to the address that it is for. */
@@ -30,7 +33,7 @@ export class Upstream {
   }
 
   /** Resolves when the head of the answer has come. */
-  send({ url, headers, body, signal }: UpstreamRequest): Promise<IncomingMessage> {
+  send({ url, headers, body, signal, onSent }: UpstreamRequest): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       const address = new URL(url);
       const isSecure = address.protocol === 'https:';
@@ -38,6 +41,8 @@ export class Upstream {
       const options = { method: body === undefined ? 'GET' : 'POST', headers, agent, signal, timeout: silentMsMax };
       const request = (isSecure ? requestSecure : requestPlain)(address, options, resolve);
       request.on('timeout', () => request.destroy(Object.assign(new Error('silent'), { code: 'ETIMEDOUT' })));
+      // A request also finishes when the handshake of TLS fails.
+      request.on('finish', () => (request.socket as TLSSocket | null)?.authorized === false || onSent?.());
       request.on('error', reject).end(body);
     });
   }

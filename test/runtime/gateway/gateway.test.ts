@@ -2,6 +2,7 @@ import { createOpenAI } from '@ai-sdk/openai';
 import { jsonSchema, stepCountIs, streamText, tool } from 'ai';
 import type OpenAI from 'openai';
 import { describe, expect, test, vi } from 'vitest';
+import { startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { decide, openStage } from './stage.ts';
@@ -238,6 +239,34 @@ describe('usage', () => {
     gateway.follow();
     const tokens = Math.ceil(JSON.stringify(streamed).length / 4) + Math.ceil('Answer to:'.length / 4);
     await until(() => expect(step.charged).toMatchObject([{ tokens }, { tokens }]));
+  });
+
+  test('of a call that is given up or cut before its answer is the estimate of its input', async () => {
+    const { inStep, plain, mock, step, gateway, asked } = await openStage();
+    const tokens = Math.ceil(JSON.stringify(question).length / 4);
+    mock.failNext({ breakAfterPieces: 0 });
+    await expect(ask(inStep)).rejects.toMatchObject({ status: 502 });
+    expect(step.charged).toMatchObject([{ tokens }]);
+    const [gate, leaving] = [mock.hold(), new AbortController()];
+    plain.chat.completions.create(question, { signal: leaving.signal }).catch(() => undefined);
+    const call = await gate.reached;
+    leaving.abort();
+    await until(() => expect(call.aborted).toBe(true));
+    gateway.follow();
+    expect(asked).toMatchObject([{ rows: [{ requests: 2, inputTokens: 2 * tokens, outputTokens: 0 }] }]);
+  });
+
+  test('is none if the provider answers with an error, or does not get the request', async () => {
+    const { inStep, mock, step, setProvider } = await openStage();
+    mock.failNext({ status: 500 }, { status: 401 });
+    for (const status of [500, 401]) await expect(ask(inStep)).rejects.toMatchObject({ status });
+    setProvider({ url: mock.url.replace('http:', 'https:') });
+    await expect(ask(inStep)).rejects.toMatchObject({ status: 502 });
+    const closed = await startMockProvider({});
+    await closed.close();
+    setProvider({ url: closed.url });
+    await expect(ask(inStep)).rejects.toThrow('ECONNREFUSED');
+    expect(step.charged).toEqual([]);
   });
 
   test('a batch whose outcome is unknown is sent again, and counts once', async () => {
