@@ -12,10 +12,15 @@ export const returnedMax = 64;
 const renewBeforeMs = 1_500;
 /** A node borrows ahead for this long after its last call. */
 const demandMs = 10_000;
+/** Each request is an entry of the log, so lowered loans alone cause one only after this time without any. */
+const lowerAfterMs = 2_000;
 
 /** The loans of one node from the limits of one provider, and how much of them it needs next. */
 export class Allowance {
   #held: Held[] = [];
+  /** Returned loans of which a call has since used less than its estimate. The book takes the amount that it is told last. */
+  readonly #lowered = new Set<Held>();
+  #toldMs = 0;
   #excessTokens = 0;
   /** The calls of the last seconds, in one entry for each second. */
   #recent: (Share & { second: number })[] = [];
@@ -32,6 +37,7 @@ export class Allowance {
     return (realTokens) => {
       if (realTokens > tokens) this.#excessTokens += realTokens - tokens;
       else held.used = plus(held.used, { requests: 0, tokens: realTokens - tokens });
+      if (realTokens < tokens && !this.#held.includes(held)) this.#lowered.add(held);
     };
   }
 
@@ -57,8 +63,11 @@ export class Allowance {
     const isLow = shareOf((unit) => recent[unit] / 8 - left[unit]);
     const wants = waiting.length > 0 || isLow.requests > 0 || isLow.tokens > 0;
     const isOver = ({ untilMs }: Held): boolean => waiting.length > 0 || nowMs >= untilMs;
-    const over = this.#held.filter(isOver).slice(0, returnedMax);
-    if (!wants && over.length === 0 && this.#excessTokens === 0) return undefined;
+    const isLoweringDue = this.#lowered.size > 0 && nowMs - this.#toldMs >= lowerAfterMs;
+    if (!wants && !this.#held.some(isOver) && this.#excessTokens === 0 && !isLoweringDue) return undefined;
+    const over = [...this.#held.filter(isOver), ...this.#lowered].slice(0, returnedMax);
+    for (const held of over) this.#lowered.delete(held);
+    this.#toldMs = nowMs;
     this.#held = this.#held.filter((held) => !over.includes(held));
     const excessTokens = this.#excessTokens;
     this.#excessTokens = 0;

@@ -77,3 +77,16 @@ test('tokens beyond an estimate are taken from the next loans', () => {
   expect([lend(2, [100]).tokens, lend(3, [200]).tokens]).toEqual([150, 0]);
   expect(book.lent('p', 0)).toEqual({ requests: 1, tokens: 850 });
 });
+
+test('calls that end after the return of their loan lower it together, in one further request', () => {
+  const allowance = new Allowance();
+  allowance.add(1, { requests: 2, tokens: 200 }, 0);
+  const settles = [allowance.take(100, 0), allowance.take(100, 0)];
+  expect(allowance.next([], 20_000)?.returned).toEqual([{ id: 1, requests: 2, tokens: 200 }]);
+  for (const settle of settles) {
+    settle?.(10);
+    expect(allowance.next([], 21_000)).toBeUndefined();
+  }
+  expect(allowance.next([], 22_000)?.returned).toEqual([{ id: 1, requests: 2, tokens: 20 }]);
+  expect(allowance.next([], 30_000)).toBeUndefined();
+});
