@@ -25,6 +25,10 @@ interface Waiter {
 
 const askAgainMs = 1_000;
 const retryAfterMsMax = 600_000;
+/** The turns of refused calls may always spread over this time. */
+const spreadMsMin = 60_000;
+/** A series of refusals ends if there is no further one for this long after the last turn. */
+const calmMs = 15_000;
 
 /** Keeps this node's calls of one provider within its loans, and borrows ahead so that calls seldom wait. */
 export class Limiter {
@@ -36,7 +40,8 @@ export class Limiter {
   /** The leader expects nothing to be free before this time. */
   #freeFromMs = 0;
   /** The time that the last refused call was told. */
-  #lastTurnMs = 0;
+  #lastTurnMs = Number.NEGATIVE_INFINITY;
+  #refusingSinceMs = 0;
 
   constructor(init: LimiterInit) {
     this.#init = init;
@@ -97,11 +102,16 @@ export class Limiter {
     });
   }
 
-  /** Refused calls are told to come back at the pace of the limit, and not all at once. */
+  /**
+   * Refused calls are told to come back at the pace of the limit, and not all at once. Many never come back, so the turns
+   * spread no further than the refusals have lasted: a burst delays others by a minute, and a long queue backs off.
+   */
   #refusal({ cost, limits }: Waiter, nowMs: number): Refusal {
     const paceMs = 60_000 * Math.max(cost.requests / limits.requests, cost.tokens / limits.tokens);
-    const turnMs = Math.max(this.#lastTurnMs + paceMs, this.#freeFromMs, nowMs + askAgainMs);
-    this.#lastTurnMs = Math.min(turnMs, nowMs + retryAfterMsMax);
+    if (nowMs > this.#lastTurnMs + calmMs) this.#refusingSinceMs = nowMs;
+    const earliestMs = Math.max(this.#freeFromMs, nowMs + askAgainMs);
+    const latestMs = earliestMs + Math.max(spreadMsMin, nowMs - this.#refusingSinceMs);
+    this.#lastTurnMs = Math.min(Math.max(this.#lastTurnMs + paceMs, earliestMs), latestMs, nowMs + retryAfterMsMax);
     const message =
       `The cluster's limit for the provider "${this.#init.provider}" is used up, or the leader does not answer. ` +
       'No provider was asked. Try again later, or raise the limit with "conclave provider set".';

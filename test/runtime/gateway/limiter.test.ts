@@ -75,3 +75,18 @@ test('calls that outlast their loans give back what they have not used', async (
   expect((made.length * 400) / 5 / 200_000).toBeGreaterThan(0.4);
   expect(busiestMinute(made).tokens).toBeLessThanOrEqual(200_000);
 });
+
+test('a burst of refusals delays a later call by at most a minute', async () => {
+  const { call, callAndWait, pass } = limited({ requestsPerMinute: 10 });
+  for (let count = 0; count < 130; count++) void call({ estimate: 600 });
+  await pass(40_000);
+  expect((await callAndWait({ estimate: 600 }))?.afterS).toBeLessThanOrEqual(26 + 60 + 1);
+});
+
+test('calls of any size that obey Retry-After all begin, long before a step has used its 100 free tries', async () => {
+  const { made, insist, pass } = limited({ requestsPerMinute: 10, tokensPerMinute: 5_000 });
+  const tries = Array.from({ length: 200 }, (_, at) => insist({ estimate: at === 7 ? 5_000 : 100 * (1 + (at % 9)) }));
+  await pass(45 * 60_000);
+  expect(made).toHaveLength(200);
+  expect(Math.max(...(await Promise.all(tries)))).toBeLessThan(30);
+});
