@@ -16,6 +16,7 @@ export interface LimiterInit {
 }
 
 interface Waiter {
+  estimatedTokens: number;
   cost: Share;
   limits: Share;
   untilMs: number;
@@ -37,8 +38,9 @@ export class Limiter {
   #waiting: Waiter[] = [];
   #isAsking = false;
   #askFromMs = 0;
-  /** The leader expects nothing to be free before this time. */
+  /** The leader expects no room before this time for a call of `#askedTokens`. */
   #freeFromMs = 0;
+  #askedTokens = 0;
   /** The time that the last refused call was told. */
   #lastTurnMs = Number.NEGATIVE_INFINITY;
   #refusingSinceMs = 0;
@@ -56,8 +58,9 @@ export class Limiter {
     const limits = limitsOf(provider);
     // A call that is larger than the limit would wait for ever.
     const cost = { requests: 1, tokens: Math.min(tokens, limits.tokens) };
+    const untilMs = this.#init.nowMs() + waitMs;
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ cost, limits, untilMs: this.#init.nowMs() + waitMs, resolve, reject });
+      this.#waiting.push({ estimatedTokens: tokens, cost, limits, untilMs, resolve, reject });
       this.follow();
     });
   }
@@ -74,16 +77,17 @@ export class Limiter {
     this.#isAsking = true;
     void ask({ type: 'borrow', provider, node, ...borrowing }).then((outcome) => {
       if (!outcome.ok) this.#allowance.owe(borrowing.excessTokens);
-      this.#onAnswer(outcome as Outcome<'borrow'>, nowMs, waiting.length > 0);
+      this.#onAnswer(outcome as Outcome<'borrow'>, nowMs, waiting[0]);
     });
   }
 
-  #onAnswer(outcome: Outcome<'borrow'>, askedMs: number, wasNeeded: boolean): void {
+  #onAnswer(outcome: Outcome<'borrow'>, askedMs: number, neededTokens: number | undefined): void {
+    const wasNeeded = neededTokens !== undefined;
     const nowMs = this.#init.nowMs();
     const { loan, waitMs } = outcome.ok ? outcome.result : { loan: undefined, waitMs: 0 };
     this.#isAsking = false;
     if (loan !== undefined) this.#allowance.add(loan.id, loan, askedMs);
-    if (wasNeeded) this.#freeFromMs = nowMs + waitMs;
+    if (wasNeeded) [this.#freeFromMs, this.#askedTokens] = [nowMs + waitMs, neededTokens];
     if (loan === undefined && (wasNeeded || !outcome.ok)) this.#askFromMs = nowMs + askAgainMs;
     // Borrowing ahead is tried again by the next call or second.
     if (this.#waiting.length > 0) this.follow();
@@ -91,9 +95,11 @@ export class Limiter {
 
   #serve(nowMs: number): void {
     // Limits change and loans come back, so the leader's word holds only until it may be asked again.
-    const hopeFromMs = nowMs < this.#askFromMs ? this.#freeFromMs : nowMs;
+    const wordMs = nowMs < this.#askFromMs ? this.#freeFromMs : nowMs;
     let isBlocked = false;
     this.#waiting = this.#waiting.filter((waiter) => {
+      // A much smaller call may find room, so it waits for its own answer.
+      const hopeFromMs = 2 * waiter.cost.tokens < this.#askedTokens ? nowMs : wordMs;
       const settle = isBlocked ? undefined : this.#allowance.take(waiter.cost.tokens, nowMs);
       if (settle !== undefined) waiter.resolve(settle);
       else if (waiter.untilMs < hopeFromMs) waiter.reject(this.#refusal(waiter, nowMs));
@@ -106,15 +112,28 @@ export class Limiter {
    * Refused calls are told to come back at the pace of the limit, and not all at once. Many never come back, so the turns
    * spread no further than the refusals have lasted: a burst delays others by a minute, and a long queue backs off.
    */
-  #refusal({ cost, limits }: Waiter, nowMs: number): Refusal {
+  #refusal(waiter: Waiter, nowMs: number): Refusal {
+    const { cost, limits } = waiter;
     const paceMs = 60_000 * Math.max(cost.requests / limits.requests, cost.tokens / limits.tokens);
     if (nowMs > this.#lastTurnMs + calmMs) this.#refusingSinceMs = nowMs;
     const earliestMs = Math.max(this.#freeFromMs, nowMs + askAgainMs);
     const latestMs = earliestMs + Math.max(spreadMsMin, nowMs - this.#refusingSinceMs);
     this.#lastTurnMs = Math.min(Math.max(this.#lastTurnMs + paceMs, earliestMs), latestMs, nowMs + retryAfterMsMax);
-    const message =
-      `The cluster's limit for the provider "${this.#init.provider}" is used up, or the leader does not answer. ` +
-      'No provider was asked. Try again later, or raise the limit with "conclave provider set".';
-    return new Refusal(429, 'rate_limit_exceeded', message, this.#lastTurnMs - nowMs);
+    return new Refusal(429, 'rate_limit_exceeded', whyRefused(this.#init.provider, waiter), this.#lastTurnMs - nowMs);
   }
+}
+
+/** No room is kept for a large call: that would stop the calls of all nodes for a minute, for one that may not come back. */
+function whyRefused(provider: string, { estimatedTokens, limits }: Waiter): string {
+  const raise = 'or raise the limit with "conclave provider set".';
+  if (2 * estimatedTokens <= limits.tokens) {
+    const cause = `The cluster's limit for the provider "${provider}" is used up, or the leader does not answer.`;
+    return `${cause} No provider was asked. Try again later, ${raise}`;
+  }
+  const others = estimatedTokens < limits.tokens ? 'with few' : 'without';
+  return (
+    `The call is estimated at ${estimatedTokens} tokens, and the cluster's limit for the provider "${provider}" is ` +
+    `${limits.tokens} a minute. It can begin only after a minute ${others} other calls, and while the leader answers. ` +
+    `No provider was asked. Lower its max_tokens, shorten the request, ${raise}`
+  );
 }

@@ -90,3 +90,14 @@ test('calls of any size that obey Retry-After all begin, long before a step has 
   expect(made).toHaveLength(200);
   expect(Math.max(...(await Promise.all(tries)))).toBeLessThan(30);
 });
+
+test('a call that needs most of the limit is told so, and smaller calls go on', async () => {
+  const { call, callAndWait, pass } = limited({ tokensPerMinute: 30_000 });
+  await callAndWait({ estimate: 600 });
+  await pass(20_000);
+  const large = await call({ estimate: 33_000 });
+  expect(await callAndWait({ estimate: 600 })).toBeUndefined();
+  expect(large?.message).toMatch(/33000 tokens.* 30000 .*max_tokens/);
+  await pass(80_000);
+  expect(await callAndWait({ estimate: 33_000 })).toBeUndefined();
+});
