@@ -3,6 +3,7 @@ import type { Operation, OperationOf, OperationType, Outcome, Results } from '..
 import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
 import { encodeRequester } from '../../node/core/model/access/requester.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
+import { defaultProvider } from '../../node/core/model/gateway/provider.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
@@ -19,6 +20,8 @@ export interface AdministratorSettings {
   delayChance: number;
   /** Whether a token is used once more right after its revocation was acknowledged. */
   usesRevokedTokens?: boolean;
+  /** Whether the secret is that of the default provider, and the administrator's provider at times has it as its key. */
+  sharesDefaultSecret?: boolean;
 }
 
 export const drawAdministrator = (random: Random): AdministratorSettings | undefined =>
@@ -27,6 +30,7 @@ export const drawAdministrator = (random: Random): AdministratorSettings | undef
         thinkMsMax: random.pick([100, 300]),
         delayChance: random.pick([0, 1, 1]),
         usesRevokedTokens: random.chance(0.5),
+        sharesDefaultSecret: random.chance(0.5),
       }
     : undefined;
 
@@ -45,6 +49,43 @@ const subject = <T extends OperationType>(_read: T, fields: Subject<T>) => field
 
 const id = 'administered';
 const isOwn = ({ name }: { name: string }): boolean => name === id;
+
+const secretSubject = (name: string): Subject =>
+  subject('secrets', {
+    set: (_number, { node }) => ({
+      type: 'putSecret',
+      secret: { name, sealed: 'AAAA', key: { id, copies: [[node, 'AAAA']] } },
+    }),
+    remove: { type: 'deleteSecret', name },
+    read: { type: 'secrets', consistency: 'stale' },
+    valueIn: (secrets) => secrets.filter((secret) => secret.name === name).length,
+    isOpaque: true,
+  });
+
+/** Whether the provider with this value has the secret as its key. Also true of the value of a secret that exists. */
+const hasKey = (value: number): boolean => value % 4 !== 0;
+
+const providerSubject = (secret: string | undefined): Subject =>
+  subject('providers', {
+    set: (number) => ({
+      type: 'setProvider',
+      provider: {
+        name: id,
+        url: 'http://provider.invalid',
+        models: [id],
+        requestsPerMinute: number,
+        ...(secret !== undefined && hasKey(number) && { secret }),
+      },
+    }),
+    remove: { type: 'deleteProvider', name: id },
+    read: { type: 'providers', consistency: 'stale' },
+    valueIn: (providers) => providers.find(isOwn)?.requestsPerMinute,
+  });
+
+const sharingSubjects = {
+  secret: secretSubject(defaultProvider.secret),
+  provider: providerSubject(defaultProvider.secret),
+};
 
 const subjects: Readonly<Record<string, Subject>> = {
   account: subject('accounts', {
@@ -66,25 +107,8 @@ const subjects: Readonly<Record<string, Subject>> = {
     read: { type: 'tokens', consistency: 'leader' },
     valueIn: (tokens) => tokens.findLast((token) => isOwn(token) && token.revokedMs === undefined)?.id,
   }),
-  secret: subject('secrets', {
-    set: (_number, { node }) => ({
-      type: 'putSecret',
-      secret: { name: id, sealed: 'AAAA', key: { id, copies: [[node, 'AAAA']] } },
-    }),
-    remove: { type: 'deleteSecret', name: id },
-    read: { type: 'secrets', consistency: 'stale' },
-    valueIn: (secrets) => secrets.filter(isOwn).length,
-    isOpaque: true,
-  }),
-  provider: subject('providers', {
-    set: (number) => ({
-      type: 'setProvider',
-      provider: { name: id, url: 'http://provider.invalid', models: [id], requestsPerMinute: number },
-    }),
-    remove: { type: 'deleteProvider', name: id },
-    read: { type: 'providers', consistency: 'stale' },
-    valueIn: (providers) => providers.find(isOwn)?.requestsPerMinute,
-  }),
+  secret: secretSubject(id),
+  provider: providerSubject(undefined),
   'backup schedule': subject('backupSchedule', {
     set: (number) => ({
       type: 'setBackupSchedule',
@@ -128,9 +152,7 @@ export class Administrator implements Participant {
   readonly #ledger: Pick<Ledger, 'index'>;
   readonly #settings: AdministratorSettings;
   readonly #random: Random;
-  readonly #models = Object.entries(subjects).map(
-    ([name, subject]): Model => ({ name, subject, value: 0, open: [], index: 0 }),
-  );
+  readonly #models: Model[];
   #count = 0;
   #untilMs = 0;
   /** The model allows for one request at a time. */
@@ -142,6 +164,9 @@ export class Administrator implements Participant {
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;
+    this.#models = Object.entries({ ...subjects, ...(settings.sharesDefaultSecret && sharingSubjects) }).map(
+      ([name, subject]) => ({ name, subject, value: 0, open: [], index: 0 }),
+    );
     this.#random = world.random.fork('administrator');
     world.watch({
       sent: (from, cluster, message, to) => {
@@ -194,7 +219,10 @@ export class Administrator implements Participant {
     this.#isBusy = this.#world.nowMs < this.#untilMs;
     if (!this.#isBusy) return;
     this.#command(model, this.#anyNode(), () => {
-      const next = random.chance(0.75) ? model : random.pick(this.#models);
+      // A key is in danger only after commands about both the secret and the provider.
+      const sharing = this.#sharingModels();
+      const near = sharing.includes(model) ? random.pick(sharing) : model;
+      const next = random.chance(0.75) ? near : random.pick(this.#models);
       this.#think(() => this.#read(model, this.#anyNode(), () => this.#next(next)));
     });
   }
@@ -210,12 +238,25 @@ export class Administrator implements Participant {
     this.#latest = { node, type: operation.type };
     this.#ask(node, operation, (outcome) => {
       if (outcome?.ok && operation.type === 'revokeToken' && model.value > 0) this.#useRevoked(`${model.value}`);
+      if (outcome?.ok && model.subject === sharingSubjects.provider && !hasKey(value)) this.#checkKeyStays(operation);
       if (outcome?.ok) Object.assign(model, { value, index: Math.max(model.index, this.#ledger.index) });
       else if (outcome === undefined || unknown.has(outcome.error.code)) model.open.push(value);
       // The network's own duplicates seldom come between the next command and the entry node's next use of its session.
       if (this.#world.nowMs < this.#untilMs && random.chance(this.#settings.delayChance)) before?.repeat?.();
       done(outcome);
     });
+  }
+
+  /** The models of the secret and of the provider, if they share the default provider's secret. */
+  #sharingModels(): Model[] {
+    return this.#models.filter(({ subject }) => Object.values(sharingSubjects).includes(subject));
+  }
+
+  /** A command has left the provider without the key. Judges only if the answers tell for certain what was before it. */
+  #checkKeyStays({ type }: Operation): void {
+    if (!this.#sharingModels().every(({ value, open }) => hasKey(value) && open.length === 0)) return;
+    const what = `after ${type}, the key of the provider ${id} goes to the default provider, which no command has named`;
+    throw new Violation('anytime-key-stays', what);
   }
 
   /**

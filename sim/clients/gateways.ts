@@ -1,6 +1,6 @@
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
 import { Allowance } from '../../node/core/model/gateway/allowance.ts';
-import { covers, limitsOf, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
+import { covers, limitsOf, loanMs, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
 import type { Provider } from '../../node/core/model/gateway/provider.ts';
 import { agentsOfDayMax } from '../../node/core/model/gateway/usage-ledger.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
@@ -16,6 +16,8 @@ export interface GatewaySettings {
   /** Longest pause between two calls in the cluster, ms. */
   thinkMsMax: number;
   limit: Pick<Provider, 'requestsPerMinute' | 'tokensPerMinute'>;
+  /** Whether estimates differ, and calls may end after their loans. */
+  hasMixedCalls?: boolean;
 }
 
 /** The log forgets a node's last batch of usage with the node, and would count a repetition again. */
@@ -26,6 +28,7 @@ export const drawGateways = (random: Random): GatewaySettings | undefined =>
     ? {
         thinkMsMax: random.pick([400, 600]),
         limit: random.pick([{ requestsPerMinute: 8 }, { requestsPerMinute: 16 }, { tokensPerMinute: 800 }]),
+        hasMixedCalls: random.chance(0.75),
       }
     : undefined;
 
@@ -41,6 +44,8 @@ interface Gateway {
 
 const day = '2026-01-01';
 const estimatedTokens = 100;
+const mixedEstimates = [20, 100, 100, 300, 800];
+const callMsMax = 2 * loanMs;
 /** The limits hold for a minute if clocks differ in speed by 1 %. Here they differ by a third, so less time is judged. */
 const windowMs = 30_000;
 /** Probability that a gateway sends a confirmed batch again, as it does after an unknown outcome. */
@@ -81,7 +86,8 @@ export class Gateways implements Participant {
     if (world.running.length === 0) return;
     const gateway = this.#gatewayOf(this.#random.pick(world.running));
     if (this.#provided !== 'yes') return this.#provide(gateway.node);
-    this.#borrow(gateway, this.#call(gateway) ? [] : [estimatedTokens]);
+    const estimate = this.#settings.hasMixedCalls ? this.#random.pick(mixedEstimates) : estimatedTokens;
+    this.#borrow(gateway, this.#call(gateway, estimate) ? [] : [estimate]);
     if (this.#random.chance(0.5)) this.#report(gateway);
   }
 
@@ -137,12 +143,13 @@ export class Gateways implements Participant {
   }
 
   /** Returns whether the node's loans had room for the call. No call uses more than its estimate. */
-  #call({ node, allowance }: Gateway): boolean {
+  #call({ node, allowance }: Gateway, estimate: number): boolean {
     const { nowMs } = this.#world;
-    const settle = allowance.take(estimatedTokens, this.#world.clockMs(node));
+    const settle = allowance.take(estimate, this.#world.clockMs(node));
     if (settle === undefined) return false;
-    const tokens = this.#random.pick([estimatedTokens / 2, estimatedTokens]);
-    settle(tokens);
+    const tokens = this.#random.pick([estimate / 2, estimate]);
+    if (!this.#settings.hasMixedCalls) settle(tokens);
+    else this.#world.timeline.after(this.#random.between(0, callMsMax), () => settle(tokens));
     this.#calls = [...this.#calls.filter(({ atMs }) => nowMs - atMs < windowMs), { atMs: nowMs, requests: 1, tokens }];
     const used = this.#calls.reduce(plus, noShare);
     if (covers(limitsOf(this.#provider), used)) return true;
@@ -162,7 +169,7 @@ export class Gateways implements Participant {
       done?.(result !== undefined);
       if (result?.loan === undefined) return;
       allowance.add(result.loan.id, result.loan, askedMs);
-      if (waiting.length > 0 && allowance === gateway.allowance) this.#call(gateway);
+      if (waiting[0] !== undefined && allowance === gateway.allowance) this.#call(gateway, waiting[0]);
     });
     return true;
   }

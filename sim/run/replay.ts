@@ -98,6 +98,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (![undefined, 'best', 'any'].includes(plan.disaster?.findsLate)) return 'plan.disaster.findsLate';
   for (const flag of ['rareOperations', 'hasNames', 'isTraced', 'isKeyless'] as const)
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
+  if (typeof (plan.administrator?.sharesDefaultSecret ?? false) !== 'boolean') return 'plan.administrator';
+  if (typeof (plan.gateways?.hasMixedCalls ?? false) !== 'boolean') return 'plan.gateways';
   if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
   if (!areLateCommands(plan.lateCommands ?? [])) return 'plan.lateCommands';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';

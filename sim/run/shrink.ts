@@ -193,6 +193,12 @@ const simpler: readonly Candidate[] = [
   ({ administrator, ...plan }) => administrator && plan,
   ({ rareOperations, ...plan }) => rareOperations && plan,
   ({ gateways, ...plan }) => gateways && plan,
+  ({ administrator, ...plan }) =>
+    administrator?.sharesDefaultSecret
+      ? { ...plan, administrator: { ...administrator, sharesDefaultSecret: false } }
+      : undefined,
+  ({ gateways, ...plan }) =>
+    gateways?.hasMixedCalls ? { ...plan, gateways: { ...gateways, hasMixedCalls: false } } : undefined,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
   ...(['newNodes', 'limits', 'overlapChance', 'exhaustChance'] as const).map(

@@ -13,7 +13,7 @@ import { World } from '../../../sim/world/world.ts';
 type Flaw = (event: Event, handle: (event: Event) => Effect[]) => Effect[];
 
 /** Runs the administrator against three nodes. Returns the types of the operations that succeeded. */
-function runWith(flaw: Flaw): Set<string> {
+function runWith(flaw: Flaw, sharesDefaultSecret = false): Set<string> {
   const ledger = new Ledger();
   const world = new World({
     seed: 'administrator',
@@ -27,7 +27,8 @@ function runWith(flaw: Flaw): Set<string> {
   const succeeded = new Set<string>();
   world.watch({ answered: (_node, _request, { type }, { ok }) => void (ok && succeeded.add(type)) });
   awaitSettled(world, [], 30_000);
-  const administrator = new Administrator(world, ledger, { thinkMsMax: 20, delayChance: 1, usesRevokedTokens: true });
+  const settings = { thinkMsMax: 20, delayChance: 1, usesRevokedTokens: true, sharesDefaultSecret };
+  const administrator = new Administrator(world, ledger, settings);
   administrator.begin(world.nowMs + 4_000);
   world.runFor(4_500);
   administrator.judge(1_000);
@@ -81,4 +82,14 @@ test('a command that is carried out with a revoked token is a violation', () => 
   const anonymous: Flaw = (event, handle) =>
     handle(event.type === 'request' ? { ...event, requester: undefined } : event);
   expect(() => runWith(anonymous)).toThrow('anytime-revoked-token');
+});
+
+test("a command that leaves a provider's key to the default provider is a violation", () => {
+  runWith((event, handle) => handle(event), true);
+  const keyless: Flaw = (event, handle) => {
+    if (event.type !== 'request' || event.operation.type !== 'setProvider') return handle(event);
+    const provider = { ...event.operation.provider, secret: undefined };
+    return handle({ ...event, operation: { type: 'setProvider', provider } });
+  };
+  expect(() => runWith(keyless, true)).toThrow('anytime-key-stays');
 });

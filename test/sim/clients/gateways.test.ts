@@ -1,4 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
+import { Allowance } from '../../../node/core/model/gateway/allowance.ts';
 import { LoanBook, noShare } from '../../../node/core/model/gateway/loans.ts';
 import { UsageLedger } from '../../../node/core/model/gateway/usage-ledger.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
@@ -33,4 +34,17 @@ test('a batch of usage that counts again when it is repeated is a violation', ()
 test('a confirmed batch of usage that does not count is a violation', () => {
   vi.spyOn(UsageLedger.prototype, 'count').mockReturnValue();
   expect(runPlan(plan).violation?.what).toContain('is counted 0 times');
+});
+
+test('a node that gives back the tokens of calls which are still under way is a violation', () => {
+  const gateways = { thinkMsMax: 100, limit: { tokensPerMinute: 800 }, hasMixedCalls: true };
+  const mixed = { ...plan, faultsMs: 4_000, gateways };
+  expect(runPlan(mixed).violation).toBeUndefined();
+  const { take } = Allowance.prototype;
+  vi.spyOn(Allowance.prototype, 'take').mockImplementation(function (this: Allowance, tokens, nowMs) {
+    const settle = take.call(this, tokens, nowMs);
+    settle?.(0);
+    return settle && (() => {});
+  });
+  expect(runPlan(mixed).violation?.checker).toBe('anytime-within-limits');
 });
