@@ -23,9 +23,9 @@ function limited(limit: Partial<Provider>) {
   const provider = { name: 'mock', url: 'http://127.0.0.1/v1', ...limit };
   const [clock, state] = [{ nowMs: 0 }, new ClusterState()];
   decide(state, { kind: 'providerSet', provider });
-  const propose: Decisions['propose'] = ({ by: _, ...draft }, done) => {
+  const propose: Decisions['propose'] = (draft, done) => {
     decide(state, draft);
-    done?.({ ok: true, index: state.index });
+    done?.({ ok: true, index: state.index, agents: [] });
   };
   const lender = new Lender(clock as Context, { state, propose } as Decisions);
   const limiter = new Limiter({
