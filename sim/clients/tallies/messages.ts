@@ -7,6 +7,8 @@ interface Sent {
   by: string;
   from: string;
   to: string;
+  /** The receiver's deployment was not acknowledged yet, so the message may fail with `agentUnknown`. */
+  isEarly?: boolean;
 }
 
 const name = 'eventually-reconciled';
@@ -35,9 +37,9 @@ export class TallyMessages {
     });
   }
 
-  add(by: string, from: string, to: string): NonNullable<TallyTask['send']> {
+  add(by: string, from: string, to: string, isEarly = false): NonNullable<TallyTask['send']> {
     const id = `${prefix}${by}`;
-    this.#sentMessages.set(id, { by, from, to });
+    this.#sentMessages.set(id, { by, from, to, isEarly });
     // Messages with different keys may overtake each other.
     return { to, id, key: `lane-${this.#sentMessages.size % lanes}` };
   }
@@ -77,10 +79,10 @@ export class TallyMessages {
 
   /** Describes a message that has not arrived yet; undefined when none is missing. */
   missing(): string | undefined {
-    for (const [id, { by, from, to }] of this.#sentMessages) {
+    for (const [id, { by, from, to, isEarly }] of this.#sentMessages) {
       if (this.#counts.get(from)?.[by] === undefined || this.#counts.get(to)?.[id] !== undefined) continue;
       const isCancelled = this.#counts.get(to)?.[cancelIdOf(id)] !== undefined;
-      if (!isCancelled && !this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
+      if (!isCancelled && !isEarly && !this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
     }
     return undefined;
   }

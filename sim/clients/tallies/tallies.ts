@@ -251,7 +251,8 @@ export class Tallies {
     const id = `tally-${++this.#count}`;
     const { sendChance = 0 } = this.#settings;
     const isSent = sendChance > 0 && random.chance(sendChance);
-    const send = isSent ? this.#messages.add(id, agent, random.pick(this.agents)) : undefined;
+    const to = isSent ? random.pick(this.agents) : undefined;
+    const send = to === undefined ? undefined : this.#messages.add(id, agent, to, !this.#deployedAgents.has(to));
     const timer = this.#timers?.draw(agent, id);
     const cancel = (task: TallyTask): void => {
       if (!this.#isStopping) this.#ask(agent, task);
