@@ -4,6 +4,8 @@ import type { Context } from '../../node/core/interface/context.ts';
 import type { Decisions } from '../../node/core/log/decisions.ts';
 import type { GroupCondition, GroupSpec } from '../../node/core/model/group.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
+import type { Health } from '../../node/core/placement/health.ts';
+import { LastResort } from '../../node/core/placement/last-resort.ts';
 import { Placer } from '../../node/core/placement/placer.ts';
 import { groupView } from '../../node/core/requests/group-views.ts';
 import { apply } from '../../node/core/state-machine/apply.ts';
@@ -62,7 +64,9 @@ export class GroupLog {
       holdersOn: (_: unknown, host: string) => [host],
     };
     this.migrations = new MigrationController(context, decisions, placer, view);
-    this.groups = new GroupController(context, decisions, placer, this.migrations);
+    const health = { isAvoided: isDegraded, isLastResort: isDegraded } as unknown as Health;
+    const lastResort = new LastResort(context, this.state, health, placer, () => false);
+    this.groups = new GroupController(context, decisions, { placer, lastResort, migrations: this.migrations });
   }
 
   readonly #dones: ((result: { ok: boolean }) => void)[] = [];
@@ -123,7 +127,7 @@ export class GroupLog {
   }
 
   place(agent: string, host: string): void {
-    const what = { after: 0, host, boot: 1, holders: [host], reason: 'why', decision };
+    const what = { after: 0, host, boot: 1, holders: [host], reason: 'why', decision: { ...decision, node: host } };
     if (!this.apply({ kind: 'agentPlace', agent, ...what }).ok) throw new Error(`${agent} is not placed`);
     this.apply({ kind: 'agentActive', agent, epoch: this.state.index });
   }

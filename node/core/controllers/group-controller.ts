@@ -3,7 +3,9 @@ import type { Decisions } from '../log/decisions.ts';
 import { agentSpecOf } from '../model/agent-spec.ts';
 import type { GroupRecord } from '../model/group.ts';
 import { limits } from '../model/settings.ts';
-import type { Placer } from '../placement/placer.ts';
+import { isKnownToWait } from '../placement/explanation.ts';
+import type { LastResort } from '../placement/last-resort.ts';
+import { needToPlace, type Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
@@ -19,6 +21,12 @@ const inFlightMax = 64;
  */
 const triesMax = 16;
 
+interface GroupsInit {
+  placer: Placer;
+  lastResort: Pick<LastResort, 'find'>;
+  migrations: MigrationController;
+}
+
 /**
  * GroupController keeps groups as they are declared, on the leader. It creates missing agents, deletes surplus agents
  * (the youngest first), and moves agents whose host does not meet the group's new needs. The state machine counts the
@@ -28,14 +36,16 @@ export class GroupController {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #placer: Placer;
+  readonly #lastResort: GroupsInit['lastResort'];
   readonly #migrations: MigrationController;
   /** Retry delays of groups and agents whose proposal was refused, or that found no node. */
   readonly #pauses = new Backoff({ msMin: 1_000, msMax: 30_000, calmMs: 60_000 });
 
-  constructor(context: Context, decisions: Decisions, placer: Placer, migrations: MigrationController) {
+  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations }: GroupsInit) {
     this.#context = context;
     this.#decisions = decisions;
     this.#placer = placer;
+    this.#lastResort = lastResort;
     this.#migrations = migrations;
   }
 
@@ -91,7 +101,7 @@ export class GroupController {
 
   /**
    * Updates agents that have the group's earlier needs: an agent whose host meets the new needs adopts them there, the
-   * others move one after the other.
+   * others move one after the other. An agent that has lost its host adopts them only if they give it a node.
    */
   #renew(group: GroupRecord, agents: readonly AgentRecord[]): void {
     const { state } = this.#decisions;
@@ -99,10 +109,16 @@ export class GroupController {
     let isMoving = outdated.some(({ id, migration }) => migration !== undefined || this.#migrations.isProposed(id));
     let inFlight = this.#decisions.countProposed('group');
     let tries = 0;
+    const expected: string[] = [];
+    if (outdated.some((agent) => hasLostHost(state, agent))) this.#placer.look();
     for (const agent of outdated) {
       if (inFlight >= inFlightMax) break;
       if (this.#decisions.isProposed('group', agent.id)) continue;
       if (whyNotHere(state, agent, group) === undefined) {
+        if (hasLostHost(state, agent)) {
+          if (!this.#expectByNewNeeds(group, agent)) continue;
+          expected.push(agent.id);
+        }
         inFlight += 1;
         this.#propose(agent.id, { kind: 'groupAdopt', agent: agent.id, since: group.since, mayDrain: true });
       } else if (!isMoving && tries < triesMax && this.#isReady(agent)) {
@@ -110,6 +126,26 @@ export class GroupController {
         isMoving = this.#move(group, agent);
       }
     }
+    for (const id of expected) this.#placer.arrived(id);
+  }
+
+  /**
+   * Whether an agent without a host may give up its earlier needs, by which it could run again. The room that it
+   * finds is reserved, so that the next agent does not count on it.
+   */
+  #expectByNewNeeds(group: GroupRecord, agent: AgentRecord): boolean {
+    if (this.#placer.isExpected(agent.id)) return false;
+    const { state } = this.#decisions;
+    const wanted = { ...agent, ...needsFor(state, agent, group) };
+    if (needToPlace(wanted) === needToPlace(agent)) return true;
+    const decision = this.#placer.decideInTurn(agent, state.placementCount, wanted);
+    if (decision.node !== undefined) {
+      this.#placer.expect(wanted, decision.node, decision.containers?.node);
+      return true;
+    }
+    // A healthy node that meets the earlier needs is better than a preemption or a degraded node.
+    if (!isKnownToWait(agent)) return false;
+    return this.#lastResort.find(agent, decision, state.placementCount, wanted).decision.node !== undefined;
   }
 
   /** Whether the agent is active, is in no plan, and was not tried without success a moment ago. */
@@ -145,6 +181,9 @@ export class GroupController {
     });
   }
 }
+
+const hasLostHost = (state: ClusterState, { placement, gaveWay }: AgentRecord): boolean =>
+  placement !== undefined && (gaveWay !== undefined || !state.stands(placement));
 
 function hasNameEnding({ deletedAgents }: ClusterState, { group, replicas }: GroupRecord): boolean {
   if (deletedAgents.size === 0) return false;

@@ -239,7 +239,7 @@ export class Manager {
       this.voters.beingRemoved.has(node),
     );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
-    this.#groups = new GroupController(context, decisions, placer, migrations);
+    this.#groups = new GroupController(context, decisions, { placer, lastResort: this.#lastResort, migrations });
     const planParts = { loads, holders, migrations, placer, isSilent, isAvoided };
     this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => rebalancer.moveCosts() });
   }

@@ -51,12 +51,13 @@ export class LastResort {
     this.#isSilent = isSilent;
   }
 
-  find(agent: AgentRecord, decision: Decision, turn: number): Found {
-    const room = agent.preempts === true ? this.#search(agent) : undefined;
+  /** `wanted`: the agent with other needs than those that it was placed with. */
+  find(agent: AgentRecord, decision: Decision, turn: number, wanted = agent): Found {
+    const room = wanted.preempts === true ? this.#search(wanted) : undefined;
     if (room !== undefined) return { decision: this.#explained(decision, room), preempted: room.preempted };
     const isLast = (node: NodeId): boolean => this.#health.isLastResort(node);
     if (!this.#state.alive().some(({ node }) => isLast(node))) return { decision };
-    const atWorst = this.#placer.decideAtWorst(agent, turn, isLast);
+    const atWorst = this.#placer.decideAtWorst(agent, turn, isLast, wanted);
     if (atWorst.node === undefined) return { decision };
     const ranked = atWorst.ranked.map((one) => ({ ...one, why: `is degraded, but no other can take it; ${one.why}` }));
     return { decision: { ...atWorst, ranked } };

@@ -210,13 +210,13 @@ export class Placer {
    * As `decide`, but an agent without a node shares the decision of an earlier agent with the same needs that found
    * none, until the next `look`.
    */
-  decideInTurn(agent: AgentRecord, turn: number): Decision {
-    return this.#once(this.#needsWithoutRoom, agent, () => this.decide(agent, { turn }));
+  decideInTurn(agent: AgentRecord, turn: number, wanted = agent): Decision {
+    return this.#once(this.#needsWithoutRoom, wanted, () => this.decide(agent, { turn, wanted }));
   }
 
   #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
-    const { type, remote, placement } = agent;
-    const need = remote === undefined ? needOf(agent) : registrantNeedOf(type, remote);
+    const { placement } = agent;
+    const need = needToPlace(agent);
     const isNowhere = placement?.lost !== undefined || !placesOf(agent).some((node) => this.#plannedNodes.has(node));
     const known = isNowhere ? stranded.get(need) : undefined;
     if (known !== undefined) return { ...known, strategy: agent.strategy };
@@ -228,11 +228,11 @@ export class Placer {
   /**
    * As `decideInTurn`, but the degraded nodes that `isLast` names count as healthy: such a node is better than none.
    */
-  decideAtWorst(agent: AgentRecord, turn: number, isLast: (node: NodeId) => boolean): Decision {
-    return this.#once(this.#needsWithoutAnyNode, agent, () => this.#decideAtWorst(agent, turn, isLast));
+  decideAtWorst(agent: AgentRecord, turn: number, isLast: (node: NodeId) => boolean, wanted = agent): Decision {
+    return this.#once(this.#needsWithoutAnyNode, wanted, () => this.#decideAtWorst(agent, { turn, wanted }, isLast));
   }
 
-  #decideAtWorst(agent: AgentRecord, turn: number, isLast: (node: NodeId) => boolean): Decision {
+  #decideAtWorst(agent: AgentRecord, asked: Asked, isLast: (node: NodeId) => boolean): Decision {
     const slow = this.#state
       .alive()
       .filter(({ node }) => this.#plannedNodes.get(node)?.degraded === true && isLast(node));
@@ -243,7 +243,7 @@ export class Placer {
       }
     };
     show(false);
-    const decision = this.decide(agent, { turn });
+    const decision = this.decide(agent, asked);
     show(true);
     return decision;
   }
@@ -291,6 +291,10 @@ export class Placer {
     if (this.#expectedAgents.delete(agent)) this.#planner.release(`${agent}${expectedMark}`);
   }
 }
+
+/** What an agent requires of its node, or a remote agent of its registrant. Equal requirements share one object. */
+export const needToPlace = (agent: AgentRecord): Need =>
+  agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
 
 /** Suffix for reservations of `expect`; no agent's name contains it. */
 const expectedMark = '?';

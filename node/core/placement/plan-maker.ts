@@ -75,8 +75,6 @@ interface Leaving {
   pauseMs?: number;
   /** The agent stays on its host when no other node can take it. */
   mayStay?: true;
-  /** The agent with the present needs of its group, which are tried before its own. */
-  wanted?: AgentRecord | undefined;
   /** The agent was preempted. */
   isPreempted?: true;
   /** The agents that this one preempts on its next node. */
@@ -177,8 +175,7 @@ class PlanMaker {
       if (placement === undefined) continue;
       if (placement.holders.includes(node)) this.#countCopies(agent, 1);
       if (placement.host !== node || this.#isOnItsWay(agent)) continue;
-      const wanted = withNewNeeds(state, agent);
-      this.#placeAnew(agent, { reason: `its host ${name} is drained`, pauseMs: pauseMsOf.move, mayStay: true, wanted });
+      this.#placeAnew(agent, { reason: `its host ${name} is drained`, pauseMs: pauseMsOf.move, mayStay: true });
     }
   }
 
@@ -329,7 +326,8 @@ class PlanMaker {
       return;
     }
     this.#release(agent);
-    if (leaving.wanted !== undefined && this.#moveByNewNeeds(leaving.wanted, leaving)) return;
+    const wanted = withNewNeeds(this.#grounds.state, agent);
+    if (wanted !== undefined && this.#moveByNewNeeds(wanted, leaving)) return;
     const ask = askOf(agent, this.#turn);
     const remote = this.#decideRemote(agent);
     if (remote === undefined) this.#place(ask, agent, leaving);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { GroupSpec } from '../../../node/core/model/group.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
-import { GroupLog } from '../group-log.ts';
+import { decision, GroupLog } from '../group-log.ts';
 
 describe('a group', () => {
   test('a group creates the declared number of agents, named after the group, and needs the type', () => {
@@ -117,5 +117,43 @@ describe('a group', () => {
     loadState(copy, encodeState(log.state));
     expect(copy.groups).toEqual(log.state.groups);
     expect(encodeState(copy)).toEqual(encodeState(log.state));
+  });
+});
+
+describe('outdated agents whose host has died', () => {
+  function afterDeath(changes: Partial<GroupSpec>): GroupLog {
+    const log = new GroupLog();
+    log.set({ replicas: 2 });
+    log.correct();
+    for (const agent of ['web-1', 'web-2']) log.place(agent, 'n1');
+    log.apply({ kind: 'memberDead', node: 'n1', boot: 1, accusers: [] });
+    log.set({ replicas: 2, ...changes });
+    return log;
+  }
+
+  test.each([
+    { changes: { capabilities: ['gpu'] }, outdated: 0 },
+    { changes: { capabilities: ['quantum'] }, outdated: 2 },
+    { changes: { constraints: { perNodeMax: 1 } }, outdated: 1 },
+  ])('only agents that find a node by the new requirements adopt them: %j', ({ changes, outdated }) => {
+    const log = afterDeath(changes);
+    log.groups.tick();
+    log.take();
+    expect(log.view()).toMatchObject({ outdated });
+  });
+
+  test('agents adopt a new priority although no node can take them', () => {
+    const log = afterDeath({ priority: 9 });
+    log.degraded.add('n2');
+    log.correct();
+    expect(log.view()).toMatchObject({ outdated: 0 });
+  });
+
+  test('a degraded node counts only for an agent that has found no node by its earlier requirements', () => {
+    const log = afterDeath({ capabilities: ['gpu'] });
+    log.degraded.add('n2');
+    log.apply({ kind: 'agentPending', agent: 'web-2', reason: 'no node', decision });
+    log.correct();
+    expect([...log.state.agents.values()].map(({ capabilities }) => capabilities)).toEqual([[], ['gpu']]);
   });
 });

@@ -317,3 +317,16 @@ describe('the log applies a plan', () => {
     expect(refused('a', 'n9')).toMatchObject({ ok: false, error: { code: 'nodeUnknown' } });
   });
 });
+
+test.each([
+  { node: 'n3', to: 'n3' },
+  { node: 'n9', to: 'n2' },
+])('the plan of a loss places an outdated agent by the new requirements if a node meets them: %o', ({ node, to }) => {
+  const log = new Log(3);
+  const group = { kind: 'groupSet', ...idle, source: 'x', versioned: true, group: 'web', replicas: 1 } as const;
+  log.apply(group);
+  log.apply(createAgent('web-1', { holders: 3, group: { name: 'web', since: log.state.index } }));
+  log.run('web-1', 'n1', 'n2', 'n3').run('other', 'n3');
+  log.apply({ ...group, constraints: { affinities: [{ kind: 'node', to: node, weight: 100, required: true }] } });
+  expect(where(log.plan({ kind: 'lose', nodes: ['n1'], sites: [] }))).toEqual({ 'web-1': to });
+});
