@@ -13,12 +13,15 @@ import type { CodeSpec } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
+import type { PlanToApply } from '../model/plan.ts';
 import { rolloutDefaults } from '../model/rollout.ts';
 import type { LogFeature } from '../model/settings.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
+import { whyOutdated } from '../state-machine/appliers/plan-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { Draft } from '../state-machine/command.ts';
 import { mayGetRoom } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
@@ -255,13 +258,34 @@ export class Operator {
   applyPlan(operation: OperationOf<'applyPlan'>, by: Serial, done: Done<'applyPlan'>): void {
     const { request, contentHash, version, drain: node, moves } = operation;
     const plan = { request, contentHash, version, moves };
+    const onResult = (result: Result): void => {
+      if (!result.ok) return done(result);
+      const error = this.#whyNotTaken(plan);
+      done(error ? refusal(error) : { ok: true, result: { index: result.index, moves: moves.length } });
+    };
+    // The log would take the moves of a repeated plan once, but begin its drain again, even after an undrain.
+    if (this.#isRepeated(plan)) return conclude(this.#decisions, undefined, by, onResult);
     const draft =
       node === undefined
         ? { kind: 'planApply' as const, ...plan, by }
         : { kind: 'drainBegin' as const, node, boot: undefined, deadlineMs: undefined, plan, by };
-    this.#decisions.propose(draft, (result) =>
-      done(result.ok ? { ok: true, result: { index: result.index, moves: moves.length } } : result),
-    );
+    this.#decisions.propose(draft, onResult);
+  }
+
+  /** Whether the log has a request with this id, or a drain plan with it is on its way there. */
+  #isRepeated({ request }: PlanToApply): boolean {
+    if (request === undefined) return false;
+    const isEarlier = (draft: Draft): boolean => draft.kind === 'drainBegin' && draft.plan?.request === request;
+    return this.#state.requests.has(request) || this.#decisions.proposedDrafts().some(isEarlier);
+  }
+
+  /** Why a plan with a request id has not taken effect, once this request and all earlier ones are applied. */
+  #whyNotTaken(plan: PlanToApply): ConclaveError | undefined {
+    if (plan.request === undefined) return undefined;
+    const before = askedBefore(this.#state.requests, plan);
+    if (before !== undefined) return before.error;
+    // The log does not remember a request that it refused.
+    return whyOutdated(this.#state, plan.version) ?? errors.outcomeUnknown({ what: 'command' });
   }
 
   /** Declares a group. Answers once the log holds the command; users query what follows from it. */

@@ -65,3 +65,33 @@ describe('plans on an idle cluster', () => {
     cluster.finish();
   });
 });
+
+describe('a drain plan that is sent again with its request id', () => {
+  function begin() {
+    const cluster = new Cluster('resent', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { leader, world, simulation } = cluster;
+    const node = world.nodes.find((one) => one !== leader) ?? '';
+    const version = simulation.ledger.index;
+    const plan: Operation = { type: 'applyPlan', request: 'key', contentHash: 1, version, drain: node, moves: [] };
+    const undrain: Operation = { type: 'undrain', node };
+    const drains = () => world.reports.get(leader)?.filter(({ kind }) => kind === 'drainBegun').length;
+    return { cluster, leader, plan, undrain, drains };
+  }
+
+  test.each(['applied', 'proposed'])('the node is not drained again after an undrain that is %s', (stage) => {
+    const { cluster, leader, plan, undrain, drains } = begin();
+    for (const operation of [plan, undrain]) {
+      if (stage === 'applied') cluster.ask(leader, operation);
+      else cluster.world.request(leader, operation);
+    }
+    expect(cluster.ask(leader, plan)).toMatchObject({ ok: true });
+    expect(drains()).toBe(1);
+    expect(cluster.ask(leader, { ...plan, contentHash: 2 })).toMatchObject({ error: { code: 'idReused' } });
+  });
+
+  test('the repeat is refused if the log refuses the first request', () => {
+    const { cluster, leader, plan } = begin();
+    cluster.world.request(leader, { ...plan, version: 1 });
+    expect(cluster.ask(leader, { ...plan, version: 1 })).toMatchObject({ error: { code: 'planOutdated' } });
+  });
+});
