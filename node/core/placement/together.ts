@@ -6,6 +6,7 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import { priorityOf } from '../state-machine/priority.ts';
 import type { NodeId } from '../wire/message.ts';
 import { askOf, undecided } from './placement.ts';
 import { plannerInputOf, profileSeen } from './planner-input.ts';
@@ -37,6 +38,8 @@ export class Together {
   /** The number of the search in which each set of agents was last tried. */
   readonly #lastSearches = new Map<string, number>();
   #count = 0;
+  /** A set that has found room, preceded by those that may take this room first. They are tried without a delay. */
+  #line: string[] = [];
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
@@ -48,6 +51,7 @@ export class Together {
   reset(): void {
     this.#pauses.clear();
     this.#lastSearches.clear();
+    this.#line = [];
   }
 
   tick(): void {
@@ -61,29 +65,36 @@ export class Together {
       else others.push(agent);
     }
     for (const key of this.#lastSearches.keys()) if (!waiting.has(key)) this.#lastSearches.delete(key);
-    const isDue = (key: string): boolean =>
-      !this.#decisions.isProposed('together', key) && this.#pauses.isOver(key, this.#context.nowMs);
-    const due = [...waiting].filter(([key]) => isDue(key));
-    // The set that was tried longest ago comes first. Otherwise many sets without room would keep later ones from being
-    // tried.
-    for (const [key, agents] of due.sort(
-      ([a], [b]) => (this.#lastSearches.get(a) ?? 0) - (this.#lastSearches.get(b) ?? 0),
-    )) {
-      if (!isWhole(state, agents)) continue;
-      this.#count += 1;
-      this.#lastSearches.set(key, this.#count);
-      // Each tick makes one search at most, because the leader has heartbeats to send.
-      return this.#reserve(key, agents);
-    }
+    for (const [key, agents] of waiting)
+      if (this.#decisions.isProposed('together', key) || !isWhole(state, agents)) waiting.delete(key);
+    this.#line = this.#line.filter((key) => waiting.has(key));
+    const inLine = this.#line.shift();
+    // Each tick makes one search at most, because the leader has heartbeats to send.
+    const key = inLine ?? this.#nextDue([...waiting.keys()]);
+    if (key === undefined) return;
+    this.#count += 1;
+    this.#lastSearches.set(key, this.#count);
+    this.#reserve(key, waiting.get(key) ?? [], inLine === undefined ? setsAbove(key, waiting) : []);
   }
 
-  #reserve(key: string, agents: readonly AgentRecord[]): void {
+  /** The set that was tried longest ago. Otherwise many sets without room would keep later ones from being tried. */
+  #nextDue(keys: readonly string[]): string | undefined {
+    const due = keys.filter((key) => this.#pauses.isOver(key, this.#context.nowMs));
+    return due.sort((a, b) => (this.#lastSearches.get(a) ?? 0) - (this.#lastSearches.get(b) ?? 0))[0];
+  }
+
+  /** `above`: the sets that have to be tried first if there is room, since it may be new since their last search. */
+  #reserve(key: string, agents: readonly AgentRecord[], above: readonly string[]): void {
     const { state } = this.#decisions;
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
     const planner = this.#findRoom(asks);
     if (planner === undefined) {
       this.#pauses.fail(key, this.#context.nowMs);
       return this.#leavePending(agents);
+    }
+    if (above.length > 0) {
+      this.#line = [...above, key];
+      return;
     }
     const seats = reservationsFor(state, agents, (id) => planner.nodeOf(id));
     this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, ({ ok }) => {
@@ -133,6 +144,12 @@ export const reservationsFor = (
     const node = nodeOf(id) ?? '';
     return { agent: id, node, boot: state.members.get(node)?.boot ?? 0 };
   });
+
+/** The sets of a higher priority than this one, the highest first. */
+function setsAbove(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
+  const priority = (set: string): number => priorityOf(sets.get(set)?.[0] ?? {});
+  return [...sets.keys()].filter((set) => priority(set) > priority(key)).sort((a, b) => priority(b) - priority(a));
+}
 
 /** Whether no agent of the group is still to be created or deleted. */
 function isWhole(state: ClusterState, [first]: readonly AgentRecord[]): boolean {

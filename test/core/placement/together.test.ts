@@ -42,14 +42,14 @@ class Log {
     this.apply({ kind: 'memberJoin', node, boot: 1, start: node, profile });
   }
 
-  deploy(base: string, count: number, together = true): void {
+  deploy(base: string, count: number, together = true, priority = 5): void {
     const about = { agentType: 't', source: 'x', strategy: 'least_loaded', capabilities: [], holders: 1, together };
-    this.apply({ kind: 'agentsCreate', request: undefined, name: undefined, base, count, ...about });
+    this.apply({ kind: 'agentsCreate', request: undefined, name: undefined, base, count, priority, ...about });
   }
 
   /** Lets the leader look; returns its proposal. */
-  look(): Draft[] {
-    this.#context.nowMs += 10_000;
+  look(afterMs = 10_000): Draft[] {
+    this.#context.nowMs += afterMs;
     this.#together.tick();
     return this.#proposed.map(([draft]) => draft);
   }
@@ -124,6 +124,22 @@ describe('agents that are placed together', () => {
       expect(log.place(agent.id, reservedNodeOf(log.state, agent) ?? '')).toBe('agentPlaced');
     }
     expect(['n1', 'n2'].map((node) => log.state.reservations.on(node).agents)).toEqual([2, 2]);
+  });
+
+  test.each([
+    { high: 4, seated: 'high' },
+    { high: 5, seated: 'low' },
+  ])('new room goes to the set with the highest priority that fits, even if it was just tried: %o', (example) => {
+    const log = new Log(1);
+    const pass = (afterMs: number): void => void [log.look(afterMs), log.commit()];
+    log.deploy('low', 4, true, 0);
+    log.deploy('high', example.high, true, 9);
+    pass(10_000);
+    pass(10_000);
+    log.join('n2');
+    for (let passes = 0; passes < 3; passes++) pass(1);
+    const seated = [...log.state.agents.values()].filter(({ seat }) => seat !== undefined);
+    expect(seated.map(({ id }) => id)).toEqual([1, 2, 3, 4].map((n) => `${example.seated}-${n}`));
   });
 
   test('no agent gets room if one of them has none when the command is applied', () => {
