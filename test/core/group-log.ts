@@ -22,6 +22,8 @@ export class GroupLog {
   /** Proposals of the leader that the log does not have yet. */
   proposed: Draft[] = [];
   readonly degraded = new Set<string>();
+  /** Nodes without room for any state. */
+  readonly full = new Set<string>();
   groups!: GroupController;
   migrations!: MigrationController;
   #nowMs = 0;
@@ -66,7 +68,8 @@ export class GroupLog {
     this.migrations = new MigrationController(context, decisions, placer, view);
     const health = { isAvoided: isDegraded, isLastResort: isDegraded } as unknown as Health;
     const lastResort = new LastResort(context, this.state, health, placer, () => false);
-    this.groups = new GroupController(context, decisions, { placer, lastResort, migrations: this.migrations });
+    const parts = { placer, lastResort, migrations: this.migrations, withoutRoom: () => this.full };
+    this.groups = new GroupController(context, decisions, parts);
   }
 
   readonly #dones: ((result: { ok: boolean }) => void)[] = [];

@@ -11,6 +11,7 @@ import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
+import type { WithoutRoom } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 
 /** Decisions about agents of a group that may be on their way to the log at the same time. */
@@ -25,6 +26,7 @@ interface GroupsInit {
   placer: Placer;
   lastResort: Pick<LastResort, 'find'>;
   migrations: MigrationController;
+  withoutRoom: WithoutRoom;
 }
 
 /**
@@ -38,15 +40,17 @@ export class GroupController {
   readonly #placer: Placer;
   readonly #lastResort: GroupsInit['lastResort'];
   readonly #migrations: MigrationController;
+  readonly #withoutRoom: WithoutRoom;
   /** Retry delays of groups and agents whose proposal was refused, or that found no node. */
   readonly #pauses = new Backoff({ msMin: 1_000, msMax: 30_000, calmMs: 60_000 });
 
-  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations }: GroupsInit) {
+  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, withoutRoom }: GroupsInit) {
     this.#context = context;
     this.#decisions = decisions;
     this.#placer = placer;
     this.#lastResort = lastResort;
     this.#migrations = migrations;
+    this.#withoutRoom = withoutRoom;
   }
 
   reset(): void {
@@ -160,10 +164,11 @@ export class GroupController {
     const { state } = this.#decisions;
     const wanted = { ...agent, ...needsFor(state, agent, group) };
     this.#placer.look();
-    const decision = this.#placer.decide(agent, { wanted });
+    const best = this.#placer.decide(agent, { wanted });
+    const decision = this.#placer.withRoom(agent, best, this.#withoutRoom(agent), wanted);
     const refused = (): void => this.#pauses.fail(agent.id, this.#context.nowMs);
     const { host, registrant } = agent.placement ?? {};
-    if (decision.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {
+    if (decision?.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {
       refused();
       return false;
     }

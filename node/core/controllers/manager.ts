@@ -104,6 +104,8 @@ interface Observers {
   isLastResort(node: NodeId): boolean;
   /** Whether too few holders are left to recover an agent. */
   isStuck(agent: AgentRecord): boolean;
+  /** The nodes without room for an agent's state. */
+  withoutRoom(agent: AgentRecord): ReadonlySet<NodeId>;
 }
 
 /** `onDeath` is called when the log has decided about the death of a member. */
@@ -129,6 +131,7 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     isAvoided: (node) => health.isAvoided(node),
     isLastResort: (node) => health.isLastResort(node),
     isStuck: (agent) => holders.stuck(agent) !== undefined,
+    withoutRoom: (agent) => holders.withoutRoom(agent),
   };
 }
 
@@ -181,7 +184,7 @@ export class Manager {
     const { context, decisions, detector, loads } = init;
     const { state } = decisions;
     const observers = createObservers(init, () => this.touch());
-    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck } = observers;
+    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck, withoutRoom } = observers;
     const deadForMs = (node: NodeId): number => deadMembers.deadForMs(node);
     this.#context = context;
     this.#decisions = decisions;
@@ -211,7 +214,8 @@ export class Manager {
     const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
     const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard), context.settings.ratedMax);
     this.#placer = placer;
-    this.#lastResort = new LastResort(context, state, health, placer, isSilent);
+    const lastResort = new LastResort(context, state, health, placer, isSilent);
+    this.#lastResort = lastResort;
     this.#firstReservations = new FirstReservations(context, decisions, placer);
     this.#together = new Together(context, decisions, loads, observers);
     const patience = (): number => decisions.raft.sharedPatience;
@@ -228,6 +232,7 @@ export class Manager {
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isAvoided,
       isStuck,
+      withoutRoom,
       queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;
@@ -239,7 +244,7 @@ export class Manager {
       this.voters.beingRemoved.has(node),
     );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
-    this.#groups = new GroupController(context, decisions, { placer, lastResort: this.#lastResort, migrations });
+    this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, withoutRoom });
     const planParts = { loads, holders, migrations, placer, isSilent, isAvoided };
     this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => rebalancer.moveCosts() });
   }
@@ -305,6 +310,7 @@ export class Manager {
     this.#evacuation.tick(
       (agent) => this.#isProposed(agent),
       (agent) => this.holders.isHeldUp(agent),
+      (agent) => this.holders.withoutRoom(agent),
     );
     this.plans.tick();
     this.drains.tick();

@@ -12,6 +12,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import { candidateOf } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
 import { ClusterStability, type LeaderObservations } from './cluster-stability.ts';
+import type { WithoutRoom } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 import { betweenNodes, moveCostsOf } from './move-costs.ts';
 
@@ -24,6 +25,8 @@ const atOnceMax = 16;
 export const intoNodeMax = 4;
 /** After a rebalance was stopped, the next plan waits for this share of `rebalanceCalmMs`. */
 const againShare = 0.1;
+
+type Observations = LeaderObservations & { withoutRoom: WithoutRoom };
 
 /** A plan that is being carried out. */
 interface RunningPlan {
@@ -44,7 +47,7 @@ export class Rebalancer {
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
   readonly #migrations: MigrationController;
-  readonly #observations: LeaderObservations;
+  readonly #observations: Observations;
   readonly #stability: ClusterStability;
   #run: RunningPlan | undefined;
   /** Whether the last plan moved agents or was stopped: then smaller differences are a reason for the next one. */
@@ -62,7 +65,7 @@ export class Rebalancer {
     decisions: Decisions,
     loads: LoadBoard,
     migrations: MigrationController,
-    observations: LeaderObservations,
+    observations: Observations,
   ) {
     this.#context = context;
     this.#decisions = decisions;
@@ -216,7 +219,7 @@ export class Rebalancer {
     return this.#decisions.state.agents.get(agent)?.migration !== undefined || this.#migrations.isProposed(agent);
   }
 
-  /** Begins a move, unless other decisions since the plan have left it without use. */
+  /** Begins a move, unless other decisions since the plan have left it without use, or the state would not fit. */
   #begin({ agent: id, from, to }: Move): void {
     const { state } = this.#decisions;
     const agent = state.agents.get(id);
@@ -228,6 +231,7 @@ export class Rebalancer {
     const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
     if (agent.remote !== undefined)
       return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
+    if (this.#observations.withoutRoom(agent).has(to)) return;
     const wanted = { ...agent, strategy: 'least_loaded' };
     const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
     this.#migrations.begin(agent, to, reason, { decision, rebalances: true });

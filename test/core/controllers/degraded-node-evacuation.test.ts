@@ -15,7 +15,7 @@ import { noLoads as loads } from '../no-loads.ts';
  * The target of the only agent on the degraded node `n1`. The nodes are on these machines, and each further one is
  * fuller.
  */
-function targetOf(machines: readonly string[], isStarved: boolean): string | undefined {
+function targetOf(machines: readonly string[], isStarved: boolean, full: readonly string[] = []): string | undefined {
   const state = new ClusterState();
   const log = (draft: Draft): void => {
     state.index += 1;
@@ -56,6 +56,7 @@ function targetOf(machines: readonly string[], isStarved: boolean): string | und
   emptying.tick(
     () => false,
     () => false,
+    () => new Set(full),
   );
   return target;
 }
@@ -66,4 +67,9 @@ test('agents leave an overloaded node only for another machine, and a faulty nod
   expect(targetOf(['laptop', 'laptop', 'server'], false)).toBe('n2');
   // A node without a machine name counts as alone on its machine.
   expect(targetOf(['', '', ''], true)).toBe('n2');
+});
+
+test('agents leave a degraded node only for one with room for their state', () => {
+  expect(targetOf(['', '', ''], false, ['n2'])).toBe('n3');
+  expect(targetOf(['laptop', 'laptop', 'server'], true, ['n3'])).toBeUndefined();
 });

@@ -157,3 +157,17 @@ describe('outdated agents whose host has died', () => {
     expect([...log.state.agents.values()].map(({ capabilities }) => capabilities)).toEqual([[], ['gpu']]);
   });
 });
+
+test('an outdated agent moves only to a node with room for its state', () => {
+  const log = new GroupLog();
+  log.set({ replicas: 1 });
+  log.correct();
+  log.place('web-1', 'n1');
+  log.full.add('n2');
+  log.set({ replicas: 1, capabilities: ['gpu'] });
+  log.correct();
+  expect(log.moving).toEqual([]);
+  log.full.clear();
+  log.correct();
+  expect(log.moving).toEqual(['web-1 to n2']);
+});

@@ -23,6 +23,8 @@ class Stage {
   readonly begun: Begun[] = [];
   readonly said: string[] = [];
   readonly doubted = new Set<string>();
+  /** Nodes without room for any state. */
+  readonly full = new Set<string>();
   readonly context = {
     self: 'n1',
     nowMs: 0,
@@ -61,6 +63,7 @@ class Stage {
         inDoubt: () => this.doubted,
         isAvoided: () => false,
         isStuck: () => false,
+        withoutRoom: () => this.full,
         queuedAgents: () => this.state.agents.values(),
       },
     );
@@ -120,6 +123,13 @@ class Stage {
 }
 
 describe('a rebalance', () => {
+  test('no move begins to a node without room for the state', () => {
+    const stage = new Stage([17, 1, 1]);
+    stage.full.add('n3');
+    stage.run(everyMs + calmMs);
+    expect([...new Set(stage.begun.map(({ target }) => target))]).toEqual(['n2']);
+  });
+
   test('a due rebalance moves agents to the emptiest nodes, with a reason for each', () => {
     const stage = new Stage([17, 6, 1]);
     stage.run(everyMs - 10_000);
