@@ -245,7 +245,7 @@ export class Manager {
     );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
     this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, withoutRoom });
-    const planParts = { loads, holders, migrations, placer, isSilent, isAvoided };
+    const planParts = { loads, holders, migrations, placer, isSilent, isAvoided, isLastResort: observers.isLastResort };
     this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => rebalancer.moveCosts() });
   }
 

@@ -21,6 +21,7 @@ interface PlansInit {
   isSilent(node: NodeId): boolean;
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
+  isLastResort: PlanGrounds['isLastResort'];
   moveCosts: PlanGrounds['moveCosts'];
 }
 
@@ -42,7 +43,7 @@ export class PlanController {
   /** Makes a plan. Throws the `ConclaveError` that says why there can be none. */
   make(asked: PlanAsked): Plan {
     const { state, raft } = this.#decisions;
-    const { loads, holders, placer, isSilent, isAvoided, moveCosts } = this.#init;
+    const { loads, holders, placer, isSilent, isAvoided, isLastResort, moveCosts } = this.#init;
     const { planner, registrants } = placer;
     const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
     return makePlan(
@@ -53,6 +54,7 @@ export class PlanController {
         registrants,
         isSilent,
         isAvoided,
+        isLastResort,
         moveCosts,
         bytesOf,
         voters: raft.configuration().voters,

@@ -11,7 +11,7 @@ import { needOf } from '../model/constraints.ts';
 import { errors } from '../model/errors.ts';
 import { type NodeLoad, type Plan, type PlanAsked, plannedMax } from '../model/plan.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
-import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState, Member, Placement } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { roomFor } from '../state-machine/preemption.ts';
 import { byPriority } from '../state-machine/priority.ts';
@@ -37,6 +37,8 @@ export interface PlanGrounds {
   isSilent(node: NodeId): boolean;
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
+  /** Whether a degraded node still gets the agents that no other node can take. */
+  isLastResort(node: NodeId): boolean;
   /** Returns a function that says what it costs to move an agent, or why the agent stays. */
   moveCosts(): (agent: string) => MoveCost;
   /** Size of an agent's state, if known. */
@@ -93,6 +95,8 @@ class PlanMaker {
   /** Number of nodes that accept state. */
   #open = 0;
   #turn: number;
+  /** The degraded nodes that are a last resort, once an agent has needed one. */
+  #lastResorts: Member[] | undefined;
   #decisionCount = 0;
   /** Number of affected agents that were not examined. */
   #omittedCount = 0;
@@ -354,9 +358,10 @@ class PlanMaker {
   /** Plans the host of a remote agent, which has to reach the agent's registrant. */
   #placeHost(ask: Ask, agent: AgentRecord, decision: Decision, leaving: Leaving): void {
     this.#decisionCount += 1;
-    const node = decision.node ?? (leaving.mayStay && agent.placement?.host);
+    const to = decision.node ?? this.#atWorst(() => this.#decideRemote(agent));
+    const node = to ?? (leaving.mayStay && agent.placement?.host);
     if (node !== undefined) this.#trial.reserve(agent.id, node, ask.need);
-    if (decision.node !== undefined) this.#move(ask, agent, decision.node, leaving);
+    if (to !== undefined) this.#move(ask, agent, to, leaving);
     else this.#leaveUnplaced(agent, `no container can take it: ${whyNone(decision, refusalsMax)}`);
   }
 
@@ -370,10 +375,25 @@ class PlanMaker {
     const choice = this.#trial.place(ask);
     if (choice?.node !== undefined) return this.#move(ask, asker, choice.node, leaving);
     if (asker?.preempts === true && this.#makeRoom(ask, asker, leaving)) return;
+    const degraded = this.#atWorst(() => this.#trial.place(ask));
+    if (degraded !== undefined) return this.#move(ask, asker, degraded, leaving);
     const why = this.#whyNowhere(ask, choice?.rejected ?? {});
     const reason = leaving.isPreempted === true ? `${leaving.reason}, and ${why}` : why;
     this.#plan.unplaced.push({ agent, from, reason });
     if (from !== undefined && leaving.mayStay === true) this.#trial.reserve(agent, from, need);
+  }
+
+  /** The node that `find` chooses if the degraded nodes that are a last resort count as healthy. */
+  #atWorst(find: () => { node: NodeId | undefined } | undefined): NodeId | undefined {
+    const { state, loads, planner, isSilent, isLastResort } = this.#grounds;
+    this.#lastResorts ??= state.alive().filter(({ node }) => isLastResort(node) && !this.#closedNodes.has(node));
+    if (this.#lastResorts.length === 0) return undefined;
+    const healed = new Trial(planner);
+    for (const member of this.#lastResorts)
+      healed.changeNode(profileSeen(member, loads, isSilent(member.node), true), { degraded: false });
+    const node = find()?.node;
+    healed.end();
+    return node;
   }
 
   #move({ agent }: Ask, asker: UnplacedAgent | undefined, to: NodeId, leaving: Leaving): void {

@@ -78,7 +78,14 @@ function planForFullNode(change = (plan: Plan): Plan => plan, ...more: Draft[]):
   for (const draft of drafts) expect(applyCommand(state, { ...draft, atMs: 0 }, ++state.index).ok).toBe(true);
   const loads = { of: () => undefined, ageMs: () => 0 } as unknown as LoadBoard;
   const planner = plannerInputOf(state, loads);
-  const grounds = { state, loads, planner, registrants: { decide: () => undefined }, bytesOf: () => 0 };
+  const grounds = {
+    state,
+    loads,
+    planner,
+    registrants: { decide: () => undefined },
+    bytesOf: () => 0,
+    isLastResort: () => false,
+  };
   served.node.answers.plan = ({ asked }) => change(makePlan(grounds as unknown as PlanGrounds, asked));
 }
 

@@ -5,7 +5,7 @@ import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import type { ConclaveError } from '../../../node/core/model/errors.ts';
 import { type Plan, type PlanAsked, plannedMax } from '../../../node/core/model/plan.ts';
 import { makePlan, type PlanGrounds } from '../../../node/core/placement/plan-maker.ts';
-import { plannerInputOf } from '../../../node/core/placement/planner-input.ts';
+import { plannerInputOf, profileSeen } from '../../../node/core/placement/planner-input.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
@@ -54,6 +54,8 @@ class Log {
   /** The plan; the log stays unchanged. */
   plan(asked: PlanAsked, more: Partial<PlanGrounds> = {}) {
     const planner = plannerInputOf(this.state, loads);
+    for (const member of this.state.alive())
+      if (more.isAvoided?.(member.node)) planner.setNode(profileSeen(member, loads, false, true));
     const seen = (): unknown => [
       encodeState(this.state),
       planner.candidates().map(({ agentIds, byType, draining, silent, ...node }) => ({
@@ -61,6 +63,7 @@ class Log {
         agents: node.agents,
         draining,
         silent,
+        degraded: node.degraded,
         byType: [...(byType ?? [])],
         agentIds: [...(agentIds ?? [])].sort(),
       })),
@@ -75,6 +78,7 @@ class Log {
       voters: ['n1', 'n2', 'n3'],
       isSilent: never,
       isAvoided: never,
+      isLastResort: never,
     };
     let made: Plan | ConclaveError;
     try {
@@ -329,4 +333,14 @@ test.each([
   log.run('web-1', 'n1', 'n2', 'n3').run('other', 'n3');
   log.apply({ ...group, constraints: { affinities: [{ kind: 'node', to: node, weight: 100, required: true }] } });
   expect(where(log.plan({ kind: 'lose', nodes: ['n1'], sites: [] }))).toEqual({ 'web-1': to });
+});
+
+test.each([
+  { isLastResort: true, moves: { a: 'n3', b: 'n2' } },
+  { isLastResort: false, moves: { a: 'n3' } },
+])('a plan gives a degraded node only the agents that no other node can take: %j', ({ isLastResort, moves }) => {
+  const log = new Log(3, 2).run('a', 'n1').run('b', 'n1').run('c', 'n3');
+  const isAvoided = (node: string): boolean => node === 'n2';
+  const health = { isAvoided, isLastResort: (node: string) => isLastResort && isAvoided(node) };
+  expect(where(log.plan({ kind: 'drain', node: 'n1' }, health))).toEqual(moves);
 });
