@@ -1,14 +1,13 @@
-import { whyInfeasible } from '../../../strategies/feasibility.ts';
+import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
-import { needOf } from '../model/constraints.ts';
 import type { Plan, PlanAsked } from '../model/plan.ts';
+import { instead } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
-import { whyNotRegistrant } from '../state-machine/remote-placement.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { HolderBoard } from './holder-board.ts';
 import type { MigrationController } from './migration-controller.ts';
@@ -85,16 +84,19 @@ export class PlanController {
     const { migrations } = this.#init;
     const reason = 'its host is drained, as planned';
     const wanted = withNewNeeds(this.#decisions.state, agent);
-    if (wanted?.group !== undefined && this.#canTake(to, agent, wanted))
-      migrations.begin(wanted, to, reason, { drains: true, group: wanted.group.since });
-    else migrations.begin(agent, to, reason, { drains: true });
+    const decision = wanted && this.#decideFor(to, agent, wanted);
+    if (wanted?.group === undefined || decision === undefined) migrations.begin(agent, to, reason, { drains: true });
+    else migrations.begin(wanted, to, reason, { decision, drains: true, group: wanted.group.since });
   }
 
-  /** Whether a node can take an agent with other needs, beside the moves that are on their way to the log. */
-  #canTake(host: NodeId, agent: AgentRecord, wanted: AgentRecord): boolean {
-    const candidate = this.#init.placer.planner.candidates().find(({ node }) => node === host);
-    if (candidate === undefined || whyInfeasible(candidate, needOf(wanted)) !== undefined) return false;
-    const where = { host, registrant: agent.placement?.registrant };
-    return whyNotRegistrant(this.#decisions.state, agent, wanted.remote, where) === undefined;
+  /**
+   * The decision for the planned node, if it can take an agent with other needs. A plan names no registrant, so that of
+   * a remote agent is chosen again.
+   */
+  #decideFor(host: NodeId, agent: AgentRecord, wanted: AgentRecord): Decision | undefined {
+    const { placer } = this.#init;
+    placer.look();
+    const decision = placer.decide(agent, { wanted, isWhole: true });
+    return decision.ranked.some(({ node }) => node === host) ? instead(decision, host, 'as planned') : undefined;
   }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
+import type { Plan } from '../../../../node/core/model/plan.ts';
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
@@ -242,6 +243,28 @@ describe('the placement of remote agents', () => {
     stage.ask({ type: 'orderRebalance', wish: 'now' });
     stage.until('that both have two agents', () => count() === 2);
     stage.finish();
+  });
+
+  test('the plan of a drain moves an outdated agent once, to a registrant that meets the new requirements', () => {
+    const stage = new Stage('planned group', { remoteAgents: 1 });
+    const { world, leader } = stage.cluster;
+    stage.change(stage.programs[0], { capabilities: ['disk'] });
+    const group = { type: 'setGroup', group: 'g', agentType: 'remote', replicas: 1, strategy: 'least_loaded' } as const;
+    stage.ask({ ...group, holders: 3, capabilities: ['disk'] });
+    stage.until('that it runs', () => stage.cluster.simulation.ledger.agents.get('g-1')?.active !== undefined);
+    // The group finds no registrant, and then pauses before it looks again.
+    stage.ask({ ...group, holders: 3, capabilities: ['gpu'] });
+    world.runFor(300);
+    stage.change(stage.programs[1], { capabilities: ['gpu'] });
+    const { host: drain = '' } = stage.view('g-1');
+    const made = stage.ask({ type: 'plan', consistency: 'leader', asked: { kind: 'drain', node: drain } });
+    const { version, moves } = (made as { result: Plan }).result;
+    stage.ask({ type: 'applyPlan', version, drain, moves: moves.map(({ agent, to }) => ({ agent, to })) });
+    stage.until('that it is with the gpu', () => stage.containerOf('g-1') === 'program-2');
+    const begun = world.reports
+      .get(leader)
+      ?.filter(({ kind, text }) => kind === 'migrationBegun' && text.startsWith('g-1'));
+    expect(begun?.map(({ details }) => details['reason'])).toEqual(['its host is drained, as planned']);
   });
 
   test('the agents of a group move to a registrant that meets its new requirements', () => {
