@@ -65,7 +65,7 @@ export class PlanController {
   tick(): void {
     const { plannedMoves, agents } = this.#decisions.state;
     if (plannedMoves.size === 0) return;
-    const { migrations, holders } = this.#init;
+    const { migrations, holders, isAvoided } = this.#init;
     let moving = migrations.moving().filter((agent) => holders.movesAfter(agent) === undefined).length;
     for (const [id, { to, drains }] of plannedMoves) {
       if (moving >= this.#context.settings.drainMovesMax) return;
@@ -73,9 +73,18 @@ export class PlanController {
       const isSettled = agent?.active !== undefined && agent.active.epoch === agent.placement?.epoch;
       if (!isSettled || agent.migration !== undefined || !migrations.mayBegin(id)) continue;
       moving += 1;
-      if (drains) this.#drain(agent, to);
+      if (isAvoided(to) || holders.withoutRoom(agent).has(to)) this.#drop(agent);
+      else if (drains) this.#drain(agent, to);
       else migrations.begin(agent, to, 'as planned', {});
     }
+  }
+
+  /**
+   * Ends a planned move that must not be made, so that a drain can choose another node. The log forgets a planned move
+   * when it refuses a move of the agent, and it refuses one to the agent's own host.
+   */
+  #drop(agent: AgentRecord): void {
+    this.#init.migrations.begin(agent, agent.placement?.host ?? '', 'the planned node cannot take it', {});
   }
 
   /** An outdated agent moves by the present needs of its group if the planned node meets them, and else by its own. */

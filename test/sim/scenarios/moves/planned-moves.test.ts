@@ -95,3 +95,20 @@ describe('a drain plan that is sent again with its request id', () => {
     expect(cluster.ask(leader, { ...plan, version: 1 })).toMatchObject({ error: { code: 'planOutdated' } });
   });
 });
+
+test('an applied plan moves no agent to a node that is degraded by now, and its drain ends', () => {
+  const parts = { nodes: 3, settings: { degradedAfterMs: 500 } };
+  const cluster = new Cluster('degraded target', parts, { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 1_000 });
+  const { world, leader, simulation } = cluster.begin();
+  const [agent = ''] = cluster.agents;
+  const drain = cluster.hostOf(agent);
+  const slow = world.nodes.find((node) => node !== leader && node !== drain) ?? '';
+  const told = (kind: string) => [...world.reports.values()].flat().filter((report) => report.kind === kind);
+  world.host(slow).disk.slowness = 400;
+  world.runUntil(() => told('nodeDegraded').length > 0, 60_000, 'that the node is degraded');
+  world.host(slow).disk.slowness = 1;
+  const plan = { version: simulation.ledger.index, drain, moves: [{ agent, to: slow }] };
+  expect(cluster.ask(leader, { type: 'applyPlan', ...plan }).ok).toBe(true);
+  world.runUntil(() => told('drainDone').length > 0, 10_000, 'the end of the drain');
+  expect(told('migrationBegun').map(({ details }) => details['target'])).not.toContain(slow);
+});
