@@ -49,6 +49,7 @@ import { AllOrNone } from './anytime/placement/all-or-none.ts';
 import { AsDeclared } from './anytime/placement/as-declared.ts';
 import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
 import { DeployedCode } from './anytime/placement/deployed-code.ts';
+import { DrainedOnce } from './anytime/placement/drained-once.ts';
 import { JustPreemption } from './anytime/placement/just-preemption.ts';
 import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { BranchQuota } from './anytime/quotas/branch-quota.ts';
@@ -173,6 +174,7 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
   ...(plan.picky ? [new AllOrNone(ledger, eligibility)] : []),
   ...(plan.picky || plan.extensions ? [new JustPreemption(ledger, eligibility)] : []),
   ...(plan.picky?.varying ? [asDeclared(plan.picky.varying.type, ledger, eligibility)] : []),
+  ...(plan.inspector?.resends ? [new DrainedOnce((index) => ledger.raftIndexOf(index))] : []),
 ];
 
 const asDeclared = (group: string, ledger: Ledger, eligibility: Eligibility): Checker =>

@@ -1,6 +1,7 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { Operation, OperationOf, Outcome } from '../../node/core/interface/operation.ts';
 import type { Plan, PlanAsked } from '../../node/core/model/plan.ts';
 import { rebalanceWishes } from '../../node/core/model/rebalance.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
@@ -19,12 +20,14 @@ export interface InspectorSettings {
   applyChance: number;
   /** Whether a `LateOperator` acts, too, if the nodes have room to spare. */
   deploys?: true;
+  /** Whether the plan of a drain has a request id, and is sent again after the undrain. */
+  resends?: true;
 }
 
 /** Draws the inspector; undefined in most runs. */
 export const drawInspector = (random: Random): InspectorSettings | undefined =>
   random.chance(0.3)
-    ? { everyMs: random.pick([40, 200]), applyChance: random.pick([0, 0.2, 0.6]), deploys: true }
+    ? { everyMs: random.pick([40, 200]), applyChance: random.pick([0, 0.2, 0.6]), deploys: true, resends: true }
     : undefined;
 
 const name = 'eventually-as-planned';
@@ -42,6 +45,7 @@ export class Inspector implements Participant {
   readonly #random: Random;
   readonly #ask: AskOnce;
   #untilMs = 0;
+  #drainCount = 0;
 
   constructor(world: World, ledger: Ledger, settings: InspectorSettings) {
     this.#world = world;
@@ -110,11 +114,23 @@ export class Inspector implements Participant {
       const { version, moves } = outcome.result as Plan;
       this.#world.act('fault', 'world', `an operator applies the plan of a ${asked.kind}, with ${moves.length} moves`);
       const targets = moves.map(({ agent, to }) => ({ agent, to }));
-      this.#ask({ type: 'applyPlan', version, moves: targets, ...(asked.kind === 'drain' && { drain: asked.node }) });
-      if (asked.kind !== 'drain') return;
-      this.#world.timeline.after(this.#random.between(50, 3_000), () => {
-        if (this.#world.nowMs < this.#untilMs) this.#ask({ type: 'undrain', node: asked.node });
-      });
+      const plan = { type: 'applyPlan', version, moves: targets } as const;
+      if (asked.kind === 'drain') this.#drain(plan, asked.node);
+      else this.#ask(plan);
+    });
+  }
+
+  #drain(plan: OperationOf<'applyPlan'>, node: NodeId): void {
+    const { timeline } = this.#world;
+    const { resends } = this.#settings;
+    const drain = { ...plan, drain: node, ...(resends && { request: `planned-drain-${++this.#drainCount}` }) };
+    const askInTime = (operation: Operation): void => {
+      if (this.#world.nowMs < this.#untilMs) this.#ask(operation);
+    };
+    this.#ask(drain);
+    timeline.after(this.#random.between(50, 3_000), () => {
+      askInTime({ type: 'undrain', node });
+      if (resends) timeline.after(this.#random.pick([1, 500]), () => askInTime(drain));
     });
   }
 

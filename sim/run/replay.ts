@@ -104,6 +104,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (!areLateCommands(plan.lateCommands ?? [])) return 'plan.lateCommands';
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.registrants && !areRegistrants(plan.registrants)) return 'plan.registrants';
+  if ((plan.inspector?.resends ?? true) !== true) return 'plan.inspector';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';

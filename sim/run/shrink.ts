@@ -154,6 +154,11 @@ const simpler: readonly Candidate[] = [
       },
   ),
   ({ admissions, ...plan }) => admissions && plan,
+  ({ inspector, ...plan }) => {
+    if (inspector?.resends === undefined) return undefined;
+    const { resends: _, ...rest } = inspector;
+    return { ...plan, inspector: rest };
+  },
   ({ picky, ...plan }) => picky && plan,
   ({ picky, ...plan }) => {
     if (picky?.varying === undefined) return undefined;

@@ -1,11 +1,10 @@
-import { entryKinds } from '../../../../consensus/entry.ts';
 import type { Effect, Report, Write } from '../../../../node/core/interface/effect.ts';
-import { type Command, type CommandOf, decodeCommand } from '../../../../node/core/state-machine/command.ts';
+import type { CommandOf } from '../../../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { reasonText } from '../../../../strategies/reason.ts';
 import { type Offered, whatIsMissing } from '../../../agents/picky.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
-import { logWritesIn } from '../../../oracle/written.ts';
+import { LoggedCommands } from '../../../oracle/logged-commands.ts';
 
 /** The reasons for which a leader passes a node over, whatever the agent requires. */
 const closed = (['draining', 'silent', 'degraded'] as const).map((code) => reasonText({ code }));
@@ -27,8 +26,7 @@ interface AsDeclaredInit {
 export class AsDeclared implements Checker {
   readonly name = 'anytime-as-declared';
   readonly #init: AsDeclaredInit;
-  /** The commands on any disk that no node has applied yet, by Raft's index and term. */
-  readonly #entries = new Map<number, Map<number, Uint8Array>>();
+  readonly #commands: LoggedCommands;
   /** The policy of each agent, oldest first. */
   readonly #agents = new Map<string, string | undefined>();
   #declaration: CommandOf<'groupSet'> | undefined;
@@ -39,14 +37,11 @@ export class AsDeclared implements Checker {
 
   constructor(init: AsDeclaredInit) {
     this.#init = init;
+    this.#commands = new LoggedCommands(init.raftIndexOf);
   }
 
   durable(_node: NodeId, writes: readonly Write[]): void {
-    for (const write of logWritesIn(writes)) {
-      if (write.type !== 'entry' || write.entry.kind !== entryKinds.command) continue;
-      const { index, term, data } = write.entry;
-      this.#entries.set(index, (this.#entries.get(index) ?? new Map()).set(term, data));
-    }
+    this.#commands.add(writes);
   }
 
   /** Reports are taken when they are queued: a power loss may swallow one later, and the history would have a gap. */
@@ -56,8 +51,7 @@ export class AsDeclared implements Checker {
     this.#index = report.index;
     const wrong = this.#isOver ? undefined : this.#follow(report);
     if (wrong !== undefined) throw new Violation(this.name, `entry ${report.index} ${wrong}`);
-    const applied = this.#init.raftIndexOf(report.index);
-    for (const index of this.#entries.keys()) if (index <= applied) this.#entries.delete(index);
+    this.#commands.forgetThrough(report);
   }
 
   #follow(report: Report): string | undefined {
@@ -73,20 +67,15 @@ export class AsDeclared implements Checker {
     return undefined;
   }
 
-  /** The command of a report, if it is of this kind. Its time tells it from entries of other terms at that index. */
-  #commandOf<K extends Command['kind']>({ index, atMs }: Report, kind: K): CommandOf<K> | undefined {
-    const commands = [...(this.#entries.get(this.#init.raftIndexOf(index))?.values() ?? [])].map(decodeCommand);
-    return commands.find((command): command is CommandOf<K> => command.kind === kind && command.atMs === atMs);
-  }
-
   #onSet(report: Report): string | undefined {
     this.#replicas = Number(report.details['replicas']);
-    if (this.#commandOf(report, 'groupScale') === undefined) this.#declaration = this.#commandOf(report, 'groupSet');
+    if (this.#commands.of(report, 'groupScale') === undefined)
+      this.#declaration = this.#commands.of(report, 'groupSet');
     return this.#whyOtherPolicy();
   }
 
   #onCreated(report: Report, agents: readonly string[]): string | undefined {
-    const command = this.#commandOf(report, 'agentsCreate');
+    const command = this.#commands.of(report, 'agentsCreate');
     for (const agent of agents) this.#agents.set(agent, command && policyOf(command));
     return this.#whyOtherPolicy();
   }
@@ -101,13 +90,13 @@ export class AsDeclared implements Checker {
   #onDeleted(report: Report, agent: string): string | undefined {
     const agents = [...this.#agents.keys()];
     this.#agents.delete(agent);
-    if (this.#commandOf(report, 'agentDelete')?.surplusOf === undefined) return undefined;
+    if (this.#commands.of(report, 'agentDelete')?.surplusOf === undefined) return undefined;
     if (agents.indexOf(agent) >= this.#replicas) return undefined;
     return `deletes ${agent} as surplus, though it is among the oldest ${this.#replicas} of ${agents.join(', ')}`;
   }
 
   #onMove(report: Report): string | undefined {
-    const move = this.#commandOf(report, 'migrationBegin');
+    const move = this.#commands.of(report, 'migrationBegin');
     if (move === undefined || this.#declaration === undefined) return undefined;
     const { agent, target, decision, drains, group } = move;
     const { capabilities, constraints, agentType: type } = this.#declaration;

@@ -1,0 +1,36 @@
+import { entryKinds } from '../../consensus/entry.ts';
+import type { Report, Write } from '../../node/core/interface/effect.ts';
+import { type Command, type CommandOf, decodeCommand } from '../../node/core/state-machine/command.ts';
+import { logWritesIn } from './written.ts';
+
+/** The commands on any disk that no node has applied yet. They have fields that their reports lack. */
+export class LoggedCommands {
+  /** By Raft's index and term. */
+  readonly #entries = new Map<number, Map<number, Uint8Array>>();
+  readonly #raftIndexOf: (index: number) => number;
+
+  /** `raftIndexOf` translates the index that a report names. */
+  constructor(raftIndexOf: (index: number) => number) {
+    this.#raftIndexOf = raftIndexOf;
+  }
+
+  add(writes: readonly Write[]): void {
+    for (const write of logWritesIn(writes)) {
+      if (write.type !== 'entry' || write.entry.kind !== entryKinds.command) continue;
+      const { index, term, data } = write.entry;
+      this.#entries.set(index, (this.#entries.get(index) ?? new Map()).set(term, data));
+    }
+  }
+
+  /** The command of a report, if it is of this kind. Its time tells it from entries of other terms at that index. */
+  of<K extends Command['kind']>({ index, atMs }: Report, kind: K): CommandOf<K> | undefined {
+    const commands = [...(this.#entries.get(this.#raftIndexOf(index))?.values() ?? [])].map(decodeCommand);
+    return commands.find((command): command is CommandOf<K> => command.kind === kind && command.atMs === atMs);
+  }
+
+  /** Forgets the commands up to that of this report. */
+  forgetThrough(report: Report): void {
+    const applied = this.#raftIndexOf(report.index);
+    for (const index of this.#entries.keys()) if (index <= applied) this.#entries.delete(index);
+  }
+}
