@@ -151,11 +151,13 @@ function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): 
 
 function isPicky(picky: PickySettings | null): boolean {
   if (!Array.isArray(picky?.nodes) || !Array.isArray(picky.sets) || !Array.isArray(picky.probes)) return false;
-  const { nodes, sets, probes, varying, everyMs, cutOffMs = 0 } = picky;
-  if (!isCount(cutOffMs, 1e9)) return false;
+  const { nodes, sets, probes, varying, rivals, endsUnmet = true, everyMs, cutOffMs = 0 } = picky;
+  if (!isCount(cutOffMs, 1e9) || endsUnmet !== true) return false;
   const isSet = (set: PickySet): boolean =>
     pickyTypes.includes(set?.type) && isCount(set.count, 100) && Array.isArray(set.needs?.capabilities);
   if (varying !== undefined && !isSet(varying)) return false;
+  if (rivals !== undefined && !(Array.isArray(rivals?.gangs) && [...rivals.gangs, rivals.gate].every(isSet)))
+    return false;
   const areNodes = nodes.every((node) => [node?.labels, node?.taints, node?.dedicated].every(Array.isArray));
   return areNodes && sets.length > 0 && [...sets, ...probes].every(isSet) && isCount(everyMs, 1e9) && everyMs > 0;
 }

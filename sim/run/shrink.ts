@@ -160,11 +160,14 @@ const simpler: readonly Candidate[] = [
     return { ...plan, inspector: rest };
   },
   ({ picky, ...plan }) => picky && plan,
-  ({ picky, ...plan }) => {
-    if (picky?.varying === undefined) return undefined;
-    const { varying: _, ...rest } = picky;
-    return { ...plan, picky: rest };
-  },
+  ...(['varying', 'endsUnmet', 'rivals'] as const).map(
+    (part): Candidate =>
+      ({ picky, ...plan }) => {
+        if (picky?.[part] === undefined) return undefined;
+        const { [part]: _, ...rest } = picky;
+        return { ...plan, picky: rest };
+      },
+  ),
   (plan) => (plan.picky?.probes.length ? { ...plan, picky: { ...plan.picky, probes: [] } } : undefined),
   ...[2, 1, 0].map(
     (at): Candidate =>

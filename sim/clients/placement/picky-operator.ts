@@ -9,7 +9,7 @@ import type { World } from '../../world/world.ts';
 import { type AskOnce, askingOnce } from '../ask-once.ts';
 import { type Demand, demandOf, type Majority, type MajorityWithStates, noneWaits, requestsTo } from '../demand.ts';
 import type { Participant } from '../participant.ts';
-import { type PickySet, type PickySettings, setOf } from './picky-sets.ts';
+import { type PickySet, type PickySettings, type Rivals, setOf } from './picky-sets.ts';
 import { Placed } from './placed.ts';
 import { VaryingGroup } from './varying-group.ts';
 
@@ -73,8 +73,10 @@ export class PickyOperator implements Participant {
     for (const [at, set] of this.#settings.sets.entries())
       this.#world.timeline.after(at * firstGapMs, () => this.#declare(set));
     this.#next(untilMs);
-    const { varying } = this.#settings;
-    if (varying !== undefined) new VaryingGroup(this.#world, this.#ledger, varying).begin(untilMs);
+    const { varying, endsUnmet } = this.#settings;
+    const group = varying && new VaryingGroup(this.#world, this.#ledger, varying);
+    if (endsUnmet) group?.beginUnmet(untilMs);
+    else group?.begin(untilMs);
   }
 
   /** The agents that the log has placed on a node of the majority must answer. */
@@ -169,8 +171,9 @@ export class PickyOperator implements Participant {
   }
 
   judge(withinMs: number): void {
-    const { sets, probes } = this.#settings;
+    const { sets, probes, varying, endsUnmet, rivals } = this.#settings;
     this.#awaitPlaced(sets, withinMs);
+    if (varying && endsUnmet) this.#await([], withinMs, () => this.#placed.whatHasStopped(varying, this.#isLost));
     for (const probe of probes) {
       const wasMoving = this.#moving.size > 0;
       this.#awaitPlaced([probe], withinMs);
@@ -179,10 +182,25 @@ export class PickyOperator implements Participant {
       const wrong = isClear ? this.#placed.whatIsMisplaced(probe) : undefined;
       if (wrong !== undefined) throw this.#world.failure(wrong, new Violation(name, wrong));
     }
+    if (rivals !== undefined) this.#judgeRivals(rivals, withinMs);
+  }
+
+  #judgeRivals({ gangs, gate }: Rivals, withinMs: number): void {
+    for (const set of [...gangs, gate]) this.#awaitPlaced([set], withinMs);
+    this.#awaitPlaced(gangs, withinMs);
+    const wrong = this.#placed.whatHasOvertaken(gangs);
+    if (wrong !== undefined) throw this.#world.failure(wrong, new Violation(name, wrong));
   }
 
   /** Declares the sets as they are wanted in the end, and waits until every agent that fits somewhere runs. */
   #awaitPlaced(sets: readonly PickySet[], withinMs: number): void {
+    this.#await(sets, withinMs, () =>
+      sets.map((set) => this.#placed.whatWaits(set, this.#isLost)).find((text) => text !== undefined),
+    );
+  }
+
+  /** Keeps declaring the sets until nothing is wrong. */
+  #await(sets: readonly PickySet[], withinMs: number, whatIsWrong: () => string | undefined): void {
     const world = this.#world;
     let wrong: string | undefined;
     let askMs = 0;
@@ -192,7 +210,7 @@ export class PickyOperator implements Participant {
         for (const set of sets) if (set.isGroup || this.#placed.agentsOf(set).length === 0) this.#declare(set, true);
       }
       world.runFor(lookMs);
-      wrong = sets.map((set) => this.#placed.whatWaits(set, this.#isLost)).find((text) => text !== undefined);
+      wrong = whatIsWrong();
       if (wrong === undefined) return;
     }
     const what = `after ${withinMs} ms in a healthy cluster, ${wrong}`;

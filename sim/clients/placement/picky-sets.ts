@@ -23,6 +23,13 @@ export interface PickySet {
   later?: Affinity;
 }
 
+/** Two gangs that differ only in their priority. They need the node of the `gate`, which has room for one of them. */
+export interface Rivals {
+  /** In the order of their declaration. */
+  gangs: PickySet[];
+  gate: PickySet;
+}
+
 export interface PickySettings {
   /** The traits of the nodes by the index of their address; further nodes have none. */
   nodes: Traits[];
@@ -31,6 +38,10 @@ export interface PickySettings {
   probes: PickySet[];
   /** A group whose declaration keeps changing, whatever its needs and priority are here; none when omitted. */
   varying?: PickySet;
+  /** Whether that group runs without requirements, and then gets some that no node meets. */
+  endsUnmet?: true;
+  /** Gangs that compete for room in the end; none when omitted. */
+  rivals?: Rivals;
   /** Mean time between two commands, ms. */
   everyMs: number;
   /** Time for which a holder of autonomous agents is cut off after the faults, ms; none when omitted. */
@@ -39,8 +50,9 @@ export interface PickySettings {
 
 const setTypes = ['picky-a', 'picky-b', 'picky-c'];
 const probeTypes = { near: 'picky-near', spread: 'picky-spread' };
+const rivalTypes = { low: 'picky-low', high: 'picky-high', gate: 'picky-gate' };
 export const varyingType = 'picky-varying';
-export const pickyTypes = [...setTypes, ...Object.values(probeTypes), varyingType];
+export const pickyTypes = [...setTypes, ...Object.values(probeTypes), ...Object.values(rivalTypes), varyingType];
 
 /** Long enough for a node to give up on the majority and to start its branches, ms. */
 const cutOffMs = 4_500;
@@ -57,7 +69,7 @@ export function drawPicky(random: Random, nodes: number, sites: number): PickySe
   const traits = drawTraits(random.fork('nodes'), nodes, types);
   const everyMs = random.pick([500, 2_000]);
   const picky = { nodes: traits, sets, probes, everyMs, ...(random.chance(0.6) && { cutOffMs }) };
-  return withVarying(random.fork('varying group'), picky);
+  return withVarying(random.fork('varying group'), { ...picky, ...drawRivals(random.fork('rivals')) });
 }
 
 /** Adds the varying group to half of the runs, and to some nodes plenty of a resource that only this group uses. */
@@ -67,7 +79,8 @@ function withVarying(random: Random, picky: PickySettings): PickySettings {
     random.chance(0.5) ? { ...node, capacity: { ...node.capacity, shelf: 100 } } : node,
   );
   const drawn = { count: random.pick([3, 5]), strategy: random.pick(deployStrategies), holders: random.pick([1, 3]) };
-  return { ...picky, nodes, varying: { type: varyingType, ...drawn, needs: { capabilities: [] }, priority: 5 } };
+  const varying = { type: varyingType, ...drawn, needs: { capabilities: [] }, priority: 5 };
+  return { ...picky, nodes, varying, ...(random.chance(0.3) && { endsUnmet: true }) };
 }
 
 /** Draws the next needs of the varying group. Whether a node meets them does not depend on the agents there. */
@@ -170,6 +183,20 @@ function drawProbes(random: Random, places: readonly Target[]): PickySet[] {
   ];
 }
 
+function drawRivals(random: Random): { rivals: Rivals } | undefined {
+  if (!random.chance(0.4)) return undefined;
+  const common = { strategy: random.pick(deployStrategies), holders: 1 };
+  const affinities = [required({ kind: 'type', to: rivalTypes.gate, sign: 1 })];
+  const needs = { capabilities: [], resources: { memory: 400 }, affinities };
+  const gang = { ...common, count: 2, needs, together: true, isGroup: true };
+  const gangs = random.shuffle([
+    { ...gang, type: rivalTypes.low, priority: 0 },
+    { ...gang, type: rivalTypes.high, priority: 9 },
+  ]);
+  const gate = { ...common, type: rivalTypes.gate, count: 1, needs: { capabilities: [] }, priority: 5 };
+  return { rivals: { gangs, gate } };
+}
+
 /** The same settings for a cluster whose node ids have another prefix. */
 export function withIdPrefix(picky: PickySettings, prefix: string): PickySettings {
   const renamed = (one: Affinity): Affinity => (one.kind === 'node' ? { ...one, to: prefix + one.to.slice(1) } : one);
@@ -182,8 +209,10 @@ export function withIdPrefix(picky: PickySettings, prefix: string): PickySetting
 }
 
 /** The set of an agent; undefined for the agents of other clients. */
-export const setOf = ({ sets, probes, varying }: PickySettings, agent: string): PickySet | undefined =>
-  [...sets, ...probes, varying].find((set) => set !== undefined && agent.startsWith(set.type));
+export const setOf = ({ sets, probes, varying, rivals }: PickySettings, agent: string): PickySet | undefined =>
+  [...sets, ...probes, varying, ...(rivals?.gangs ?? []), rivals?.gate].find(
+    (set) => set && agent.startsWith(set.type),
+  );
 
 /** A group that grows creates a smaller gang, so only a deployment has one of a known size. */
 export const declaredBy = ({ needs, priority, preempts, together, isGroup, count, later }: PickySet): Declared => ({

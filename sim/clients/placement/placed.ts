@@ -65,6 +65,26 @@ export class Placed {
     return undefined;
   }
 
+  /** Agents that were placed without requirements run again, though no node meets the present ones of their group. */
+  whatHasStopped(set: PickySet, isLost: (agent: string) => boolean): string | undefined {
+    for (const name of this.agentsOf(set)) {
+      if (this.#isNew(name) || isLost(name) || this.hostOf(name) !== undefined) continue;
+      const node = this.#nodeFor({ name, type: set.type, capabilities: [] });
+      if (node !== undefined) return `${name} has stopped, though ${node} meets the requirements that it ran with`;
+    }
+    return undefined;
+  }
+
+  /** Of gangs that are alike and have waited for the same room, none is placed before one of a higher priority. */
+  whatHasOvertaken(gangs: readonly PickySet[]): string | undefined {
+    const waiting = gangs.filter((gang) => this.agentsOf(gang).every((agent) => this.#isNew(agent)));
+    for (const gang of gangs.filter((one) => !waiting.includes(one))) {
+      const above = waiting.find(({ priority }) => priority > gang.priority);
+      if (above !== undefined) return `${gang.type} got the room for which ${above.type} waits with a higher priority`;
+    }
+    return undefined;
+  }
+
   #isNew(agent: string): boolean {
     const { placement, before } = this.#ledger.agents.get(agent) ?? {};
     return placement === undefined && before === undefined;

@@ -45,6 +45,18 @@ export class VaryingGroup {
     this.#next(untilMs);
   }
 
+  /** Instead of `begin`: declares the group without requirements at first, and then with one that no node meets. */
+  beginUnmet(untilMs: number): void {
+    const world = this.#world;
+    const unmetMs = world.nowMs + (untilMs - world.nowMs) / 4;
+    const next = (): void => {
+      if (world.nowMs >= untilMs) return;
+      this.#declare(false, { capabilities: world.nowMs < unmetMs ? [] : ['quantum'] });
+      world.timeline.after(this.#random.between(0, everyMsMax), next);
+    };
+    next();
+  }
+
   /**
    * Agents are outdated only for a moment, which a drain would seldom meet by chance. So a declaration is sent through
    * the same entry node just before the drain. It requires one node, which the earlier requirements are unlikely to choose.

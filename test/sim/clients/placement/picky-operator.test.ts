@@ -39,5 +39,6 @@ test('a replay keeps the drawn constraints, and damaged ones are refused', () =>
   };
   for (const plan of drawn) expect(read(plan).picky).toEqual(plan.picky);
   expect(() => read({ picky: { ...picky, sets: [{}] } })).toThrow(ReplayRefused);
-  expect(() => read({ picky: { ...picky, varying: {} } })).toThrow(ReplayRefused);
+  for (const part of ['varying', 'endsUnmet', 'rivals'])
+    expect(() => read({ picky: { ...picky, [part]: {} } })).toThrow(ReplayRefused);
 });

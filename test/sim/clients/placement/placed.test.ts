@@ -98,3 +98,32 @@ test('an agent may wait in a bare majority while the agent that it has to be wit
   expect(judgeMajority([dead], beside)).toBe('a1 waits, though n1 can take it');
   expect(judgeMajority([dead, report(11, 'agentPending', { agent: 'a2' })], beside)).toBeUndefined();
 });
+
+const gang = (type: string, priority: number): PickySet => ({
+  type,
+  priority,
+  count: 1,
+  strategy: '',
+  holders: 1,
+  needs: port,
+});
+
+/** The checks after the agents `low` and `high` were created, and this one was placed; it is not active yet. */
+function afterPlacing(agent: string): Placed {
+  const made = ['low', 'high'].map((type, at) => report(2 + at, 'agentsCreated', { agents: [type], type }));
+  const ledger = ledgerOf(joined(1, 'n1'), ...made, placed(4, agent, 'n1', 4, ['n1']));
+  return new Placed(ledger, eligibilityOf(ledger, {}), () => true);
+}
+
+test('a gang that is placed while a more important one waits is a violation', () => {
+  const gangs = [gang('low', 0), gang('high', 9)];
+  expect(afterPlacing('high').whatHasOvertaken(gangs)).toBeUndefined();
+  expect(afterPlacing('low').whatHasOvertaken(gangs)).toMatch('low got the room for which high waits');
+});
+
+test('an agent that was placed and does not run is a violation, unless its state is lost', () => {
+  const checks = afterPlacing('low');
+  expect(checks.whatHasStopped(gang('low', 0), () => false)).toMatch('low has stopped, though n1');
+  expect(checks.whatHasStopped(gang('low', 0), () => true)).toBeUndefined();
+  expect(checks.whatHasStopped(gang('high', 9), () => false)).toBeUndefined();
+});
