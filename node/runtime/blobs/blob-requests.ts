@@ -14,20 +14,24 @@ export function performWithBlobs(
   perform: () => Promise<Outcome>,
 ): Promise<Outcome> {
   const { type } = operation;
-  if (type === 'task') return perform().then((outcome) => withResult(blobs, outcome as Outcome<'task'>));
+  if (type === 'task')
+    return perform().then((outcome) => withResult(blobs, outcome as Outcome<'task'>, operation.ttlMs));
   const isCode = type === 'deploy' || type === 'upgrade' || type === 'setGroup';
   const blob = isCode ? blobOfSource(operation.source ?? '') : undefined;
   return blob === undefined ? perform() : blobs.hold(blob).then(perform, refusalOf);
 }
 
-function withResult(blobs: BlobStore, outcome: Outcome<'task'>): Outcome | Promise<Outcome> {
+function withResult(blobs: BlobStore, outcome: Outcome<'task'>, ttlMs: number): Outcome | Promise<Outcome> {
   const blob = outcome.ok ? blobOfResult(outcome.result.value) : undefined;
   if (!outcome.ok || blob === undefined) return outcome;
   const { agent, task } = outcome.result;
   return blobs.get(blob).then(
     (value) => ({ ...outcome, result: { ...outcome.result, value } }),
-    // After any other failure, the client may ask again under the same id.
-    (error) =>
-      refusal(hasCode(error, 'blobUnknown') ? errors.resultDropped({ agent, task }) : errors.agentNotReady({ agent })),
+    (error) => {
+      if (hasCode(error, 'blobUnknown')) return refusal(errors.resultDropped({ agent, task }));
+      // The task is done, so the client may repeat it only under the same id, which the entry node may have chosen.
+      const what = `Task "${task}" of agent "${agent}"`;
+      return refusal(errors.deadlineExceeded({ what, ttlMs, why: 'the store of blobs did not return its result' }));
+    },
   );
 }

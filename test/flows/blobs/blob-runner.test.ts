@@ -130,6 +130,12 @@ describe('a large result', () => {
     expect(await atClient(resultIn(missing))).toMatchObject({ error: { code: 'resultDropped' } });
   });
 
+  it('has an unknown outcome that names the task for a client whose node cannot read it', async () => {
+    blobs.get = () => Promise.reject(errors.agentNotReady({ agent: 'conclave.blobs:0' }));
+    const error = { code: 'deadlineExceeded', message: expect.stringMatching(/^Task "t1" of agent "a" .* same id/) };
+    expect(await atClient(resultIn(missing))).toMatchObject({ error });
+  });
+
   it('keeps the later events of its agent behind it, and not those of others', async () => {
     runner.start(order);
     runner.start({ ...order, agent: 'b' });
