@@ -610,7 +610,7 @@ function servicesForApi(
     ask: (operation, ...more) =>
       operation.type === 'register'
         ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
-        : performWithBlobs(blobs, operation, () => host.ask(operation, ...more)),
+        : performWithBlobs(blobs, operation, (checked) => host.ask(checked, ...more)),
     nodeName: name,
     backups: backups.service,
     sealSecret: gateway.sealSecret,

@@ -1,7 +1,7 @@
 import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import { ConclaveError, errors, refusal } from '../../core/model/errors.ts';
-import { blobOfResult, blobOfSource } from '../../core/model/flows/blob-references.ts';
-import type { BlobStore } from '../../flows/model/value.ts';
+import { blobOfResult, blobOfSource, codeMark, sourceIn } from '../../core/model/flows/blob-references.ts';
+import { type BlobStore, blobRefPattern } from '../../flows/model/value.ts';
 import { hasCode } from './large-results.ts';
 
 const refusalOf = (error: unknown) =>
@@ -11,14 +11,30 @@ const refusalOf = (error: unknown) =>
 export function performWithBlobs(
   blobs: BlobStore,
   operation: Operation,
-  perform: () => Promise<Outcome>,
+  perform: (operation: Operation) => Promise<Outcome>,
 ): Promise<Outcome> {
   const { type } = operation;
   if (type === 'task')
-    return perform().then((outcome) => withResult(blobs, outcome as Outcome<'task'>, operation.ttlMs));
-  const isCode = type === 'deploy' || type === 'upgrade' || type === 'setGroup';
-  const blob = isCode ? blobOfSource(operation.source ?? '') : undefined;
-  return blob === undefined ? perform() : blobs.hold(blob).then(perform, refusalOf);
+    return perform(operation).then((outcome) => withResult(blobs, outcome as Outcome<'task'>, operation.ttlMs));
+  if (type !== 'deploy' && type !== 'upgrade' && type !== 'setGroup') return perform(operation);
+  const { source = '' } = operation;
+  const blob = blobOfSource(source);
+  if (blob !== undefined) return blobs.hold(blob).then(() => perform(operation), refusalOf);
+  if (!source.startsWith(codeMark)) return perform(operation);
+  // The state machine knows a reference in one layout only, and would take any other for code.
+  const named = blobIn(source.slice(codeMark.length));
+  if (named !== undefined) return performWithBlobs(blobs, { ...operation, source: sourceIn(named) }, perform);
+  const reason = `source: ${codeMark}must be followed by {"blob":"<blob of the upload's answer>"}`;
+  return Promise.resolve(refusal(errors.bodyMalformed({ reason })));
+}
+
+function blobIn(json: string): string | undefined {
+  try {
+    const { blob } = JSON.parse(json) as { blob?: unknown };
+    return typeof blob === 'string' && blobRefPattern.test(blob) ? blob : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function withResult(blobs: BlobStore, outcome: Outcome<'task'>, ttlMs: number): Outcome | Promise<Outcome> {

@@ -101,6 +101,19 @@ describe('large code', () => {
     expect(perform).not.toHaveBeenCalled();
     expect(await performWithBlobs(blobs, upgrade(await blobs.put(large)), perform)).toEqual({ ok: true });
   });
+
+  it('is deployed by a reference in any layout of JSON, and refused with a line that is none', async () => {
+    const blob = await blobs.put(large);
+    const perform = vi.fn<(operation: Operation) => Promise<Outcome>>(async () => ({ ok: true }) as Outcome);
+    const upgrade = (source: string): Operation => ({ type: 'upgrade', agentType: 't', source });
+    const deploy = (json: string) => performWithBlobs(blobs, upgrade(`//conclave:code ${json}`), perform);
+    await deploy(`{"blob": "${blob}"}`);
+    await deploy(`{\n  "blob": "${blob}"\n}\n`);
+    expect(await deploy(`{"blob": "${missing}"}`)).toMatchObject({ error: { code: 'blobUnknown' } });
+    for (const json of [`{'blob': '${blob}'}`, 'null', '{"blob": "code"}'])
+      expect(await deploy(json)).toMatchObject({ error: { code: 'bodyMalformed' } });
+    expect(perform.mock.calls).toEqual([[upgrade(sourceIn(blob))], [upgrade(sourceIn(blob))]]);
+  });
 });
 
 describe('a large result', () => {

@@ -1,7 +1,7 @@
 import { fromBytes, toBytes } from '../../primitives/text.ts';
 import { nodeCodeOf } from './node-code.ts';
 
-const codeMark = '//conclave:code ';
+export const codeMark = '//conclave:code ';
 const blobField = /(?<!\\)"blob":"([a-z0-9.:-]{0,40}[0-9a-f]{64})"/;
 
 /** The source of a type whose code is too large for the log. The second line is for a program that runs it as it is. */
