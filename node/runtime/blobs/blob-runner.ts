@@ -20,8 +20,9 @@ export interface BlobRunnerInit {
   files: Pick<CodeFiles, 'withFile'>;
   /** Whether another cluster sends the tasks of this agent. That cluster could not read this one's blobs. */
   isOfHome(agent: string): boolean;
-  /** The pause before an agent restarts because the store has failed. */
+  /** The pause before a failed request to the store is repeated. */
   pauseMs?: number;
+  monotonicMs?(): number;
 }
 
 interface Instance {
@@ -37,6 +38,8 @@ interface Instance {
 
 /** A remote agent gets a task in one request, of which a registered program takes only so much. */
 const remoteReplyBytesMax = 4 * 1024 * 1024;
+/** An instance waits this long for a failing store. Its other tasks, cancellations and moves wait with it. */
+const patienceMs = 120_000;
 
 const isLarge = (code: TypeCode | undefined): boolean => code !== undefined && largeCodeOf(code.source) !== undefined;
 const unreadable = (error: unknown): string => `its code cannot be read: ${thrownText(error)}`;
@@ -103,7 +106,7 @@ export class BlobRunner implements Runner {
       const withFiles = await files.withFile({ ...order, change });
       if (this.#has(instance)) this.#inner.start(withFiles);
     } catch (error) {
-      this.#fail(instance, unreadable(error), false);
+      this.#fail(instance, unreadable(error), 'agent');
     }
   }
 
@@ -111,7 +114,7 @@ export class BlobRunner implements Runner {
     const large = largeReplyIn(task, payload);
     this.#order(agent, epoch, (instance) => {
       if (large === undefined) return this.#inner.run(agent, epoch, task, payload, how);
-      return wholeReply(large, this.#init.blobs, instance.replyBytesMax).then(
+      return this.#patiently(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
         (whole) => (this.#has(instance) ? this.#inner.run(agent, epoch, task, whole, how) : undefined),
         (error) => this.#restart(instance, `the result in its task ${task} cannot be read: ${thrownText(error)}`),
       );
@@ -125,9 +128,10 @@ export class BlobRunner implements Runner {
     // An agent of home can become the owner's while it runs, so each result asks anew.
     if (!instance.keepsLargeResults || this.#init.isOfHome(agent))
       return events.ran(agent, epoch, task, ok, withoutStore(value), state, outputs);
-    return storeResult(value, blobs).then(
+    return this.#patiently(instance, () => storeResult(value, blobs)).then(
       (kept) => (this.#has(instance) ? events.ran(agent, epoch, task, ok, kept, state, outputs) : undefined),
-      (error) => this.#restart(instance, `the result of task ${task} cannot be stored: ${thrownText(error)}`),
+      // The code has run, so the try counts: the task is dead-lettered before its outside effects repeat without end.
+      (error) => this.#fail(instance, `the result of task ${task} cannot be stored: ${thrownText(error)}`, 'task'),
     );
   }
 
@@ -212,15 +216,34 @@ export class BlobRunner implements Runner {
     instance.reports.clear();
   }
 
-  /** The agent is not to blame, so the core restarts it at once, and tries the task again. */
-  async #restart(instance: Instance, reason: string): Promise<void> {
-    await delay(this.#init.pauseMs ?? 1_000, undefined, { ref: false });
-    this.#fail(instance, reason, true);
+  /** Repeats a request to the store. Rejects with the last error when the instance has ended, or waited too long. */
+  async #patiently<T>(instance: Instance, request: () => Promise<T>): Promise<T> {
+    const { pauseMs = 1_000, monotonicMs = () => performance.now() } = this.#init;
+    const untilMs = monotonicMs() + patienceMs;
+    for (;;) {
+      try {
+        return await request();
+      } catch (error) {
+        if (monotonicMs() >= untilMs) throw error;
+        await delay(pauseMs, undefined, { ref: false });
+        if (!this.#has(instance)) throw error;
+      }
+    }
   }
 
-  #fail(instance: Instance, reason: string, innocent: boolean): void {
+  /**
+   * The code has not seen the task, so the core tries it again without counting. The steps that are being stored come
+   * first, or their tasks would run again as well. Later orders wait until the instance has ended.
+   */
+  #restart(instance: Instance, reason: string): Promise<void> {
+    return new Promise((resolve) => instance.reports.add(() => resolve(this.#fail(instance, reason, 'nobody'))));
+  }
+
+  #fail(instance: Instance, reason: string, blamed: 'task' | 'agent' | 'nobody'): void {
     if (!this.#has(instance)) return;
-    this.stop(instance.agent, instance.epoch);
-    this.#init.events.failed(instance.agent, instance.epoch, reason.slice(0, limits.reasonLengthMax), innocent, true);
+    const { agent, epoch } = instance;
+    this.stop(agent, epoch);
+    const why = reason.slice(0, limits.reasonLengthMax);
+    this.#init.events.failed(agent, epoch, why, blamed === 'nobody', blamed !== 'task');
   }
 }

@@ -23,6 +23,8 @@ const noting = <T extends object>(calls: Call[], names: string[]): T =>
 const order: StartedInstance = { agent: 'a', agentType: 't', epoch: 1, source: '', state: undefined };
 const large = toBytes(JSON.stringify('x'.repeat(70_000)));
 const missing = `0:${'0'.repeat(64)}`;
+const silence = errors.agentNotReady({ agent: 'conclave.blobs:0' });
+let nowMs = 0;
 let directory: string;
 let blobs: MemoryBlobs;
 let orders: Call[];
@@ -49,9 +51,16 @@ beforeEach(async () => {
     files: new CodeFiles(directory, blobs),
     isOfHome: (agent) => agentsOfHome.has(agent),
     pauseMs: 0,
+    monotonicMs: () => nowMs,
   });
 });
 afterEach(() => rm(directory, { recursive: true }));
+
+/** A request to the store that fails after a minute. */
+async function failLate(): Promise<never> {
+  nowMs += 60_000;
+  throw silence;
+}
 
 describe('large code', () => {
   it('is a file by the start, as is that of a newer version, and later orders wait for it', async () => {
@@ -144,7 +153,7 @@ describe('a large result', () => {
   });
 
   it('has an unknown outcome that names the task for a client whose node cannot read it', async () => {
-    blobs.get = () => Promise.reject(errors.agentNotReady({ agent: 'conclave.blobs:0' }));
+    blobs.get = () => Promise.reject(silence);
     const error = { code: 'deadlineExceeded', message: expect.stringMatching(/^Task "t1" of agent "a" .* same id/) };
     expect(await atClient(resultIn(missing))).toMatchObject({ error });
   });
@@ -209,13 +218,21 @@ describe('a large result', () => {
     expect(whatIsTooLarge(await kept(new Uint8Array(2 ** 24 + 1)), 0)).toMatch(/at most 16777216 are kept/);
   });
 
-  it('restarts its agent without blame when the store does not answer', async () => {
-    blobs.put = () => Promise.reject(errors.agentNotReady({ agent: 'conclave.blobs:0' }));
+  it('is stored again without a restart of its agent when the store has failed', async () => {
+    vi.spyOn(blobs, 'put').mockRejectedValueOnce(silence).mockRejectedValueOnce(silence);
+    runner.start(order);
+    inner.ran('a', 1, 't1', true, large, undefined);
+    await vi.waitUntil(() => reports.length > 0, { interval: 1, timeout: 60_000 });
+    expect([names(orders), names(reports)]).toEqual([['start'], ['ran']]);
+  });
+
+  it('costs its task a try when the store does not answer in time', async () => {
+    blobs.put = failLate;
     runner.start(order);
     inner.ran('a', 1, 't1', true, large, undefined);
     inner.ran('a', 1, 't2', true, toBytes('1'), undefined);
     await until(reports, 'failed');
-    expect(reports).toEqual([['failed', 'a', 1, expect.stringMatching(/cannot be stored/), true, true]]);
+    expect(reports).toEqual([['failed', 'a', 1, expect.stringMatching(/cannot be stored/), false, false]]);
     expect(names(orders)).toEqual(['start', 'stop']);
   });
 });
@@ -237,6 +254,27 @@ describe('a reply with a large result', () => {
 
   it.each(['mine-r', '~m:a:7-1-0-0'])('cannot be imitated by the task %s', async (task) => {
     expect(await given(task, await blobs.put(large))).toContain('"resultBlob"');
+  });
+
+  it('is read again without a restart of its agent when the store has failed', async () => {
+    vi.spyOn(blobs, 'get').mockRejectedValueOnce(silence);
+    runner.start(order);
+    runner.run('a', 1, '~m:a:7-1-0-0-r', toBytes(`{"ok":true,"resultBlob":"${await blobs.put(large)}"}`));
+    await vi.waitUntil(() => orders.length > 1, { interval: 1, timeout: 60_000 });
+    expect([names(orders), reports]).toEqual([['start', 'run'], []]);
+  });
+
+  it('is tried again without blame when the store does not answer in time, after the steps before it', async () => {
+    const stored = Promise.withResolvers<string>();
+    blobs.put = () => stored.promise;
+    const get = vi.spyOn(blobs, 'get').mockImplementation(failLate);
+    runner.start(order);
+    inner.ran('a', 1, 't1', true, large, undefined);
+    runner.run('a', 1, '~m:a:7-1-0-0-r', toBytes(`{"ok":true,"resultBlob":"${missing}"}`));
+    await vi.waitUntil(() => get.mock.calls.length === 2 || reports.length > 0, { interval: 1, timeout: 60_000 });
+    stored.resolve(missing);
+    expect(await until(reports, 'failed')).toEqual(['failed', 'a', 1, expect.stringMatching(/be read/), true, true]);
+    expect(names(reports)).toEqual(['ran', 'failed']);
   });
 
   it('is an error when the blob is gone', async () => {
