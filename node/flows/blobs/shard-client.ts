@@ -16,7 +16,20 @@ import {
 const ttlMs = 30_000;
 /** A writer does not wait long for a shard that is being recovered while others have room. */
 const lookTtlMs = 2_000;
+/** For this long after a shard was silent, writers count it as silent without asking. */
+const silentForMs = 60_000;
 const requestsInFlight = 3;
+
+export interface ShardClientPorts {
+  ask: Ask;
+  /** Returns an alphanumeric id that is unique in the cluster. */
+  unique(): string;
+  /** A clock that never jumps. */
+  monotonicMs(): number;
+}
+
+const isSilence = (error: unknown): error is ConclaveError =>
+  error instanceof ConclaveError && (error.code === 'deadlineExceeded' || error.code === 'agentNotReady');
 
 /** Calls `work` for a few numbers at a time, and for no further one after a failure. */
 async function forEachOf(from: number, end: number, work: (number: number) => Promise<void>): Promise<void> {
@@ -33,12 +46,12 @@ async function forEachOf(from: number, end: number, work: (number: number) => Pr
 
 /** Writes and reads blobs in parts. The caller computes and checks hashes. Every method rejects with a `ConclaveError`. */
 export class ShardClient {
-  readonly #ask: Ask;
-  readonly #unique: () => string;
+  readonly #ports: ShardClientPorts;
+  /** By shard. */
+  readonly #silentUntilMs = new Map<number, number>();
 
-  constructor(ask: Ask, unique: () => string) {
-    this.#ask = ask;
-    this.#unique = unique;
+  constructor(ports: ShardClientPorts) {
+    this.#ports = ports;
   }
 
   /** Resolves with the shard that has the blob, when the blob is durable. */
@@ -48,23 +61,43 @@ export class ShardClient {
     const those = (holding: Holding | 'silent' | undefined) => all.filter((shard) => holdings.get(shard) === holding);
     const [whole] = those('whole');
     if (whole !== undefined) return whole;
-    // Shards are added only when the others are full, so a new one comes last.
+    let silence: ConclaveError | undefined;
+    // Shards are added only when the others are full or do not answer, so a new one comes last.
     for (const shard of [...those('room'), ...those('silent'), ...those(undefined)]) {
-      if (await this.#writeTo({ shard, hash }, bytes)) return shard;
+      try {
+        const isStored = await this.#writeTo({ shard, hash }, bytes);
+        this.#silentUntilMs.delete(shard);
+        if (isStored) return shard;
+      } catch (error) {
+        // If a new shard is silent too, the fault is not that of one shard, and further ones would only take up room.
+        if (!isSilence(error) || !holdings.has(shard)) throw error;
+        this.#noteSilent(shard);
+        silence = error;
+      }
     }
-    throw errors.blobsFull({ bytesMax: shardsMax * blobLimits.shardBytesMax });
+    throw silence ?? errors.blobsFull({ bytesMax: shardsMax * blobLimits.shardBytesMax });
   }
 
   /** Asks the shards, so that equal bytes get the same reference. A single shard tells that with the first part. */
   async #holdings(hash: string, size: number): Promise<Map<number, Holding | 'silent'>> {
     const shards = await this.#shards();
-    const holdingOf = async (shard: number): Promise<Holding | 'silent'> =>
-      shards.length === 1 ? 'room' : this.#hold({ shard, hash }, size, lookTtlMs).catch(() => 'silent' as const);
+    const holdingOf = async (shard: number): Promise<Holding | 'silent'> => {
+      if (shards.length === 1) return 'room';
+      if (this.#ports.monotonicMs() < (this.#silentUntilMs.get(shard) ?? -Infinity)) return 'silent';
+      return this.#hold({ shard, hash }, size, lookTtlMs).catch(() => {
+        this.#noteSilent(shard);
+        return 'silent' as const;
+      });
+    };
     return new Map(await Promise.all(shards.map(async (shard) => [shard, await holdingOf(shard)] as const)));
   }
 
+  #noteSilent(shard: number): void {
+    this.#silentUntilMs.set(shard, this.#ports.monotonicMs() + silentForMs);
+  }
+
   async #shards(consistency?: 'leader'): Promise<number[]> {
-    const types = await resultOf(this.#ask, {
+    const types = await resultOf(this.#ports.ask, {
       type: 'nodeCodeTypes',
       code: 'blobs',
       ...(consistency && { consistency }),
@@ -77,9 +110,15 @@ export class ShardClient {
     const results = new Set<PutResult>();
     const send = async (index: number): Promise<void> => {
       if (results.has('whole') || results.has('full')) return;
-      const task = `${putPrefix}${this.#unique()}`;
+      const task = `${putPrefix}${this.#ports.unique()}`;
       const payload = recordOf(hash, bytes, index);
-      const { value } = await resultOf(this.#ask, { type: 'task', agent: shardName(shard), task, payload, ttlMs });
+      const { value } = await resultOf(this.#ports.ask, {
+        type: 'task',
+        agent: shardName(shard),
+        task,
+        payload,
+        ttlMs,
+      });
       results.add(JSON.parse(fromBytes(value)) as PutResult);
     };
     await send(0);
@@ -136,7 +175,7 @@ export class ShardClient {
   async #query(shard: number, query: ShardQuery, withinMs: number): Promise<Uint8Array> {
     const question = JSON.stringify(query);
     try {
-      return await resultOf(this.#ask, { type: 'query', agent: shardName(shard), question, ttlMs: withinMs });
+      return await resultOf(this.#ports.ask, { type: 'query', agent: shardName(shard), question, ttlMs: withinMs });
     } catch (error) {
       if (error instanceof ConclaveError && error.code === 'agentUnknown') return new Uint8Array(0);
       throw error;

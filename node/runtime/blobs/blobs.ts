@@ -24,7 +24,7 @@ const hashOf = async (bytes: Uint8Array): Promise<string> =>
 
 /** The store of blobs, for one node. Its methods reject with a `ConclaveError`. */
 export function createBlobs({ ask, directory, cacheBytesMax = 256 * 1024 * 1024 }: BlobsInit): BlobStore {
-  const shards = new ShardClient(ask, unique);
+  const shards = new ShardClient({ ask, unique, monotonicMs: () => performance.now() });
   const cache = new BlobCache(directory, cacheBytesMax);
   const reading = new Map<BlobRef, Promise<Uint8Array>>();
   let writingBytes = 0;

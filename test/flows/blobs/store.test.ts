@@ -1,17 +1,20 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Operation } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { validate } from '../../../node/core/requests/operation-table.ts';
 import { partBytes } from '../../../node/flows/blobs/parts.ts';
+import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
 import { type BlobStore, blobRefPattern } from '../../../node/flows/model/value.ts';
 import { createBlobs } from '../../../node/runtime/blobs/blobs.ts';
 import { ShardStage } from './shard-stage.ts';
 
 const first = 'conclave.blobs:0';
+const timeout = refusal(errors.deadlineExceeded({ what: 'The request', ttlMs: 30_000 }));
 let stage: ShardStage;
 let directory: string;
 let blobs: BlobStore;
@@ -85,6 +88,37 @@ describe('the store of blobs', () => {
     const silence = refusal(errors.agentNotReady({ agent: first }));
     stage.intercept = (operation) => ('agent' in operation && operation.agent === first ? silence : undefined);
     expect(await blobs.put(randomBytes(10))).toMatch(/^1:/);
+  });
+
+  it('adds a shard when all others are silent, and does not wait for those again', async () => {
+    const silent = [first, 'conclave.blobs:1'];
+    for (const agent of silent) stage.restart(agent);
+    const isSilent = (operation: Operation) => 'agent' in operation && silent.includes(String(operation.agent));
+    stage.intercept = (operation) => (isSilent(operation) ? timeout : undefined);
+    expect(await blobs.put(randomBytes(10))).toMatch(/^2:/);
+    stage.asked.length = 0;
+    expect(await blobs.put(randomBytes(10))).toMatch(/^2:/);
+    expect(stage.asked.filter(isSilent)).toEqual([]);
+  });
+
+  it('asks a shard that was silent again after a minute', async () => {
+    let nowMs = 0;
+    const client = new ShardClient({ ask: stage.ask, unique: randomUUID, monotonicMs: () => nowMs });
+    const write = () => client.write(randomBytes(32).toString('hex'), randomBytes(10));
+    stage.restart(first);
+    stage.intercept = (operation) => ('agent' in operation && operation.agent === first ? timeout : undefined);
+    expect(await write()).toBe(1);
+    stage.intercept = () => undefined;
+    expect(await write()).toBe(1);
+    nowMs += 60_000;
+    expect(await write()).toBe(0);
+  });
+
+  it('tries only one new shard when no shard answers', async () => {
+    stage.restart(first);
+    stage.intercept = ({ type }) => (type === 'task' ? timeout : undefined);
+    await expect(blobs.put(randomBytes(10))).rejects.toMatchObject({ code: 'deadlineExceeded' });
+    expect(count('task')).toBe(2);
   });
 
   it('refuses a blob above 16 MiB, and references that name none', async () => {
