@@ -142,7 +142,6 @@ const checkReplicas = ({ replicas, ifReplicas = 0 }: Fields): string | undefined
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
-export const checkDelete: Check = (f) => checkAgent(f) ?? checkNotOfBlobs('agent', f.agent);
 export const checkNode: Check = (f) => (isId(f.node) ? undefined : 'node');
 export const checkType: Check = (f) => (isId(f.agentType) ? undefined : 'agent type');
 

@@ -299,7 +299,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   },
 
   deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
-  delete: command(check.checkDelete, ({ operator }, ...info) => operator.delete(...info)),
+  delete: command(check.checkAgent, ({ operator }, ...info) => operator.delete(...info)),
   setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
   scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
   deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),

@@ -26,7 +26,8 @@ import { mayGetRoom } from '../state-machine/preemption.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Removals } from './access/removals.ts';
 import { CodeProposals } from './code-proposals.ts';
-import { conclude } from './conclusion.ts';
+import { conclude, refuseInLog } from './conclusion.ts';
+import { whyShardStays } from './flows/blob-shards.ts';
 import { withKeptSource } from './flows/code-blobs.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
@@ -155,6 +156,8 @@ export class Operator {
 
   delete({ agent }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
     if (this.siteAgents.delete(agent, by, done)) return;
+    const kept = whyShardStays(this.#state, agent);
+    if (kept !== undefined) return refuseInLog(this.#decisions, kept, by, done);
     const onResult = (result: Result): void => {
       if (!result.ok) return done(result);
       const answer = () => done({ ok: true, result: { agent } });

@@ -136,9 +136,8 @@ describe('the store of blobs', () => {
     await expect(otherNode().get(blob)).rejects.toThrow(/is damaged/);
   });
 
-  it('takes no task, deletion, topic or upgrade from users', () => {
+  it('takes no task, topic or upgrade from users', () => {
     expect(stage.restart(first).run('mine', toBytes('{}'))).toMatchObject({ refusal: /only from the nodes/ });
-    expect(validate({ type: 'delete', agent: first })).toMatch(/the nodes manage them/);
     expect(validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
     expect(validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(/the nodes manage them/);
   });

@@ -4,9 +4,10 @@ import type { Decisions } from '../../log/decisions.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
-import { limits } from '../../model/settings.ts';
+import { type LogFeature, limits } from '../../model/settings.ts';
 import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
-import type { Operator } from '../operator.ts';
+import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
 
 /**
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the
@@ -14,7 +15,10 @@ import type { Operator } from '../operator.ts';
  */
 export function createShard(
   operation: Operation,
-  { decisions, operator }: { decisions: Decisions; operator: Pick<Operator, 'raiseLogVersion'> },
+  {
+    decisions,
+    operator,
+  }: { decisions: Decisions; operator: { raiseLogVersion(feature: LogFeature): string | undefined } },
 ): ConclaveError | undefined {
   if (operation.type !== 'task' || !isCommandTask(operation.task)) return undefined;
   const { agent } = operation;
@@ -42,4 +46,12 @@ export function createShard(
     });
   }
   return errors.agentNotReady({ agent });
+}
+
+/** Users may delete a shard only when most of its holders are missing. Undefined for any other agent. */
+export function whyShardStays(state: ClusterState, agent: string): ConclaveError | undefined {
+  const shard = shardOf(agent) === undefined ? undefined : state.agents.get(agent);
+  if (shard === undefined || !hasRecoveryQuorum(shard, (node) => state.isAlive(node))) return undefined;
+  const reason = `agent: "${agent}" keeps the cluster's blobs, and can be deleted only while it is stuck`;
+  return errors.bodyMalformed({ reason });
 }
