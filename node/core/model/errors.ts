@@ -542,7 +542,8 @@ const definitions = {
     'the store of blobs has no room',
     (d) =>
       `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
-      'not stored. Try again in an hour, when unused blobs are gone, or delete flows whose runs are not needed.',
+      'not stored. Unused blobs go within 80 minutes, but a run of a flow keeps its own for up to 7 days after its end. ' +
+      'To free these sooner, delete flows whose runs are not needed.',
   ),
   // Registrants.
   registrantUnknown: define<{ registrant: string }>(
