@@ -2,7 +2,7 @@ import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import { hashIn } from '../../core/model/flows/blob-references.ts';
 import { toBytes } from '../../core/primitives/text.ts';
 import type { BlobRef } from '../model/value.ts';
-import { blobLimits, removePrefix } from './protocol.ts';
+import { removePrefix, type ShardLimits } from './protocol.ts';
 
 export interface CollectorPorts {
   /** A clock that never jumps. */
@@ -32,6 +32,7 @@ const missesOfGarbage = 2;
 export class Collector {
   readonly #agent: string;
   readonly #ports: CollectorPorts;
+  readonly #limits: ShardLimits;
   /** By hash. A touch replaces the object, which a sweep under way notices. */
   readonly #uses = new Map<string, Use>();
   /** The hashes that the present sweep is removing. */
@@ -39,9 +40,10 @@ export class Collector {
   #cancel: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(agent: string, ports: CollectorPorts) {
+  constructor(agent: string, ports: CollectorPorts, limits: ShardLimits) {
     this.#agent = agent;
     this.#ports = ports;
+    this.#limits = limits;
   }
 
   touch(hash: string): void {
@@ -60,7 +62,7 @@ export class Collector {
 
   start(): void {
     if (this.#isStopped) return;
-    this.#cancel = this.#ports.later(blobLimits.sweepEveryMs, () => void this.#sweep().then(() => this.start()));
+    this.#cancel = this.#ports.later(this.#limits.sweepEveryMs, () => void this.#sweep().then(() => this.start()));
   }
 
   stop(): void {
@@ -70,7 +72,7 @@ export class Collector {
 
   async #sweep(): Promise<void> {
     const nowMs = this.#ports.monotonicMs();
-    const old = [...this.#uses].filter(([, { touchedMs }]) => nowMs - touchedMs >= blobLimits.keptMs);
+    const old = [...this.#uses].filter(([, { touchedMs }]) => nowMs - touchedMs >= this.#limits.keptMs);
     if (old.length === 0) return;
     const references = await this.#ports.references().catch(() => undefined);
     const used = new Set(references?.map(hashIn));

@@ -13,6 +13,9 @@ export const blobLimits = {
   sweepEveryMs: 600_000,
 } as const;
 
+/** The limits that tests and the simulator lower. */
+export type ShardLimits = Record<'shardBytesMax' | 'blobsOfShardMax' | 'keptMs' | 'sweepEveryMs', number>;
+
 /** The ids of a shard's tasks begin with one of these. Neither clients nor agents can choose such an id. */
 export const putPrefix = commandTaskId('put:');
 export const removePrefix = commandTaskId('remove:');

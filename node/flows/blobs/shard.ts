@@ -3,8 +3,16 @@ import { toBytes } from '../../core/primitives/text.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
 import { headerOf, recordBytes } from './parts.ts';
-import { blobLimits, type Holding, type PutResult, putPrefix, removePrefix, type ShardQuery } from './protocol.ts';
-import { isWhole, type ShardRoom, ShardState } from './shard-state.ts';
+import {
+  blobLimits,
+  type Holding,
+  type PutResult,
+  putPrefix,
+  removePrefix,
+  type ShardLimits,
+  type ShardQuery,
+} from './protocol.ts';
+import { isWhole, ShardState } from './shard-state.ts';
 
 const refused = (refusal: string): NodeAgentStep => ({ result: null, change: undefined, refusal });
 
@@ -13,9 +21,10 @@ export class Shard implements NodeAgent {
   readonly #state: ShardState;
   readonly #collector: Collector;
 
-  constructor(agent: string, ports: CollectorPorts, room?: ShardRoom) {
-    this.#state = new ShardState(room);
-    this.#collector = new Collector(agent, ports);
+  constructor(agent: string, ports: CollectorPorts, lowered: Partial<ShardLimits> = {}) {
+    const limits = { ...blobLimits, ...lowered };
+    this.#state = new ShardState(limits);
+    this.#collector = new Collector(agent, ports, limits);
   }
 
   restore(bytes: Uint8Array): void {
