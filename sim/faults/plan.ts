@@ -1,5 +1,6 @@
 import type { RaftOptions } from '../../consensus/options.ts';
 import { limits as realLimits, type Settings } from '../../node/core/model/settings.ts';
+import type { ShardLimits } from '../../node/flows/blobs/protocol.ts';
 import type { JournalLimits } from '../../node/flows/journal/journal.ts';
 import { crewNode } from '../agents/crews.ts';
 import { labelled, type Needs, offersOf } from '../agents/picky.ts';
@@ -130,6 +131,13 @@ export interface FlowSettings {
   upgradeEveryMs?: number;
   /** Number of nodes of a new cluster that gets a backup with unfinished runs; no backup is taken when omitted. */
   newNodes?: number;
+  /** No blob is written when omitted. */
+  blobs?: BlobSettings;
+}
+
+/** The lowered limits of the shards of blobs, and the longest time between two requests of their users, ms. */
+export interface BlobSettings extends Omit<ShardLimits, 'shardBytesMax'> {
+  everyMsMax: number;
 }
 
 /** Load and limits of a run of consensus alone. */

@@ -1,5 +1,6 @@
 import type { Executor } from '../../sdk/flow/executor.ts';
 import type { Surroundings } from '../../sdk/flow/surroundings.ts';
+import type { blobCode } from './blobs/code.ts';
 
 /** What a function tells the checkers. `script` is missing in a run of the schedule. */
 export type Told =
@@ -24,6 +25,11 @@ export interface Border extends Pick<Surroundings, 'send' | 'soon' | 'later' | '
   work(work: Work, done: (reply: Reply) => void): void;
 }
 
-/** The global of the realm that has `CreateExecutor`. */
-export const entryName = 'createExecutor';
 export type CreateExecutor = (border: Border) => Pick<Executor, 'take'>;
+
+/** What the bundle of `code.ts` offers, in the global of the realm that has the name `entryName`. */
+export interface Entry {
+  createExecutor: CreateExecutor;
+  blobs: typeof blobCode;
+}
+export const entryName = 'simulatedCode';

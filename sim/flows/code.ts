@@ -1,6 +1,7 @@
 import { Executor } from '../../sdk/flow/executor.ts';
 import { type Flow, flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
-import { type Border, type CreateExecutor, entryName, type Work } from './border.ts';
+import { blobCode } from './blobs/code.ts';
+import { type Border, type CreateExecutor, type Entry, entryName, type Work } from './border.ts';
 import {
   type Action,
   brokenName,
@@ -149,4 +150,5 @@ class Abortion {
   }
 }
 
-Object.assign(globalThis, { [entryName]: createExecutor, AbortController: Abortion });
+const entry: Entry = { createExecutor, blobs: blobCode };
+Object.assign(globalThis, { [entryName]: entry, AbortController: Abortion });

@@ -3,12 +3,12 @@ import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '..
 import type { ProgramHost } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 import { Realm } from '../realm/realm.ts';
-import { type Border, type CreateExecutor, entryName, type Reply, type Told, type Work } from './border.ts';
+import { type Entry, entryName, type Reply, type Told, type Work } from './border.ts';
 
 /** The realm in which all executors of a simulation run. They share nothing but their code. */
 export class ExecutorRealm {
   readonly #realm: Realm;
-  #create: CreateExecutor | undefined;
+  #entry: Entry | undefined;
 
   /** `code`: the bundle of `code.ts`. */
   constructor(code: string) {
@@ -18,19 +18,19 @@ export class ExecutorRealm {
       0,
     );
     this.run(() => {
-      this.#create = this.#realm.load(new Script(code, { filename: 'sim-flows.js' }), entryName) as CreateExecutor;
+      this.#entry = this.#realm.load(new Script(code, { filename: 'sim-flows.js' }), entryName) as Entry;
     });
   }
 
-  create(border: Border): ReturnType<CreateExecutor> {
-    if (this.#create === undefined) throw new Error('a plan with flows needs the bundle of sim/flows/code.ts');
-    return this.#create(border);
+  get entry(): Entry {
+    if (this.#entry === undefined) throw new Error('a plan with flows needs the bundle of sim/flows/code.ts');
+    return this.#entry;
   }
 
   /** Runs a piece of work and all promise callbacks that follow from it. */
   run(piece: () => void): void {
     const trouble = this.#realm.do(piece);
-    if (trouble !== undefined) throw new Error(`an executor has failed: ${trouble}`);
+    if (trouble !== undefined) throw new Error(`the code in a realm has failed: ${trouble}`);
   }
 }
 
@@ -74,7 +74,7 @@ export class SimExecutor implements Executor {
       this.#isBooted = true;
     };
     const report = pipeTo<ExecutorReport>(onTheWay, (message) => this.#isOver || events.report(message));
-    const executor = realm.create({
+    const executor = realm.entry.createExecutor({
       nowMs: init.nowMs,
       send: (message) => report(message as ExecutorReport),
       soon: (run) => host.later(0, () => this.#enter(run)),

@@ -1,7 +1,15 @@
 import { taskLimits } from '../../node/core/model/task-limits.ts';
+import { blobLimits } from '../../node/flows/blobs/protocol.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import { Random } from '../engine/random.ts';
-import { drawPlan, type FlowSettings, type Plan, type Wishes, withoutQuotas } from '../faults/plan.ts';
+import {
+  type BlobSettings,
+  drawPlan,
+  type FlowSettings,
+  type Plan,
+  type Wishes,
+  withoutQuotas,
+} from '../faults/plan.ts';
 
 /** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
@@ -9,6 +17,7 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   // Older programs cannot run flows. The other workloads would only take time.
   const { picky: _p, extensions: _x, disaster: _e, ...ordinary } = withoutQuotas(drawPlan(seed, wishes));
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
+  const flows = drawFlows(random.fork('flows'), wishes);
   return {
     ...plan,
     agentsMax: 100,
@@ -23,12 +32,14 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
       stateFetchBytesMax: random.pick([8_000, 1_048_576]),
       stateChangesMax: random.pick([8, 256]),
       stateChangesBytesMax: random.pick([4_000, 500_000]),
+      // A part of a blob is a hundred times as large again.
+      ...(flows.blobs && { statePartBytes: 16_384, stateChunkBytes: 65_536, stateFetchBytesMax: 262_144 }),
       // Small journals forget a run within seconds. Then only the result of its start keeps it from beginning again.
       resultsMax: taskLimits.resultsMax,
       // The users of flows expect no command to be refused for a full mailbox.
       messagesMax: taskLimits.messagesMax,
     },
-    flows: drawFlows(random.fork('flows'), wishes),
+    flows,
   };
 }
 
@@ -37,6 +48,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
   const upgradeEveryMs = random.pick([0, 0, 4_000]);
   const restore = random.fork('restore');
   const limits = random.fork('limits');
+  const blobs = random.fork('blobs');
   return {
     agents: random.pick([1, 2, 3, 3]),
     holders: random.pick([1, 2, 3, 3, 3]),
@@ -53,8 +65,17 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
     ...(limits.chance(1 / 4) && { limits: drawLimits(limits) }),
+    ...(blobs.chance(1 / 5) && { blobs: drawBlobs(blobs) }),
   };
 }
+
+/** The users have ten blobs, so a low limit on their number needs three shards. */
+const drawBlobs = (random: Random): BlobSettings => ({
+  keptMs: random.pick([300, 1_000, 3_000]),
+  sweepEveryMs: random.pick([100, 500]),
+  blobsOfShardMax: random.pick([4, blobLimits.blobsOfShardMax]),
+  everyMsMax: random.pick([100, 400]),
+});
 
 /** A simulated run takes 1 to 20 kB, and has up to some 30 operations. */
 function drawLimits(random: Random): NonNullable<FlowSettings['limits']> {

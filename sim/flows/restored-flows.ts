@@ -7,6 +7,8 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { Approvers } from './approvers.ts';
 import type { FlowBackup } from './backups.ts';
+import { BlobRealm } from './blobs/blob-realm.ts';
+import { BlobPrograms } from './blobs/programs.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
@@ -67,6 +69,8 @@ export class RestoredFlows {
       onExecutor: (executor, { node }) => void executors.set(executor, node),
     });
     world.install(old.type, program);
+    // The backup has shards and keepers too, which only have to start.
+    if (settings.blobs) new BlobPrograms(world, new BlobRealm(world, old.code), settings.blobs).areSweepsOver = true;
     world.watch({ ended: (ended) => executors.forEach((node, executor) => node === ended && executor.close()) });
     // The time of every world begins at the same date, and a restore comes after its backup.
     for (const { clock } of world.nodes.map((node) => world.host(node)))

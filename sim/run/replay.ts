@@ -8,6 +8,7 @@ import type { RegistrantSettings } from '../clients/registrants/programs.ts';
 import { faultKinds } from '../faults/catalog.ts';
 import { areMixedSettings } from '../faults/mixed-settings.ts';
 import {
+  type BlobSettings,
   lineBreaks,
   nodesMax,
   type Plan,
@@ -110,6 +111,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';
   const { newNodes = 1 } = plan.flows ?? {};
   if (!isCount(newNodes, nodesMax) || newNodes < 1) return `plan.flows.newNodes: 1 to ${nodesMax}`;
+  if (plan.flows?.blobs !== undefined && !areBlobs(plan.flows.blobs)) return 'plan.flows.blobs';
   for (const part of [
     'network',
     'disk',
@@ -121,9 +123,12 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   return undefined;
 }
 
+const areBlobs = (blobs: BlobSettings | null): boolean =>
+  (['keptMs', 'sweepEveryMs', 'blobsOfShardMax', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1);
+
 function isSetting([name, value]: [string, { capabilities?: unknown } | undefined]): boolean {
   if (name === 'remoteSpec') return Array.isArray(value?.capabilities);
-  if (name === 'limits') return Object.values(value ?? [undefined]).every(Number.isInteger);
+  if (name === 'limits' || name === 'blobs') return Object.values(value ?? [undefined]).every(Number.isInteger);
   return typeof value === 'number' || typeof value === 'string';
 }
 

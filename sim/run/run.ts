@@ -20,6 +20,7 @@ export function runPlan(plan: Plan, simulation = new Simulation(plan)): Verdict 
     decisions: ledger.raftIndexOf(ledger.index),
     undecided: simulation.linearizable.undecided.length,
     ...simulation.flows?.counts,
+    ...simulation.blobs?.counts,
   };
   return verdictOf(plan.seed, world, counts, violation);
 }

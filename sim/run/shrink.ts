@@ -209,7 +209,7 @@ const simpler: readonly Candidate[] = [
     gateways?.hasMixedCalls ? { ...plan, gateways: { ...gateways, hasMixedCalls: false } } : undefined,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
-  ...(['newNodes', 'limits', 'overlapChance', 'exhaustChance'] as const).map(
+  ...(['blobs', 'newNodes', 'limits', 'overlapChance', 'exhaustChance'] as const).map(
     (setting): Candidate =>
       (plan) => {
         if (!plan.flows?.[setting]) return undefined;

@@ -68,6 +68,7 @@ import { Healing } from '../faults/healing.ts';
 import { settingsOfStart, valuesOf } from '../faults/mixed-settings.ts';
 import { type Plan, worldOf } from '../faults/plan.ts';
 import { staggerReturn } from '../faults/staggered-return.ts';
+import { BlobUsers } from '../flows/blobs/blob-users.ts';
 import { Flows } from '../flows/flows.ts';
 import { RestoredFlows } from '../flows/restored-flows.ts';
 import { AcceptedLosses } from '../oracle/accepted-losses.ts';
@@ -115,6 +116,7 @@ export class Simulation {
   readonly tallies: Tallies | undefined;
   readonly desks: Desks | undefined;
   readonly flows: Flows | undefined;
+  readonly blobs: BlobUsers | undefined;
   readonly registrants: RegistrantPrograms | undefined;
   /** The agents in the registrants, from the start of these programs on. */
   remoteCounters: RemoteCounters | undefined;
@@ -204,6 +206,7 @@ export class Simulation {
     this.tallies = plan.tallies && new Tallies(world, plan.tallies, branches, limits);
     this.desks = plan.desks && new Desks(world, plan.desks, this);
     this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
+    this.blobs = plan.flows?.blobs && new BlobUsers(this, plan.flows.blobs, flowsCode);
     this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
     this.#participants = this.#createParticipants();
     const program = this.guests && programs[this.guests.settings.type];
@@ -230,6 +233,7 @@ export class Simulation {
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       ...fillersOf(world, ledger, plan.fillers, limits.quotas),
       plan.register && new Register(world, plan.register),
+      this.blobs,
       plan.registrants?.hub &&
         new Hub(this, this.registrants?.programs ?? [], plan.registrants.hub, slownessOf(plan) > 1),
       plan.keyChanges && new KeyChanges(world, plan.keyChanges),
