@@ -43,6 +43,8 @@ interface Joined {
   addresses: string[];
   /** Id of the invitation that was redeemed last. Older versions noted none. */
   invitation?: string;
+  /** The cluster's id before a recovery. The host may still have an invitation with it. */
+  former?: string | undefined;
 }
 
 /**
@@ -55,13 +57,13 @@ export async function joinByInvitation(start: InvitedStart): Promise<string[]> {
   const note = noteOf(start);
   let joined = existsSync(note) ? (JSON.parse(await readFile(note, 'utf8')) as Joined) : undefined;
   const invitation = await start.readInvitation(joined === undefined);
-  if (invitation === undefined) return joined?.addresses ?? [];
+  if (invitation === undefined || invitation.cluster === joined?.former) return joined?.addresses ?? [];
   if (joined !== undefined && joined.cluster !== invitation.cluster)
     joined = await followRecovery(start, joined, invitation);
   if (joined?.cluster === invitation.cluster) {
     // Hosts may share the file, and a member must not spend an invitation that is meant for a new host.
     const isRefused = existsSync(join(dataDirectory, names.keyRefused));
-    if (isRefused && joined.invitation !== invitation.id) await renewKeys(start, invitation);
+    if (isRefused && joined.invitation !== invitation.id) await renewKeys(start, invitation, joined);
     // A newer invitation may have newer addresses.
     return [...new Set([...invitation.addresses, ...joined.addresses])];
   }
@@ -94,7 +96,7 @@ async function followRecovery(start: InvitedStart, joined: Joined, invitation: I
   const store = await openStore(directory);
   const record = (await store.load().finally(() => store.close())).get(recordKeys.cluster);
   if (record === undefined) return joined;
-  const present = { ...joined, cluster: fromJson(fromBytes(record)) as string };
+  const present = { ...joined, cluster: fromJson(fromBytes(record)) as string, former: joined.cluster };
   if (present.cluster === invitation.cluster) await writeDurably(noteOf(start), `${JSON.stringify(present)}\n`);
   return present;
 }
@@ -103,13 +105,13 @@ async function followRecovery(start: InvitedStart, joined: Joined, invitation: I
  * Fetches the present keys for a node that has missed a rotation. The node tries once and starts in any case, since an
  * operator may have replaced its key file.
  */
-async function renewKeys(start: InvitedStart, invitation: InvitationContent): Promise<void> {
+async function renewKeys(start: InvitedStart, invitation: InvitationContent, { former }: Joined): Promise<void> {
   const { dataDirectory, files, log } = start;
   try {
     // An identity beside the key files would replace the one that belongs to the store.
     const hasIdentity = existsSync(join(dataDirectory, names.identity));
     const identity = await loadIdentity(hasIdentity ? dataDirectory : files.directory);
-    await keep(start, invitation, await redeem(start, invitation, identity, { waits: false }));
+    await keep(start, invitation, await redeem(start, invitation, identity, { waits: false }), former);
   } catch (error) {
     const text =
       'The new invitation was not redeemed, so the node starts with the keys that it has, and tries again at its next start';
@@ -117,11 +119,19 @@ async function renewKeys(start: InvitedStart, invitation: InvitationContent): Pr
   }
 }
 
-async function keep(start: InvitedStart, { cluster, addresses, id }: InvitationContent, keys: JoinKeys): Promise<void> {
+async function keep(
+  start: InvitedStart,
+  { cluster, addresses, id }: InvitationContent,
+  keys: JoinKeys,
+  former?: string,
+): Promise<void> {
   const { files } = start;
   await writeDurably(files.networkKey, Buffer.from(keys.networkKey, 'base64'));
   await writeDurably(files.tokenPublicKey, keys.tokenPublicKeysPem);
-  await writeDurably(noteOf(start), `${JSON.stringify({ cluster, addresses, invitation: id } satisfies Joined)}\n`);
+  await writeDurably(
+    noteOf(start),
+    `${JSON.stringify({ cluster, addresses, invitation: id, former } satisfies Joined)}\n`,
+  );
 }
 
 /** `waits`: whether an attempt that no member has decided is repeated. */

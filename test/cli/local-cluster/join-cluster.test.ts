@@ -72,7 +72,8 @@ test('a host keeps its invitation when its node refuses that of another cluster'
 test('a host keeps its invitation and address when a start for another cluster fails for any reason', async () => {
   const host = await joinedHost({}, () => Promise.reject(new Error('interrupted')));
   const settings = await host.home.hostSettings();
-  await expect(joinCluster({ ...host, invitation: theirs, joinAddress: '192.0.2.9' })).rejects.toThrow('interrupted');
+  const joinAddress = { host: '192.0.2.9', port: 7_000 };
+  await expect(joinCluster({ ...host, invitation: theirs, joinAddress })).rejects.toThrow('interrupted');
   expect(String((await host.home.secrets())?.invitation).trim()).toBe(formatInvitation(first));
   expect(await host.home.hostSettings()).toEqual(settings);
 });

@@ -149,6 +149,8 @@ describe('a new invitation for a host that has joined', () => {
     await expect(host.start({ ...next, cluster: 'theirs' })).rejects.toThrow('a node of cluster recovered, and');
     await host.start({ ...next, cluster: 'recovered' });
     expect(await readFile(host.files.networkKey)).toEqual(networkKey);
+    // An interrupted `conclave join` puts an invitation with the former id back.
+    await expect(host.start(next)).resolves.toBeDefined();
   });
 
   test('is not spent by a node whose key is good', async () => {
