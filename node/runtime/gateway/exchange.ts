@@ -56,7 +56,7 @@ export class Exchange {
   #streamed = '';
   #settle: Settle | undefined;
   #isPaid = false;
-  /** Whether the provider may charge for the request: undefined until it is sent, and false after an error status. */
+  /** Whether the provider may charge for the request: undefined until it is sent, and false after an error or a reset. */
   #mayCost: boolean | undefined;
   readonly #outcome: ModelOutcome = { tokens: undefined, error: undefined };
 
@@ -109,10 +109,15 @@ export class Exchange {
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
     const { upstream, provider, request, headers } = this.#init;
     const body = bodyWithUsage ?? request.body;
+    const url = provider.url + request.path;
     const { signal } = this.#abort;
     const onSent = (): void => void (this.#mayCost ??= true);
     this.#mayCost = undefined;
-    const answer = await upstream.send({ url: provider.url + request.path, headers, body, signal, onSent });
+    const answer = await upstream.send({ url, headers, body, signal, onSent }).catch((error: NodeJS.ErrnoException) => {
+      // A closed idle connection, or a port forwarder without its server, takes a request that no provider sees.
+      if (error.code === 'ECONNRESET' || error.code === 'EPIPE') this.#mayCost = false;
+      throw error;
+    });
     const { statusCode: status = 0 } = answer;
     this.#mayCost = status === 200;
     if (status === 200 && answer.headers['content-type']?.startsWith('text/event-stream'))

@@ -241,25 +241,22 @@ describe('usage', () => {
     await until(() => expect(step.charged).toMatchObject([{ tokens }, { tokens }]));
   });
 
-  test('of a call that is given up or cut before its answer is the estimate of its input', async () => {
-    const { inStep, plain, mock, step, gateway, asked } = await openStage();
+  test('of a call that is given up before its answer is the estimate of its input', async () => {
+    const { plain, mock, gateway, asked } = await openStage();
     const tokens = Math.ceil(JSON.stringify(question).length / 4);
-    mock.failNext({ breakAfterPieces: 0 });
-    await expect(ask(inStep)).rejects.toMatchObject({ status: 502 });
-    expect(step.charged).toMatchObject([{ tokens }]);
     const [gate, leaving] = [mock.hold(), new AbortController()];
     plain.chat.completions.create(question, { signal: leaving.signal }).catch(() => undefined);
     const call = await gate.reached;
     leaving.abort();
     await until(() => expect(call.aborted).toBe(true));
     gateway.follow();
-    expect(asked).toMatchObject([{ rows: [{ requests: 2, inputTokens: 2 * tokens, outputTokens: 0 }] }]);
+    expect(asked).toMatchObject([{ rows: [{ requests: 1, inputTokens: tokens, outputTokens: 0 }] }]);
   });
 
-  test('is none if the provider answers with an error, or does not get the request', async () => {
+  test('is none if the provider answers with an error, cuts the connection, or does not get the request', async () => {
     const { inStep, mock, step, setProvider } = await openStage();
-    mock.failNext({ status: 500 }, { status: 401 });
-    for (const status of [500, 401]) await expect(ask(inStep)).rejects.toMatchObject({ status });
+    mock.failNext({ status: 500 }, { status: 401 }, { breakAfterPieces: 0 });
+    for (const status of [500, 401, 502]) await expect(ask(inStep)).rejects.toMatchObject({ status });
     setProvider({ url: mock.url.replace('http:', 'https:') });
     await expect(ask(inStep)).rejects.toMatchObject({ status: 502 });
     const closed = await startMockProvider({});
