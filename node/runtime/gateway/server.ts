@@ -113,7 +113,11 @@ export class GatewayServer {
     const step = headers[stepHeader] as string | undefined;
     const call = this.#init.beginModelCall(caller.agent, step, hashOf(path, request.body).slice(0, 22));
     if (call === 'over')
-      throw new Refusal(400, 'step_over', 'The step of this request is over. No provider was asked. Await the call.');
+      throw new Refusal(
+        400,
+        'step_over',
+        'The step or try of this request is over. No provider was asked. Await the call, and do not send it from a queue or task that an earlier try began.',
+      );
     try {
       await this.#answer({ caller, request, call, incoming, response });
     } catch (error) {
