@@ -38,7 +38,7 @@ export class Together {
   /** The number of the search in which each set of agents was last tried. */
   readonly #lastSearches = new Map<string, number>();
   #count = 0;
-  /** A set that has found room, preceded by those that may take this room first. They are tried without a delay. */
+  /** When a set has found room: all sets of at least its priority, the highest first. They are tried without a delay. */
   #line: string[] = [];
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
@@ -74,7 +74,7 @@ export class Together {
     if (key === undefined) return;
     this.#count += 1;
     this.#lastSearches.set(key, this.#count);
-    this.#reserve(key, waiting.get(key) ?? [], inLine === undefined ? setsAbove(key, waiting) : []);
+    this.#reserve(key, waiting.get(key) ?? [], inLine === undefined ? lineFor(key, waiting) : []);
   }
 
   /** The set that was tried longest ago. Otherwise many sets without room would keep later ones from being tried. */
@@ -83,8 +83,8 @@ export class Together {
     return due.sort((a, b) => (this.#lastSearches.get(a) ?? 0) - (this.#lastSearches.get(b) ?? 0))[0];
   }
 
-  /** `above`: the sets that have to be tried first if there is room, since it may be new since their last search. */
-  #reserve(key: string, agents: readonly AgentRecord[], above: readonly string[]): void {
+  /** `line`: unless empty, the order in which sets get room that this one finds, since it may be new to them. */
+  #reserve(key: string, agents: readonly AgentRecord[], line: string[]): void {
     const { state } = this.#decisions;
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
     const planner = this.#findRoom(asks);
@@ -92,8 +92,8 @@ export class Together {
       this.#pauses.fail(key, this.#context.nowMs);
       return this.#leavePending(agents);
     }
-    if (above.length > 0) {
-      this.#line = [...above, key];
+    if (line.length > 0) {
+      this.#line = line;
       return;
     }
     const seats = reservationsFor(state, agents, (id) => planner.nodeOf(id));
@@ -145,10 +145,15 @@ export const reservationsFor = (
     return { agent: id, node, boot: state.members.get(node)?.boot ?? 0 };
   });
 
-/** The sets of a higher priority than this one, the highest first. */
-function setsAbove(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
+/**
+ * The sets of a higher priority, then this one, then the others of its priority, which would otherwise each repeat the
+ * searches of the higher ones. Empty if there is no higher one.
+ */
+function lineFor(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
   const priority = (set: string): number => priorityOf(sets.get(set)?.[0] ?? {});
-  return [...sets.keys()].filter((set) => priority(set) > priority(key)).sort((a, b) => priority(b) - priority(a));
+  const others = [...sets.keys()].filter((set) => set !== key && priority(set) >= priority(key));
+  const line = [key, ...others].sort((a, b) => priority(b) - priority(a));
+  return line[0] === key ? [] : line;
 }
 
 /** Whether no agent of the group is still to be created or deleted. */
