@@ -64,6 +64,8 @@ export class ShardClient {
     let silence: ConclaveError | undefined;
     // Shards are added only when the others are full or do not answer, so a new one comes last.
     for (const shard of [...those('room'), ...those('silent'), ...those(undefined)]) {
+      // A writer that is cut off would wait for each shard in turn.
+      if (silence !== undefined && holdings.get(shard) === 'silent') continue;
       try {
         const isStored = await this.#writeTo({ shard, hash }, bytes);
         this.#silentUntilMs.delete(shard);

@@ -114,9 +114,9 @@ describe('the store of blobs', () => {
     expect(await write()).toBe(0);
   });
 
-  it('tries only one new shard when no shard answers', async () => {
-    stage.restart(first);
-    stage.intercept = ({ type }) => (type === 'task' ? timeout : undefined);
+  it('tries only one silent shard and a new one when no shard answers', async () => {
+    for (const agent of [first, 'conclave.blobs:1', 'conclave.blobs:2']) stage.restart(agent);
+    stage.intercept = ({ type }) => (type === 'task' || type === 'query' ? timeout : undefined);
     await expect(blobs.put(randomBytes(10))).rejects.toMatchObject({ code: 'deadlineExceeded' });
     expect(count('task')).toBe(2);
   });
