@@ -22,12 +22,20 @@ describe('deploying flows', () => {
     expect(served.node.asked.filter(({ type }) => type === 'setGroup')).toHaveLength(1);
   });
 
-  it('another reference to the same bytes is no new version', async () => {
-    await put('a');
-    cluster.source = cluster.source?.replace(/"blob":"[^"]*(\w{64})"/, '"blob":"elsewhere:$1"');
-    expect(cluster.source).toContain('elsewhere:');
-    expect(await put('a')).toMatchObject({ version: 1, changed: false });
-  });
+  it.each([
+    { earlier: 'kept', answer: { version: 1, changed: false } },
+    { earlier: 'lost', answer: { version: 2, changed: true } },
+  ])(
+    'another reference to the same bytes is a new version only if the earlier blob is lost: $earlier',
+    async (example) => {
+      await put('a');
+      const [, hash] = /"blob":"[^"]*(\w{64})"/.exec(cluster.source ?? '') ?? [];
+      cluster.source = cluster.source?.replace(`0:${hash}`, `elsewhere:${hash}`);
+      expect(cluster.source).toContain('elsewhere:');
+      if (example.earlier === 'kept') served.node.blobs.stored.set(`elsewhere:${hash}`, toBytes('a'));
+      expect(await put('a')).toMatchObject(example.answer);
+    },
+  );
 
   it('new code is an upgrade, and keeps the size and the placement', async () => {
     await put('a', { replicas: 5, capabilities: ['gpu'], holders: 1 });

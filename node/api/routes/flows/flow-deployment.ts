@@ -93,8 +93,12 @@ function specOf({ type, manifest, placement }: FlowDeployment, known: GroupView 
   });
 }
 
-/** The same bytes may have several references, and they are no new version. */
-function sourceFor({ type, manifest }: FlowDeployment, known: NodeCodeType | undefined): string {
+/** The same bytes may have several references, and they are no new version unless the earlier blob is lost. */
+async function sourceFor(
+  api: Api,
+  { type, manifest }: FlowDeployment,
+  known: NodeCodeType | undefined,
+): Promise<string> {
   const present = known && manifestIn(known.source);
   if (known === undefined || typeof present !== 'object') return sourceOf(manifest);
   if (present.code.runtime !== manifest.code.runtime && known.agents.length > 0) {
@@ -104,7 +108,8 @@ function sourceFor({ type, manifest }: FlowDeployment, known: NodeCodeType | und
   const contentOf = ({ code, flows }: Manifest) => [code.blob.slice(-64), code.runtime, flows];
   // Without agents, nothing has kept the earlier blob.
   const isSame = known.agents.length > 0 && isDeepStrictEqual(contentOf(present), contentOf(manifest));
-  return isSame ? known.source : sourceOf(manifest);
+  const isKept = isSame && (await api.blobs.hold(present.code.blob).then(() => true, unless('blobUnknown')));
+  return isKept ? known.source : sourceOf(manifest);
 }
 
 /** Waits until an earlier rollout or deletion is over. Returns the type and its group as they are then. */
@@ -149,7 +154,7 @@ export async function deployFlows(api: Api, deployment: FlowDeployment) {
   const { type, placement, isForced } = deployment;
   const endMs = performance.now() + readyWithinMs;
   const { group, known } = await settled(api, type, endMs);
-  const source = sourceFor(deployment, known);
+  const source = await sourceFor(api, deployment, known);
   refuseAbove(limits.sourceBytesMax, Buffer.byteLength(source), '"flows"');
   // A group that was scaled to nothing would run no flows.
   const replicas = placement.replicas ?? (group?.replicas || replicasDefault);
