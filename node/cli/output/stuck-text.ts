@@ -9,7 +9,9 @@ export function stuckText(agent: string, stuck: ReturnType<typeof agentJson>['st
     'If one of them returns, the agent continues without a loss. Checkpoints on the other holders:',
   ];
   for (const { name, epoch, sequence, age_ms: ageMs } of stuck.survivors) {
-    lines.push(`  ${name}: step ${sequence} of epoch ${epoch} (${epoch}:${sequence}), as reported ${ageMs} ms ago`);
+    lines.push(
+      `  ${name}: step ${sequence} of epoch ${epoch} (${epoch}:${sequence}), as reported ${Math.round(ageMs)} ms ago`,
+    );
   }
   const [best] = stuck.survivors;
   if (best === undefined) lines.push('  none that is known');
