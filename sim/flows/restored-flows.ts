@@ -69,7 +69,7 @@ export class RestoredFlows {
       onExecutor: (executor, { node }) => void executors.set(executor, node),
     });
     world.install(old.type, program);
-    // The backup has shards and keepers too, which only have to start.
+    // The backup has shards and referrers too, which only have to start.
     if (settings.blobs) new BlobPrograms(world, new BlobRealm(world, old.code), settings.blobs).areSweepsOver = true;
     world.watch({ ended: (ended) => executors.forEach((node, executor) => node === ended && executor.close()) });
     // The time of every world begins at the same date, and a restore comes after its backup.

@@ -19,7 +19,7 @@ import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import { KeptBlobs } from '../checkers/kept-blobs.ts';
 import { BlobRealm } from './blob-realm.ts';
-import { BlobPrograms, type KeeperTask, keeperType } from './programs.ts';
+import { BlobPrograms, type ReferrerTask, referrerType } from './programs.ts';
 
 interface Content {
   /** A `ShardClient` takes the hash from its caller, so any name of that form serves. */
@@ -38,9 +38,9 @@ type Done = (isDone: boolean) => void;
 
 /** Large blobs cost time, so only one has two parts and one has three. */
 const sizes = [300, 0, 1, 40, 41, 700, 2_000, 5_000, partBytes + 1, 2 * partBytes + 100];
-const keepers = [`${keeperType}-1`, `${keeperType}-2`];
+const referrers = [`${referrerType}-1`, `${referrerType}-2`];
 const shards = Array.from({ length: shardsMax }, (_, shard) => shardName(shard));
-/** The log takes the version that keepers need only while no node is joining. */
+/** The log takes the version that referrers need only while no node is joining. */
 const askedAgain = new Set([...retried, 'agentUnplaceable', 'commandInvalid'] as const);
 const callsOfNodeMax = 4;
 /** Factor by which the users wait longer once the faults are over. */
@@ -57,7 +57,7 @@ function contentOf(size: number, number: number): Content {
 
 /** Users who write, hold and read blobs through any node, and refer to some of them for a while. */
 export class BlobUsers implements Participant {
-  readonly agents = [...shards, ...keepers];
+  readonly agents = [...shards, ...referrers];
   /** What the verdict shows. */
   readonly counts = { blobsWritten: 0, blobsRead: 0, blobsGone: 0 };
   entryNodes: readonly NodeId[] | undefined;
@@ -73,13 +73,13 @@ export class BlobUsers implements Participant {
   readonly #contents = sizes.map(contentOf);
   /** The shard that acknowledged each hash last. */
   readonly #shards = new Map<string, number>();
-  /** The hashes that no further keeper may refer to. */
+  /** The hashes that no further referrer may refer to. */
   readonly #referring = new Set<string>();
-  #areKeepersDeployed = false;
+  #areReferrersDeployed = false;
   #isStopped = false;
   /** The nodes of the calls that are under way. */
   readonly #calls: NodeId[] = [];
-  /** The number of requests for keepers that are under way. */
+  /** The number of requests for referrers that are under way. */
   #requests = 0;
   #tasks = 0;
   #lastError = 'none';
@@ -98,19 +98,19 @@ export class BlobUsers implements Participant {
     this.#kept = new KeptBlobs(settings.keptMs, () => world.nowMs);
   }
 
-  /** The first content is the code of the keepers, so their type refers to it for good. */
+  /** The first content is the code of the referrers, so their type refers to it for good. */
   begin(untilMs: number): void {
     const { hash } = this.#contents[0] as Content;
     const source = sourceOf({ code: { blob: hash, runtime: 'node' }, flows: [{ name: 'kept' }] });
     this.#referring.add(hash);
-    this.#ask({ ...deploymentOf(keeperType, keepers.length, 3), source }, () => {
-      this.#areKeepersDeployed = true;
+    this.#ask({ ...deploymentOf(referrerType, referrers.length, 3), source }, () => {
+      this.#areReferrersDeployed = true;
       this.#kept.referred(hash);
     });
     this.#next(untilMs);
   }
 
-  /** Goes on until everything heals, since a bare majority may have lost shards and keepers. */
+  /** Goes on until everything heals, since a bare majority may have lost shards and referrers. */
   #next(faultsEndMs: number): void {
     const world = this.#world;
     const random = this.#random;
@@ -177,20 +177,20 @@ export class BlobUsers implements Participant {
   #onTouched(place: BlobPlace, askedMs: number): void {
     this.#kept.touched(place, askedMs);
     this.#shards.set(place.hash, place.shard);
-    const mayRefer = this.#areKeepersDeployed && !this.#referring.has(place.hash);
+    const mayRefer = this.#areReferrersDeployed && !this.#referring.has(place.hash);
     if (mayRefer && !this.#isStopped && this.#random.chance(0.3)) this.#refer(place);
   }
 
   /**
-   * A keeper refers to the blob for a while, and may pass the reference on to the other. That happens only once: sweeps
+   * A referrer refers to the blob for a while, and may pass the reference on to the other. That happens only once: sweeps
    * follow each other so fast here that two in a row could miss a reference that keeps moving.
    */
   #refer(place: BlobPlace): void {
     const random = this.#random;
     const { hash } = place;
-    const [first = '', second = ''] = random.shuffle([...keepers]);
-    const tell = (agent: string, kind: KeeperTask['kind'], then: () => void): void => {
-      const payload = toBytes(JSON.stringify({ kind, blob: refOf(place) } satisfies KeeperTask));
+    const [first = '', second = ''] = random.shuffle([...referrers]);
+    const tell = (agent: string, kind: ReferrerTask['kind'], then: () => void): void => {
+      const payload = toBytes(JSON.stringify({ kind, blob: refOf(place) } satisfies ReferrerTask));
       this.#ask({ type: 'task', agent, task: commandTaskId(`keep${++this.#tasks}`), payload, ttlMs }, then);
     };
     // The references that are left when the users stop stay for the last reads.
@@ -240,7 +240,7 @@ export class BlobUsers implements Participant {
     const writeMs = withinMs + 2 * silentMs * this.#existingShards().filter(isLost).length;
     this.#await(this.#demandOfWrite(), writeMs, 'eventually-blob-written');
     // A sweep removes nothing while an agent with references is silent.
-    const canSweep = (): boolean => ![...keepers, ...this.#journals].some(isLost);
+    const canSweep = (): boolean => ![...referrers, ...this.#journals].some(isLost);
     const garbage = (): string | undefined => (canSweep() ? this.#garbage() : undefined);
     this.#await(noneWaits(garbage), writeMs + withinMs, 'eventually-blobs-collected');
     this.#programs.areSweepsOver = true;

@@ -10,22 +10,22 @@ import type { BlobSettings } from '../../faults/plan.ts';
 import type { World } from '../../world/world.ts';
 import type { BlobRealm } from './blob-realm.ts';
 
-export const keeperType = 'keeper';
+export const referrerType = 'referrer';
 
-export interface KeeperTask {
+export interface ReferrerTask {
   kind: 'refer' | 'release';
   blob: string;
 }
 
 /** Keeps references in its state, and lists them as a journal does. */
-const keeper: Program = {
+const referrer: Program = {
   start(_context, state = toBytes('[]')) {
     const blobs = new Set(JSON.parse(fromBytes(state)) as string[]);
     return {
       state,
       endures: true,
       handle(payload) {
-        const { kind, blob } = JSON.parse(fromBytes(payload)) as KeeperTask;
+        const { kind, blob } = JSON.parse(fromBytes(payload)) as ReferrerTask;
         if (kind === 'refer') blobs.add(blob);
         else blobs.delete(blob);
         return { ok: true, value: toBytes('null'), state: toBytes(JSON.stringify([...blobs])) };
@@ -71,7 +71,7 @@ class ShardInstance implements Running {
     this.#shard.stop();
   }
 
-  /** The blobs of which the state has any part, by the changes that the shard has reported. */
+  /** The hashes in the replicated state, incomplete blobs included. They come from its changes, not from the shard's memory. */
   hashes(): string[] {
     for (const { offset, removed, inserted } of this.#changes.splice(0))
       this.#stored = joined([this.#stored.subarray(0, offset), inserted, this.#stored.subarray(offset + removed)]);
@@ -82,7 +82,7 @@ class ShardInstance implements Running {
   }
 }
 
-/** The code of shards and keepers in one world. */
+/** The code of shards and referrers in one world. */
 export class BlobPrograms {
   /** Sweeps go on for as long as a shard has a blob, so the end of a run stops them. */
   areSweepsOver = false;
@@ -92,7 +92,7 @@ export class BlobPrograms {
 
   constructor(world: World, realm: BlobRealm, { keptMs, sweepEveryMs, blobsOfShardMax }: BlobSettings) {
     this.#world = world;
-    world.install(keeperType, keeper);
+    world.install(referrerType, referrer);
     world.install(blobsType, {
       start: ({ agent, random }, state = noBytes, _change, host) => {
         const { node, later } = host as ProgramHost;

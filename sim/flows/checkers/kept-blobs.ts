@@ -4,8 +4,8 @@ import { Violation } from '../../engine/checker.ts';
 /** No simulated clock is faster, and a shard measures the age of a blob by its host's clock. */
 const clockRateMax = 1.2;
 
-/** A time without a gap in which a shard must have a blob. */
-interface Term extends BlobPlace {
+/** An uninterrupted period in which a shard must have a blob. */
+interface Retention extends BlobPlace {
   /** Until then no sweep may look at the blob. */
   youngUntilMs: number;
   /** Infinity while a reference keeps the blob. */
@@ -20,8 +20,8 @@ export class KeptBlobs {
   readonly name = 'anytime-blob-kept';
   readonly #youngMs: number;
   readonly #nowMs: () => number;
-  /** The latest term, by reference. */
-  readonly #terms = new Map<string, Term>();
+  /** The latest retention, by reference. */
+  readonly #retentions = new Map<string, Retention>();
   /** When the reference to each hash was acknowledged. */
   readonly #referredMs = new Map<string, number>();
 
@@ -32,43 +32,45 @@ export class KeptBlobs {
 
   /** The blobs that must be there now. */
   get owed(): BlobPlace[] {
-    return [...this.#terms.values()].filter((term) => this.#lasts(term));
+    return [...this.#retentions.values()].filter((retention) => this.#lasts(retention));
   }
 
   /** A write or a hold that began at `askedMs` has succeeded. The shard may have seen it at once. */
   touched({ shard, hash }: BlobPlace, askedMs: number): void {
-    const known = this.#terms.get(refOf({ shard, hash }));
-    const term = known !== undefined && this.#lasts(known) ? known : { shard, hash, youngUntilMs: 0, untilMs: 0 };
-    term.youngUntilMs = Math.max(term.youngUntilMs, askedMs + this.#youngMs);
-    const isReferred = (this.#referredMs.get(hash) ?? Infinity) < term.youngUntilMs;
-    term.untilMs = isReferred ? Infinity : Math.max(term.untilMs, term.youngUntilMs);
-    this.#terms.set(refOf(term), term);
+    const known = this.#retentions.get(refOf({ shard, hash }));
+    const retention = known !== undefined && this.#lasts(known) ? known : { shard, hash, youngUntilMs: 0, untilMs: 0 };
+    retention.youngUntilMs = Math.max(retention.youngUntilMs, askedMs + this.#youngMs);
+    const isReferred = (this.#referredMs.get(hash) ?? Infinity) < retention.youngUntilMs;
+    retention.untilMs = isReferred ? Infinity : Math.max(retention.untilMs, retention.youngUntilMs);
+    this.#retentions.set(refOf(retention), retention);
   }
 
   /** A reference is acknowledged. It keeps the hash in all shards. */
   referred(hash: string): void {
     const nowMs = this.#nowMs();
     this.#referredMs.set(hash, nowMs);
-    for (const term of this.#terms.values())
-      if (term.hash === hash && nowMs < term.youngUntilMs) term.untilMs = Infinity;
+    for (const retention of this.#retentions.values())
+      if (retention.hash === hash && nowMs < retention.youngUntilMs) retention.untilMs = Infinity;
   }
 
   /** The removal of the last reference is about to be requested. */
   released(hash: string): void {
     this.#referredMs.delete(hash);
-    for (const term of this.#terms.values()) if (term.hash === hash) term.untilMs = term.youngUntilMs;
+    for (const retention of this.#retentions.values())
+      if (retention.hash === hash) retention.untilMs = retention.youngUntilMs;
   }
 
   /** A read or a hold begins. Returns the function to call if its answer is that there is no such blob. */
   sought({ shard, hash }: WantedBlob): (node: string) => void {
-    const terms = [...this.#terms.values()].filter(
-      (term) => term.hash === hash && term.shard === (shard ?? term.shard) && this.#lasts(term),
+    const retentions = [...this.#retentions.values()].filter(
+      (retention) =>
+        retention.hash === hash && retention.shard === (shard ?? retention.shard) && this.#lasts(retention),
     );
     return (node) => {
-      const term = terms.find((each) => this.#lasts(each));
-      if (term === undefined) return;
-      const why = term.untilMs === Infinity ? 'something refers to it' : 'it is young';
-      throw new Violation(this.name, `${node} does not find the blob ${refOf(term)}, though ${why}`);
+      const retention = retentions.find((each) => this.#lasts(each));
+      if (retention === undefined) return;
+      const why = retention.untilMs === Infinity ? 'something refers to it' : 'it is young';
+      throw new Violation(this.name, `${node} does not find the blob ${refOf(retention)}, though ${why}`);
     };
   }
 
@@ -83,7 +85,7 @@ export class KeptBlobs {
     return hash && `${shard} still has the blob ${hash}, which nothing refers to`;
   }
 
-  #lasts({ untilMs }: Term): boolean {
+  #lasts({ untilMs }: Retention): boolean {
     return this.#nowMs() < untilMs;
   }
 }
