@@ -39,7 +39,7 @@ export class Together {
   readonly #lastSearches = new Map<string, number>();
   #count = 0;
   /** When a set has found room: all sets of at least its priority, the highest first. They are tried without a delay. */
-  #line: string[] = [];
+  #round: string[] = [];
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
@@ -51,7 +51,7 @@ export class Together {
   reset(): void {
     this.#pauses.clear();
     this.#lastSearches.clear();
-    this.#line = [];
+    this.#round = [];
   }
 
   tick(): void {
@@ -67,14 +67,14 @@ export class Together {
     for (const key of this.#lastSearches.keys()) if (!waiting.has(key)) this.#lastSearches.delete(key);
     for (const [key, agents] of waiting)
       if (this.#decisions.isProposed('together', key) || !isWhole(state, agents)) waiting.delete(key);
-    this.#line = this.#line.filter((key) => waiting.has(key));
-    const inLine = this.#line.shift();
+    this.#round = this.#round.filter((key) => waiting.has(key));
+    const inRound = this.#round.shift();
     // Each tick makes one search at most, because the leader has heartbeats to send.
-    const key = inLine ?? this.#nextDue([...waiting.keys()]);
+    const key = inRound ?? this.#nextDue([...waiting.keys()]);
     if (key === undefined) return;
     this.#count += 1;
     this.#lastSearches.set(key, this.#count);
-    this.#reserve(key, waiting.get(key) ?? [], inLine === undefined ? lineFor(key, waiting) : []);
+    this.#reserve(key, waiting.get(key) ?? [], inRound === undefined ? roundFor(key, waiting) : []);
   }
 
   /** The set that was tried longest ago. Otherwise many sets without room would keep later ones from being tried. */
@@ -83,8 +83,8 @@ export class Together {
     return due.sort((a, b) => (this.#lastSearches.get(a) ?? 0) - (this.#lastSearches.get(b) ?? 0))[0];
   }
 
-  /** `line`: unless empty, the order in which sets get room that this one finds, since it may be new to them. */
-  #reserve(key: string, agents: readonly AgentRecord[], line: string[]): void {
+  /** If the set finds room and `round` is not empty, that round begins instead: the room may be new to the higher sets. */
+  #reserve(key: string, agents: readonly AgentRecord[], round: string[]): void {
     const { state } = this.#decisions;
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
     const planner = this.#findRoom(asks);
@@ -92,8 +92,8 @@ export class Together {
       this.#pauses.fail(key, this.#context.nowMs);
       return this.#leavePending(agents);
     }
-    if (line.length > 0) {
-      this.#line = line;
+    if (round.length > 0) {
+      this.#round = round;
       return;
     }
     const seats = reservationsFor(state, agents, (id) => planner.nodeOf(id));
@@ -149,11 +149,11 @@ export const reservationsFor = (
  * The sets of a higher priority, then this one, then the others of its priority, which would otherwise each repeat the
  * searches of the higher ones. Empty if there is no higher one.
  */
-function lineFor(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
+function roundFor(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
   const priority = (set: string): number => priorityOf(sets.get(set)?.[0] ?? {});
   const others = [...sets.keys()].filter((set) => set !== key && priority(set) >= priority(key));
-  const line = [key, ...others].sort((a, b) => priority(b) - priority(a));
-  return line[0] === key ? [] : line;
+  const round = [key, ...others].sort((a, b) => priority(b) - priority(a));
+  return round[0] === key ? [] : round;
 }
 
 /** Whether no agent of the group is still to be created or deleted. */

@@ -116,7 +116,7 @@ export class GatewayServer {
       throw new Refusal(
         400,
         'step_over',
-        'The step or try of this request is over. No provider was asked. Await the call, and do not send it from a queue or task that an earlier try began.',
+        'The try of the step that sent this request has ended. No provider was asked. Await the call inside the step, and do not send it from a queue or task that an earlier try created.',
       );
     try {
       await this.#answer({ caller, request, call, incoming, response });

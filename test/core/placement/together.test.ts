@@ -130,7 +130,7 @@ describe('agents that are placed together', () => {
     const log = new Log(3);
     for (let n = 0; n < 5; n++) log.deploy(`high${n}`, 100, true, 9);
     for (let n = 0; n < 5; n++) log.deploy(`low${n}`, 1, true, 0);
-    // Five searches without room, one that finds some, and one line of all ten sets.
+    // Five searches without room, one that finds some, and one round of all ten sets.
     for (let passes = 0; passes < 16; passes++) void [log.look(1), log.commit()];
     expect([...log.state.agents.values()].filter(({ seat }) => seat !== undefined)).toHaveLength(5);
   });
