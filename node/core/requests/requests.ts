@@ -9,7 +9,7 @@ import type { Peers } from '../membership/peers.ts';
 import type { RemovedNode } from '../model/access/removal.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { isOtherContent } from '../model/asked-before.ts';
-import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
+import { type ConclaveError, type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
@@ -128,6 +128,18 @@ const requestOf = ({ id, site }: PendingOperation): string => (site === undefine
 
 /** Errors worth a retry: another node, or this one a moment later, may have a better answer. */
 const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotReady', 'notMember'];
+
+/**
+ * Whether the operation is an agent's message. If that finds no room, its sender repeats it: the receiver may be waiting
+ * for a newer `settledBelow` than this request has.
+ */
+const isMessage = (operation: Operation): boolean => operation.type === 'task' && operation.settledBelow !== undefined;
+
+/** A refusal for lack of room, which says whether an earlier attempt may have taken effect. */
+const noRoom = (error: ErrorBody, mayHaveHappened: boolean): Outcome => ({
+  ok: false,
+  error: mayHaveHappened ? { ...error, details: { ...error.details, mayHaveHappened } } : error,
+});
 
 /**
  * The requests of users, on whatever node they arrive. A request is answered here if this node can answer it, and is
@@ -564,8 +576,10 @@ export class Requests {
   #onOutcome(pending: PendingOperation, answer: Outcome): void {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
     const outcome = this.#inViewOfSite(pending, answer);
+    if (!outcome.ok && outcome.error.code === 'backlogFull' && isMessage(pending.operation))
+      this.#end(pending, noRoom(outcome.error, pending.tries > 1));
     // The tick sends the operation again.
-    if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) pending.sentTo = undefined;
+    else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) pending.sentTo = undefined;
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
       this.#end(
         pending,
@@ -637,11 +651,11 @@ export class Requests {
     if (code === 'backlogFull') {
       // A host that has no room now says nothing about the earlier attempt. The task is sent again later. The refusal of
       // the only attempt is final: the host keeps no record of it, but the transport delivers no frame twice.
-      if (mayBeDone) return this.#awaitRoom(pending, answer.retryAfterMs);
+      if (mayBeDone && !isMessage(pending.operation)) return this.#awaitRoom(pending, answer.retryAfterMs);
       const { agentQueueMax } = this.#context.settings;
       const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = agentQueueMax } = answer;
       const full = { what, max, ...(retryAfterMs !== undefined && { retryAfterMs }) };
-      this.#end(pending, refusal(errors.backlogFull(full)));
+      this.#end(pending, noRoom(refusal(errors.backlogFull(full)).error, mayBeDone));
     } else if (code === 'agentUnknown') {
       this.#end(pending, refusal(mayBeDone ? unknownTask({ agent, task }) : errors.agentUnknown({ agent })));
     } else if (code === 'taskUnknown') {

@@ -167,6 +167,16 @@ test('a repeated task that finds no room is sent again when the host expects roo
   expect([...entry.outcomes]).toEqual([]);
 });
 
+test('a repeated message that finds no room returns to its sender, which knows what has settled since', () => {
+  const entry = new EntryNode();
+  const outcomes: Outcome[] = [];
+  const message = { agent: 'a', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
+  entry.requests.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
+  entry.pass(defaultSettings.taskRetryMs);
+  entry.answer(message.task, { ok: false, refusal: 'backlogFull', retryAfterMs: 100 });
+  expect(outcomes).toMatchObject([{ error: { code: 'backlogFull', details: { mayHaveHappened: true } } }]);
+});
+
 test('a task whose host cannot be reached goes to the leader', () => {
   const entry = new EntryNode();
   entry.away.add('host');
