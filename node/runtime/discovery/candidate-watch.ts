@@ -26,7 +26,8 @@ const scoreOf = ({ cpu_usage_percent: cpu = 0, memory_percent: memory = 0 }: Rec
 
 /** Checks one candidate again and again, and renews its lease for as long as it is healthy. */
 export class CandidateWatch {
-  readonly candidate: Candidate;
+  /** The latest description. Its id, name and address never change. */
+  candidate: Candidate;
   readonly #init: CandidateWatchInit;
   readonly #foundMs = Date.now();
   #health: HealthCheck = { problem: 'it has not been checked yet' };
@@ -87,7 +88,8 @@ export class CandidateWatch {
   }
 
   async #check(): Promise<void> {
-    const { candidate, check, usage } = this.#init;
+    const { candidate } = this;
+    const { check, usage } = this.#init;
     if (candidate.url === undefined) return;
     this.#health = await check(candidate.url);
     this.#checkedMs = Date.now();
@@ -105,10 +107,10 @@ export class CandidateWatch {
 
   async #renew(url: string, protocol: Registration['protocol']): Promise<void> {
     if (this.#isStopped) return;
-    const { candidate, source, lease } = this.#init;
-    const { name, image, secret } = candidate;
+    const { source, lease } = this.#init;
+    const { id, name, image, secret } = this.candidate;
     const { cpu_count: _cores, memory_limit: _limit, ...load } = this.#usage;
-    const metadata = image === undefined ? {} : { image, docker_id: candidate.id };
+    const metadata = image === undefined ? {} : { image, docker_id: id };
     const registration = { name, url, protocol, source, ...this.#offer(), metadata, secret };
     await lease?.renew(registration, { score: scoreOf(load), load });
   }

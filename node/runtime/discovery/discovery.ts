@@ -114,9 +114,14 @@ export class Discovery implements DiscoverySource {
   }
 
   #takeContainers(candidates: readonly Candidate[], engine: DockerEngine): void {
-    const described = new Map(candidates.map((candidate) => [candidate.id, JSON.stringify(candidate)]));
+    const listed = new Map(candidates.map((candidate) => [candidate.id, candidate]));
     for (const [id, watch] of this.#containers) {
-      if (described.get(id) === JSON.stringify(watch.candidate)) continue;
+      const candidate = listed.get(id);
+      // Name and address identify a registrant. The rest may change, as the image does when its tag is moved.
+      if (candidate?.name === watch.candidate.name && candidate.url === watch.candidate.url) {
+        watch.candidate = candidate;
+        continue;
+      }
       void watch.withdraw();
       this.#containers.delete(id);
     }
