@@ -13,6 +13,7 @@ const ownership = { owner: 'discovery', asAdmin: true };
 export class Lease {
   readonly #ask: (operation: Operation) => Promise<Outcome>;
   #view: RegistrantView | undefined;
+  #found: Pick<Registration, 'name' | 'source'> | undefined;
   /** The last registration as JSON: a program that can do something else is registered again. */
   #registered = '';
   #refusal: string | undefined;
@@ -22,38 +23,59 @@ export class Lease {
   }
 
   get registrant(): string | undefined {
-    return this.#view?.id;
+    return this.#isOfAnother ? undefined : this.#view?.id;
   }
 
   /** Why the cluster places no agents there. */
   get problem(): string | undefined {
     if (this.#refusal !== undefined) return this.#refusal;
+    if (this.#isOfAnother) return `its address still belongs to ${this.#view?.id}`;
     return this.#view?.state === 'active' ? undefined : this.#view?.reason || 'it is being registered';
   }
 
-  /** Whether the program has registered by itself. Its own heartbeats then decide, and this node only looks on. */
-  get #isSelfRegistered(): boolean {
-    return this.#view?.source === 'registered';
+  /**
+   * Whether the record at the address is not this lease's: the program has registered by itself, or was found under
+   * another name. The heartbeats of others then decide, and this node only looks on.
+   */
+  get #looksOn(): boolean {
+    return this.#view !== undefined && (this.#view.source === 'registered' || this.#view.name !== this.#found?.name);
+  }
+
+  /** Whether the record was made for another container, or by a scan, which knows no labels and no secret. */
+  get #isOfAnother(): boolean {
+    return this.#looksOn && this.#found?.source === 'discovered' && this.#view?.source !== 'registered';
   }
 
   async renew(found: Omit<Registration, 'leaseMs'>, load: RegistrantLoad): Promise<void> {
+    this.#found = found;
     const registration = { ...found, leaseMs: registrantLimits.leaseMsDefault };
     const wrong = registrantChecks.register({ registration, ...ownership });
     this.#refusal = wrong && `its description is invalid (${wrong})`;
     if (wrong !== undefined) return;
     if (this.#view !== undefined) await this.#refresh(this.#view.id, load);
-    const isCurrent = this.#isSelfRegistered
-      ? this.#view?.state === 'active'
-      : this.#registered === JSON.stringify(found);
-    if (this.#view !== undefined && isCurrent) return;
-    await this.#take({ type: 'register', registration, ...ownership });
+    const isCurrent = this.#looksOn ? this.#view?.state === 'active' : this.#registered === JSON.stringify(found);
+    if (this.#view !== undefined && isCurrent && this.#scanInTheWay === undefined) return;
+    await this.#register(registration);
     if (this.#view === undefined || this.#refusal !== undefined) return;
     this.#registered = JSON.stringify(found);
     await this.#refresh(this.#view.id, load);
   }
 
+  /** The record of a scan would never expire, as the program answers the scanning node, too. */
+  get #scanInTheWay(): string | undefined {
+    return this.#isOfAnother && this.#view?.source === 'scanned' ? this.#view.id : undefined;
+  }
+
+  async #register(registration: Registration): Promise<void> {
+    await this.#take({ type: 'register', registration, ...ownership });
+    const registrant = this.#scanInTheWay;
+    if (registrant === undefined || this.#refusal !== undefined) return;
+    await this.#ask({ type: 'deregister', registrant, ...ownership });
+    await this.#take({ type: 'register', registration, ...ownership });
+  }
+
   #refresh(registrant: string, load: RegistrantLoad): Promise<void> {
-    if (this.#isSelfRegistered) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
+    if (this.#looksOn) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
     return this.#take({ type: 'heartbeat', registrant, ...load, ...ownership });
   }
 
@@ -66,7 +88,7 @@ export class Lease {
 
   /** If the cluster cannot be asked, the lease expires by itself. */
   async end(): Promise<void> {
-    if (this.#view === undefined || this.#isSelfRegistered) return;
+    if (this.#view === undefined || this.#looksOn) return;
     await this.#ask({ type: 'deregister', registrant: this.#view.id, ...ownership });
   }
 }
