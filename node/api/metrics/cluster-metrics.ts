@@ -78,7 +78,12 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
   return [
     { name: 'conclave_node_info', help: 'This node', type: 'gauge', values: [{ value: 1, labels }] },
     gauge('conclave_ready', 'Whether this node is a member and hears a leader with a majority', isReady),
-    gauge('conclave_leader_known', 'Whether this node knows a leader', leader !== undefined),
+    // A learner has no election timeout, so it remembers a dead leader for ever.
+    gauge(
+      'conclave_leader_known',
+      'Whether this node knows a leader and hears it',
+      leader !== undefined && mode === 'quorum',
+    ),
     gauge('conclave_is_leader', 'Whether this node leads', leader?.id === self),
     gauge('conclave_is_autonomous', 'Whether this node is cut off from the majority', mode === 'autonomous'),
     {
