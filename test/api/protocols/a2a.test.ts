@@ -163,6 +163,21 @@ test('tasks are listed by context and state, in pages, and can be cancelled unti
   await expect(echoing.resubscribeTask(named(id)).next()).rejects.toMatchObject({ name: 'UnsupportedOperationError' });
 });
 
+test('a task is listed as waiting although older approvals fill a page', async () => {
+  const { cluster, listen } = flowsBehindServers();
+  const details = { text: 'x'.repeat(60_000) };
+  const asking = flow(
+    'asking',
+    (run, count: number) => Promise.all(Array.from({ length: count }, () => run.approval('Send?', details))),
+    { a2a: true },
+  );
+  cluster.deploy('asking', [asking]);
+  const client = await connect((await listen()).url);
+  await send(client, 'many', { data: 20 });
+  await send(client, 'one', { data: 1 });
+  expect((await list(client, { status: 'TASK_STATE_INPUT_REQUIRED' })).totalSize).toBe(2);
+});
+
 test('requests are refused with the codes of the specification, and tokens hold as on the HTTP API', async () => {
   const { server, cluster } = await started();
   await cluster.service.start('hidden', '1', { id: 'of-hidden', by: 'test' });

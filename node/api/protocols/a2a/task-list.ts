@@ -4,7 +4,7 @@ import type { FlowType, FoundFlow } from '../../../flows/model/directory.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 import { contextLabel } from '../../../flows/model/run-tracer.ts';
 import { bytesOf } from '../../../flows/model/value.ts';
-import { type EndStatus, type RunSummary } from '../../../flows/model/views.ts';
+import type { ApprovalView, EndStatus, RunSummary } from '../../../flows/model/views.ts';
 import type { A2aExchange } from '../../routes/protocols/exchange.ts';
 import { malformed } from './messages.ts';
 import { TaskReader } from './task-reader.ts';
@@ -12,6 +12,7 @@ import { idsOf, type Question, type Standing, stateOf, statusOf } from './task-s
 
 const pageSizeDefault = 50;
 const pageSizeMax = 100;
+const queriesAtOnceMax = 32;
 
 interface Listed {
   run: RunSummary;
@@ -38,8 +39,21 @@ function standingOf(
   return { end, asked, isBegun: operations > 0, sinceMs: endedMs ?? asked?.askedMs ?? startedMs };
 }
 
+/** The oldest open approval of each run that has one. */
+async function approvalsOf({ flows }: A2aExchange, runs: readonly RunSummary[]): Promise<ApprovalView[]> {
+  const approvals: ApprovalView[] = [];
+  for (let at = 0; at < runs.length; at += queriesAtOnceMax) {
+    const asked = runs
+      .slice(at, at + queriesAtOnceMax)
+      .map(({ agent, id: run }) => flows.query(agent, { kind: 'approvals', limit: 1, filter: { run } }));
+    approvals.push(...(await Promise.all(asked)).flat());
+  }
+  return approvals;
+}
+
 /** The newest runs of the flow, as many as one list has. */
-async function newestRuns({ flows }: A2aExchange, found: FoundFlow, contextId: string): Promise<Listed[]> {
+async function newestRuns(exchange: A2aExchange, found: FoundFlow, contextId: string): Promise<Listed[]> {
+  const { flows } = exchange;
   const flow = found.flow.name;
   const passes = ({ type }: FlowType): boolean => type === found.type;
   const label = contextId === '' ? {} : { label: [contextLabel, contextId] as [string, string] };
@@ -53,8 +67,12 @@ async function newestRuns({ flows }: A2aExchange, found: FoundFlow, contextId: s
     const message = `The agent ${silent} did not answer, so tasks would be missing. Ask again in a moment.`;
     throw new A2AError({ message, metadata: { code: 'agentNotReady', status: '503' } });
   }
+  // The page has the oldest approvals, so it may lack those of the newest runs.
+  const onPage = new Set(approvals.items.map(({ run }) => run));
+  const unsure = approvals.hasMore ? runs.items.filter(({ id, current }) => current && !onPage.has(id)) : [];
+  const open = [...approvals.items, ...(await approvalsOf(exchange, unsure))];
   const oldest = new Map<string, Question>();
-  for (const { id, run, question, askedMs } of approvals.items.toReversed()) {
+  for (const { id, run, question, askedMs } of open.toReversed()) {
     oldest.set(run, { approval: id, question, askedMs });
   }
   return runs.items.map((run) => ({ run, standing: standingOf(run, oldest.get(run.id)) }));
