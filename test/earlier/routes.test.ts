@@ -3,8 +3,8 @@ import type { FoundProgram } from '../../node/core/interface/discovery.ts';
 import type { AgentView } from '../../node/core/interface/operation.ts';
 import { errors } from '../../node/core/model/errors.ts';
 import type { RegistrantView } from '../../node/core/model/registrants/registrant.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
-import { agentView } from '../api/fake-node.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { agentView, explanationView } from '../api/fake-node.ts';
 import { registrantView } from '../api/registrants/registrant-view.ts';
 import { EarlierNode } from './earlier-node.ts';
 
@@ -191,6 +191,25 @@ describe('agents', () => {
     expect((await migrate({ agent_id: 'b' })).status).toBe(400);
     at.node.answers.migrate = ({ agent }) => ({ agent: inContainer(agent, 'gpu', { status: 'recovering' }) });
     expect((await migrate({})).status).toBe(400);
+  });
+
+  const migrateWithoutState = (target_container_id?: string) =>
+    at.send('POST', '/agents/a/migrate', { agent_id: 'a', preserve_state: false, target_container_id });
+  const checkpointTasks = () => at.asked('task').map(({ payload }) => JSON.parse(fromBytes(payload)));
+
+  it.each([
+    ['unknown', ['plain', 'gpu'], []],
+    ['plain', ['plain', 'gpu'], []],
+    [undefined, ['plain'], []],
+    ['gpu-name', ['plain', 'gpu'], ['conclave:drop-state', 'conclave:fetch-state']],
+    [undefined, ['plain', 'gpu'], ['conclave:drop-state', 'conclave:fetch-state']],
+  ])('a refused migration to %s keeps the state, where %j can take the agent', async (target, fitting, tasks) => {
+    const ranked = fitting.map((node) => ({ node, name: `${node}-name`, score: 1, why: '' }));
+    const containers = { strategy: '', node: 'plain', ranked, rejected: [] };
+    at.node.answers.explain = ({ agent }) => explanationView(agent, { now: { ...containers, containers } });
+    at.node.answers.migrate = ({ agent }) => errors.containerNotEligible({ agent, reason: 'it is full' });
+    expect((await migrateWithoutState(target)).status).toBe(400);
+    expect(checkpointTasks()).toEqual(tasks);
   });
 
   it('deployments name their containers', async () => {

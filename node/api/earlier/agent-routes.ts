@@ -71,17 +71,37 @@ interface Move {
   preservesState: boolean;
 }
 
+async function changeCheckpoint(api: Api, agent: string, how: keyof typeof checkpointTasks): Promise<void> {
+  const payload = toBytes(JSON.stringify(checkpointTasks[how]));
+  await perform(api, { type: 'task', agent, task: randomUUID(), payload, ttlMs: checkpointTtlMs });
+}
+
+/** A container that does not answer is a reason to move, and the state after the last task is replicated. */
+const fetchState = (api: Api, agent: string): Promise<void> => changeCheckpoint(api, agent, 'fetch').catch(() => {});
+
+/** Whether the leader would now let the agent leave its present container for the wanted one. */
+async function canLeave(api: Api, { agent, container }: Move, present: string | undefined): Promise<boolean> {
+  const { containers } = (await perform(api, { type: 'explain', agent, consistency: 'leader' })).now;
+  if (containers === undefined || containers.omitted?.ranked) return true;
+  return containers.ranked.some(
+    ({ node, name }) => node !== present && (!container || [node, name].includes(container)),
+  );
+}
+
 /** Moves an agent to another container, and returns both ids. Throws unless the agent answers there. */
-export async function move(api: Api, { agent, container, reason, preservesState }: Move) {
+export async function move(api: Api, wish: Move) {
+  const { agent, container, reason, preservesState } = wish;
   const { remote } = await agentOf(api, agent);
-  if (remote?.protocol === 'earlier') {
-    const payload = toBytes(JSON.stringify(preservesState ? checkpointTasks.fetch : checkpointTasks.drop));
-    await perform(api, { type: 'task', agent, task: randomUUID(), payload, ttlMs: checkpointTtlMs }).catch((error) => {
-      // A container that does not answer is a reason to move, and the state after the last task is replicated.
-      if (!preservesState) throw error;
+  const isEarlier = remote?.protocol === 'earlier';
+  if (isEarlier && preservesState) await fetchState(api, agent);
+  // An agent that stays needs its replicated state when its container dies.
+  const dropsState = isEarlier && !preservesState && (await canLeave(api, wish, remote.container));
+  const moved = await (dropsState ? changeCheckpoint(api, agent, 'drop') : Promise.resolve())
+    .then(() => perform(api, { type: 'migrate', agent, reason, ...(container && { container }) }))
+    .catch(async (error: Error) => {
+      if (dropsState) await fetchState(api, agent);
+      throw error;
     });
-  }
-  const moved = await perform(api, { type: 'migrate', agent, reason, ...(container && { container }) });
   const { status, migration, remote: now } = moved.agent;
   if (status === 'active' && migration === undefined) return { from: remote?.container, to: now?.container };
   throw new Refusal(
