@@ -180,6 +180,24 @@ describe('agents', () => {
     expect(at.asked('delete')).toMatchObject([{ agent: at.asked('deploy')[0]?.name }]);
   });
 
+  it('an agent whose start cannot be read is deleted, so that the client may deploy again', async () => {
+    at.node.answers.agent = () => errors.leaderUnknown({});
+    expect((await deploy({})).status).toBe(503);
+    expect(at.asked('delete')).toMatchObject([{ agent: at.asked('deploy')[0]?.name }]);
+  });
+
+  it('the error names an agent that could not be deleted', async () => {
+    at.node.answers.agent = at.node.answers.delete = () => errors.leaderUnknown({});
+    const { status, body } = await deploy({});
+    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${at.asked('deploy')[0]?.name}`)]);
+    expect(body.detail).not.toContain('Nothing was changed');
+  });
+
+  it('an agent that runs is a success, even if its state cannot be read', async () => {
+    at.node.answers.state = ({ agent }) => errors.agentNotReady({ agent });
+    expect(await deploy({})).toMatchObject({ status: 200, body: { deployment_details: { success: true } } });
+  });
+
   it('a migration counts only when the agent answers in its new container (fault 12)', async () => {
     const migrate = (body: object) => at.send('POST', '/agents/a/migrate', { agent_id: 'a', ...body });
     expect((await migrate({ preserve_state: false })).body).toEqual({

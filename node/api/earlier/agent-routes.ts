@@ -38,6 +38,25 @@ const probedContainers = (api: Api): Promise<RegistrantView[]> =>
     probedWithinMs,
   );
 
+/** Deletes the agent of a deployment that fails. The client learns no id, so nobody else would. */
+async function discard(api: Api, agent: string): Promise<void> {
+  await perform(api, { type: 'delete', agent }).catch((error: Error) => {
+    if (hasCode(error, 'agentUnknown')) return;
+    const advice = `It may still run. Use "conclave delete ${agent}" before you deploy again.`;
+    throw new Refusal(
+      504,
+      `Agent ${agent} was deployed, but neither its start nor its deletion is confirmed. ${advice}`,
+    );
+  });
+}
+
+/** The container's answer to the deployment of an active agent, which had `success` if nothing else can be read. */
+const deploymentDetailsOf = (api: Api, agent: string): Promise<object> =>
+  perform(api, { type: 'state', agent, ttlMs: startedWithinMs }).then(
+    ({ state }) => (parseExactly(fromBytes(state)) as EarlierState).deployment_details,
+    () => ({ success: true }),
+  );
+
 async function deploy({ api, body }: Call) {
   const deployment = readDeployment(body);
   const operation = toDeploy(deployment, await probedContainers(api));
@@ -46,20 +65,22 @@ async function deploy({ api, body }: Call) {
   });
   const id = operation.name as string;
   const hasEnded = ({ status }: AgentView): boolean => status === 'active' || status === 'crash_looping';
-  const { status, remote, crashLoop, reason } = await settled(() => agentOf(api, id), hasEnded, startedWithinMs);
+  const started = settled(() => agentOf(api, id), hasEnded, startedWithinMs);
+  const { status, remote, crashLoop, reason } = await started.catch(async (error: Error) => {
+    await discard(api, id);
+    throw error;
+  });
   if (status !== 'active') {
-    // The client learns no id, so nobody would delete an agent that went on trying.
-    await perform(api, { type: 'delete', agent: id });
+    await discard(api, id);
     const advice = 'No agent was left. The log of the container may say more.';
     throw new Refusal(400, `The agent did not start: ${crashLoop?.reason ?? reason}. ${advice}`);
   }
-  const { state } = await perform(api, { type: 'state', agent: id, ttlMs: startedWithinMs });
   return {
     success: true,
     agent_id: id,
     container_id: remote?.container,
     container_name: remote?.containerName,
-    deployment_details: (parseExactly(fromBytes(state)) as EarlierState).deployment_details,
+    deployment_details: await deploymentDetailsOf(api, id),
   };
 }
 
