@@ -167,6 +167,13 @@ describe('agents', () => {
     ]);
   });
 
+  it('long numbers reach the container with all their digits', async () => {
+    const fields = '"agent_config":{"account":1234567890123456789},"resource_requirements":{"min_cpu":2.0}';
+    expect((await at.send('POST', '/agents/deploy', `{"agent_type":"a",${fields}}`)).status).toBe(200);
+    expect(at.asked('deploy')[0]?.config).toContain(fields);
+    expect(at.asked('deploy')[0]?.capabilities).toContain('millicores>=2000');
+  });
+
   it('too little free memory is refused with 400, and an unknown strategy with 500', async () => {
     const hungry = { deployment_strategy: 'resource_based', resource_requirements: { memory: 9 * gib } };
     expect((await deploy(hungry)).status).toBe(400);

@@ -3,14 +3,16 @@ import { offers } from '../../../strategies/capability.ts';
 import type { OperationOf } from '../../core/interface/operation.ts';
 import { type EarlierConfig, earlierTypePrefix, sizeCapabilities } from '../../core/model/registrants/earlier-agent.ts';
 import type { RegistrantView } from '../../core/model/registrants/registrant.ts';
+import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { isActive, resourcesOf } from './containers.ts';
 import { idPart, Refusal, timeDigits } from './earlier-route.ts';
-import { amount, flag, object, optional, readBody, readFields, text, texts, withDefault } from './fields.ts';
+import { amount, flag, object, objectIn, optional, readBody, readFields, text, texts, withDefault } from './fields.ts';
 
+/** The objects that the container gets as they are. */
+const passedOn = { agent_config: withDefault(object, {}), resource_requirements: withDefault(object, {}) };
 const deployBody = {
   agent_type: text,
-  agent_config: withDefault(object, {}),
-  resource_requirements: withDefault(object, {}),
+  ...passedOn,
   preferred_container: optional(text),
   deployment_strategy: withDefault(text, 'least_loaded'),
   constraints: withDefault(object, {}),
@@ -36,7 +38,8 @@ export function readDeployment(body: string) {
   const { required_capabilities: required, require_capability: one } = constraints;
   const [cores, bytes] = (['min_cpu', 'min_memory'] as const).map((name) => Math.max(constraints[name], needs[name]));
   const capabilities = ['agent_runner', ...required, ...(one ? [one] : []), ...sizeCapabilities('>=', cores, bytes)];
-  return { ...given, needs, capabilities: [...new Set(capabilities)], type: idPart(given.agent_type) };
+  const exact = readFields(objectIn(body, parseExactly), passedOn, 'body');
+  return { ...given, ...exact, needs, capabilities: [...new Set(capabilities)], type: idPart(given.agent_type) };
 }
 
 type Deployment = ReturnType<typeof readDeployment>;
