@@ -14,6 +14,7 @@ async function entryNodeOf(cluster: SmallCluster, hasLeader = true) {
   const node = {
     leaderReads: 0,
     start: (id: string) => cluster.settle(service.start('work', '1', { id, by: 'test' })),
+    locate: (id: string) => cluster.settle(service.locate('work', id)),
   };
   const ask = async (operation: Operation): Promise<Outcome> => {
     if (operation.type !== 'nodeCodeTypes') return cluster.ask(operation);
@@ -71,4 +72,18 @@ test('runs start after the count was lowered again, and soon without the leader'
   expect([(await node.start('b')).isNew, node.leaderReads]).toEqual([true, 1]);
   await cluster.pass(600_000);
   expect([(await node.start('c')).isNew, node.leaderReads]).toEqual([true, 1]);
+});
+
+test('a lagging node finds a run on a new agent, and asks the leader only for runs that it misses', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', flows, 1);
+  await cluster.start('work', 1, 'old');
+  const [lagging, cutOff] = [await entryNodeOf(cluster), await entryNodeOf(cluster, false)];
+  cluster.deploy('work', flows, 3);
+  const address = await cluster.start('work', 1, 'a');
+  expect(await lagging.locate('a')).toMatchObject(address);
+  await expect(lagging.locate('absent')).rejects.toMatchObject({ code: 'runUnknown' });
+  await expect(cutOff.locate('a')).rejects.toMatchObject({ status: 503 });
+  expect(await cutOff.locate('old')).toMatchObject({ agent: 'work-1' });
+  await expect(cutOff.locate('no id')).rejects.toMatchObject({ code: 'runUnknown' });
 });

@@ -124,13 +124,24 @@ export class FlowService {
     return this.#send(known?.agent ?? first?.id ?? '', start);
   }
 
-  /** Finds the agent that has a run. */
+  /** Finds the agent that has a run. Only a run that none of the known agents has needs the leader. */
   async locate(name: string, run: string): Promise<RunSummary & RunAddress> {
-    const ranked = rankedFor(run, (await this.find(name)).agents);
+    const { type, agents } = await this.find(name);
+    const ranked = rankedFor(run, agents);
     const found =
-      isId(run) && ((await this.#firstWith(run, ranked.slice(0, 1))) ?? (await this.#firstWith(run, ranked.slice(1))));
+      isId(run) &&
+      ((await this.#firstWith(run, ranked.slice(0, 1))) ??
+        (await this.#firstWith(run, ranked.slice(1))) ??
+        (await this.#firstWith(run, await this.#agentsBeyond(type, agents))));
     if (!found) throw errors.runUnknown({ flow: name, run });
     return { ...found, run };
+  }
+
+  /** The agents of a type that the leader knows, and that this node has not heard of yet. */
+  async #agentsBeyond(type: string, known: readonly FlowAgentEntry[]): Promise<FlowAgentEntry[]> {
+    const agents = (await this.types('leader')).find((one) => one.type === type)?.agents ?? [];
+    const ids = new Set(known.map(({ id }) => id));
+    return agents.filter(({ id }) => !ids.has(id));
   }
 
   /** With `waitMs`, the answer waits that long for the end of the run. */
