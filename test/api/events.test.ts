@@ -109,6 +109,20 @@ describe('the event stream', () => {
     expect(events[1]).toMatchObject({ event: 'nodeSuspected', id: undefined });
   });
 
+  it("the log's copy of a node's own event goes to the followers that did not get that event", async () => {
+    const own = { index: 0, atMs: 1, kind: 'taskSetAside', text: '', details: {} };
+    node.reports.append({ ...own, number: 1 });
+    node.report(5);
+    const url = (await listen()) + path;
+    const [stayed, resumed] = [await follow(url), await follow(url, { 'last-event-id': '5' })];
+    node.reports.append({ ...own, number: 2 });
+    node.reports.append({ ...own, index: 6, replaces: [1] });
+    node.reports.append({ ...own, index: 7, replaces: [2] });
+    node.report(8);
+    await expect.poll(() => stayed.events.map(({ data }) => data.index)).toEqual([0, 5, 0, 8]);
+    await expect.poll(() => resumed.events.map(({ data }) => data.index)).toEqual([0, 6, 8]);
+  });
+
   it('stored events are returned as a list without "follow"', async () => {
     for (const index of [1, 2, 3]) node.report(index);
     server = await node.serve();

@@ -105,6 +105,8 @@ class Follower {
   #queue: Report[];
   #sentCount = 0;
   #lastIndex: number;
+  /** Number of the subscriber's first report that only this node saw. It gets all later ones as well. */
+  #firstNumber: number | undefined;
   #isBlocked = false;
   #beatsBlocked = 0;
 
@@ -112,6 +114,7 @@ class Follower {
     this.#response = response;
     this.#isNamed = isNamed;
     this.#lastIndex = since;
+    this.#firstNumber = stored.find(({ index }) => index === 0)?.number;
     this.#queue = stored;
     this.#queueMax = stored.length + queueMax;
   }
@@ -128,6 +131,9 @@ class Follower {
   }
 
   offer(report: Report): void {
+    if (report.index === 0) this.#firstNumber ??= report.number;
+    // The log's copy is news only to a subscriber that resumed behind a report which the copy replaces.
+    if (report.replaces?.every((number) => number >= (this.#firstNumber ?? Number.POSITIVE_INFINITY))) return;
     if (this.#queue.length - this.#sentCount >= this.#queueMax) {
       this.#response.destroy();
       return;

@@ -76,9 +76,9 @@ export class ReportLog implements ReportSource {
     if (report.replaces !== undefined) ring.remove(new Set(report.replaces));
     ring.push({ at: this.#count, report });
     this.#count += 1;
-    // Subscribers got this report when this node first saw the event.
-    if (report.replaces !== undefined) return;
-    if (!report.isHistory) this.#counts.set(report.kind, (this.#counts.get(report.kind) ?? 0) + 1);
+    // A report that replaces others was counted when this node first saw the event.
+    const isNew = report.replaces === undefined && !report.isHistory;
+    if (isNew) this.#counts.set(report.kind, (this.#counts.get(report.kind) ?? 0) + 1);
     if (this.#listeners.size > 0) for (const listener of [...this.#listeners]) listener(report);
   }
 

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { ReportLog } from '../../../node/api/streams/report-log.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
-import type { Report } from '../../../node/core/interface/effect.ts';
 import type { Outcome } from '../../../node/core/interface/operation.ts';
 import { type ReportEvent, ReportedEvents } from '../../../node/core/requests/reported-events.ts';
 
@@ -83,12 +82,10 @@ test('events that are over are forgotten, and the number of the others is limite
 
 test('the node that saw an event has it once after the log reported it to all', () => {
   const log = new ReportLog();
-  const heard: Report[] = [];
-  log.subscribe((report) => heard.push(report));
   const seen = { index: 0, atMs: 1, kind: 'agentFailed', text: 'a-1 failed', details: {}, number: 7 };
   log.append(seen);
   log.append({ ...seen, number: 8 });
   log.append({ ...seen, index: 12, replaces: [7] });
   expect(log.since(0).map(({ index, number }) => index || number)).toEqual([8, 12]);
-  expect(heard.map(({ number }) => number)).toEqual([7, 8]);
+  expect(log.counts().get('agentFailed')).toBe(2);
 });
