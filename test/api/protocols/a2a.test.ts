@@ -1,6 +1,6 @@
 import { ListTasksRequest, SendMessageRequest, StreamResponse, Task, TaskState } from '@a2a-js/sdk';
 import { type Client, ClientFactory, JsonRpcTransportFactory } from '@a2a-js/sdk/client';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { errors } from '../../../node/core/model/errors.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { echo, flowsBehindServers, tokenWith, twice } from './listening.ts';
@@ -238,4 +238,31 @@ test('a subscription ends when its token is revoked', async () => {
   isRevoked = true;
   await operator.cancelTask(named(id));
   await expect(events.next()).rejects.toThrow('it was revoked');
+});
+
+test('a message that waits at a node which is cut off gets an error with its task after 30 s', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const { url, node, cluster } = await started();
+  const { query } = node.answers;
+  const asked = Promise.withResolvers<void>();
+  node.answers.query = (operation) => {
+    if (JSON.parse(operation.question).kind !== 'events') return query?.(operation) as never;
+    asked.resolve();
+    return new Promise(() => {}) as never;
+  };
+  const failure = send(await connect(`${url}/a2a/twice/`), 'm', { text: 'go' }).catch((error: Error) => error.message);
+  await asked.promise;
+  for (const [ready, forMs] of [
+    [false, 29_000],
+    [true, 60_000],
+    [false, 29_000],
+  ] as const) {
+    node.readiness = { ready, reason: 'too early' };
+    await vi.advanceTimersByTimeAsync(forMs);
+  }
+  node.readiness = { ready: false, reason: 'it hears no leader' };
+  await vi.advanceTimersByTimeAsync(1_000);
+  const [run] = (await cluster.service.runs({}, 1)).items;
+  expect(await failure).toMatch(new RegExp(`it hears no leader.*${run?.id}.*another node`));
 });

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Artifact, StreamResponse, Task, TaskStatus } from '@a2a-js/sdk';
+import { A2AError } from '@a2a-js/sdk/errors';
 import { parseExactly } from '../../../core/primitives/exact-json.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 import type { RunAddress, RunSummary } from '../../../flows/model/views.ts';
@@ -11,6 +12,15 @@ import { artifactOf, artifactUpdate, EventSum, type Ids, idsOf, statusOf } from 
 const waitMs = 10_000;
 /** Pause after the agent did not answer. */
 const retryMs = 250;
+/** Longer than an election. A node that is not ready for so long may be cut off, and others may reach the agent. */
+const unreadyMsMax = 30_000;
+const readyCheckMs = 1_000;
+
+function cutOffError(taskId: string, reason: string): A2AError {
+  const advice = `The task "${taskId}" is not cancelled. Use SubscribeToTask or GetTask at another node.`;
+  const message = `This node has not been ready for ${unreadyMsMax / 1_000} s: ${reason}. ${advice}`;
+  return new A2AError({ message, metadata: { code: 'leaderUnknown', status: '503', taskId } });
+}
 
 /** Reads one task from the journal of its run, wherever the run's agent is. */
 export class TaskReader {
@@ -74,8 +84,20 @@ export class TaskReader {
     }
   }
 
-  /** Asks again while the agent is recovered or moved, as long as the client stays and its token is valid. */
-  async #insist<T>(ask: () => Promise<T>): Promise<T> {
+  /** Waits for an answer, unless this node is not ready for long. One query may take longer, so a timer checks that. */
+  #insist<T>(ask: () => Promise<T>): Promise<T> {
+    const cutOff = Promise.withResolvers<never>();
+    let unreadyMs = 0;
+    const check = setInterval(() => {
+      const { ready, reason } = this.#exchange.ready();
+      unreadyMs = ready ? 0 : unreadyMs + readyCheckMs;
+      if (unreadyMs >= unreadyMsMax) cutOff.reject(cutOffError(this.ids.id, reason));
+    }, readyCheckMs).unref();
+    return Promise.race([this.#retry(ask), cutOff.promise]).finally(() => clearInterval(check));
+  }
+
+  /** Asks again while the agent is recovered or moved, as long as the response is open and the token is valid. */
+  async #retry<T>(ask: () => Promise<T>): Promise<T> {
     const { response, problemOf, endOfToken } = this.#exchange;
     for (;;) {
       const [answer] = await Promise.allSettled([ask()]);

@@ -34,6 +34,8 @@ export interface A2aExchange extends Exchange {
   check(action: 'start' | 'answer' | 'cancel'): void;
   /** Why the token is no longer valid; undefined while it is. */
   endOfToken(): Error | undefined;
+  /** What `/health/ready` answers. */
+  ready(): { ready: boolean; reason: string };
   /** The error for a client beyond the limit of those that wait. */
   tooMany(max: number): Error;
 }

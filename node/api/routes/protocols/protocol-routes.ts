@@ -85,6 +85,7 @@ async function answerA2a(api: Api, request: FastifyRequest, reply: FastifyReply)
       checkRole(request.caller as Caller, route as Route);
     },
     endOfToken: () => endOfToken(api, request),
+    ready: () => api.ready(),
     tooMany: (max) => errors.backlogFull({ what: 'A2A requests that wait at this node', max }),
   });
 }
