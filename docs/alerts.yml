@@ -1,4 +1,5 @@
 # Alerts for Prometheus, over the metrics of `GET /metrics`. The job that scrapes the nodes is called "conclave".
+# A node that is cut off goes on reporting its last state of the cluster, so rules about that state ask ready nodes only.
 groups:
   - name: conclave
     rules:
@@ -33,21 +34,27 @@ groups:
           summary: "{{ $labels.instance }} runs, and is no ready member"
           description: GET /health/ready on that node has the reason.
       - alert: ConclaveReplicasMissing
-        expr: max by (job) (conclave_replicas_missing{job="conclave"}) > 0
+        expr: >-
+          max by (job) (conclave_replicas_missing{job="conclave"}
+          and on (job, instance) conclave_ready == 1) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} replicas of agent states are missing"
           description: Another failure may stop agents for good. Start the nodes that are down, or add one.
       - alert: ConclaveAgentsWaiting
-        expr: max by (job, state) (conclave_agents{job="conclave", state=~"pending|recovering"}) > 0
+        expr: >-
+          max by (job, state) (conclave_agents{job="conclave", state=~"pending|recovering"}
+          and on (job, instance) conclave_ready == 1) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} agents are {{ $labels.state }}"
           description: '"conclave explain <agent>" says what an agent waits for.'
       - alert: ConclaveAgentsFail
-        expr: max by (job) (conclave_agents{job="conclave", state="crash_looping"}) > 0
+        expr: >-
+          max by (job) (conclave_agents{job="conclave", state="crash_looping"}
+          and on (job, instance) conclave_ready == 1) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -87,7 +94,9 @@ groups:
           summary: The cluster is slow to decide
           description: One commit in ten takes longer than half a second. Look at the voters' disks and network.
       - alert: ConclaveWebhookBehind
-        expr: max by (job) (conclave_webhook_backlog_age_seconds{job="conclave"}) > 900
+        expr: >-
+          max by (job) (conclave_webhook_backlog_age_seconds{job="conclave"}
+          and on (job, instance) conclave_ready == 1) > 900
         labels: { severity: warning }
         annotations:
           summary: Events have waited for the webhook's receiver for {{ $value | humanizeDuration }}
@@ -100,7 +109,9 @@ groups:
           summary: The last whole backup is {{ $value | humanizeDuration }} old
           description: '"conclave backup schedule" shows the last outcome and the next time.'
       - alert: ConclaveBackupFailed
-        expr: min by (job) (conclave_backup_failed{job="conclave"}) == 1
+        expr: >-
+          min by (job) (conclave_backup_failed{job="conclave"}
+          and on (job, instance) conclave_ready == 1) == 1
         labels: { severity: warning }
         annotations:
           summary: The last scheduled backup failed

@@ -73,6 +73,16 @@ describe('GET /metrics', () => {
     expect(panels.filter(({ description = '' }) => !description.endsWith('.')).map(({ title }) => title)).toEqual([]);
   });
 
+  it('the alerts and the dashboard take the state of the cluster from ready nodes only', () => {
+    const ofCluster = 'nodes|agents|replicas_missing|webhook_backlog|webhook_backlog_age_seconds|backup_failed';
+    const selector = new RegExp(String.raw`conclave_(?:${ofCluster})\{[^)]*\)[^)]*`, 'g');
+    for (const file of ['docs/alerts.yml', 'docs/grafana/conclave.json']) {
+      const used = readFileSync(new URL(file, root), 'utf8').match(selector) ?? [];
+      expect(used.length).toBeGreaterThan(3);
+      expect(used.filter((text) => !text.endsWith('and on (job, instance) conclave_ready == 1'))).toEqual([]);
+    }
+  });
+
   it('a scrape needs a token', async () => {
     expect((await served.server.inject('/metrics')).statusCode).toBe(401);
   });
