@@ -75,6 +75,12 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is slow
           description: One write in a hundred takes longer than half a second, and every task waits for its disks.
+      - alert: ConclaveDiskHangs
+        expr: conclave_disk_write_age_seconds{job="conclave"} > 30
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} hangs
+          description: A write began {{ $value | humanizeDuration }} ago and has not ended. Repair the disk, or stop the node.
       - alert: ConclaveNodeOverloaded
         expr: >-
           histogram_quantile(0.9, sum by (le, instance)

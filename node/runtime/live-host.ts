@@ -304,9 +304,9 @@ export class LiveHost {
       through = at + 1;
     }
     this.#isWriting = true;
-    const begunMs = performance.now();
+    if (writes.length > 0) this.#metrics.onWriteBegun();
     const durable = () => {
-      if (writes.length > 0) this.#metrics.onWritten(performance.now() - begunMs);
+      if (writes.length > 0) this.#metrics.onWritten();
       const due = this.#effects.slice(0, through);
       this.#effects = this.#effects.slice(through);
       // Effects that follow from a durable batch are queued behind those that already wait.

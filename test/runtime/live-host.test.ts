@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Effect } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
 import type { Node } from '../../node/core/node.ts';
@@ -84,6 +84,8 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
 
 const persist = (id: number): Effect => ({ type: 'persist', id, writes: [{ key: `k${id}`, value: undefined }] });
 const mark = (address: string): Effect => ({ type: 'dialAddress', address });
+const metricOf = (host: LiveHost, wanted: string) =>
+  host.metrics({ cpuMs: 0, residentBytes: 0 }).find(({ name }) => name === wanted);
 
 describe('the live host', () => {
   test('the consequences of an immediate effect are written and executed once', async () => {
@@ -135,6 +137,19 @@ describe('the live host', () => {
     await vi.waitFor(() => expect(seen.map(({ type }) => type)).toEqual(['wake', 'connected', 'wake']), 60_000);
     expect(host.takeDelayMs()).toBeGreaterThan(blockedMs / 2);
     expect(host.takeDelayMs()).toBe(0);
+  });
+
+  test('the age of a write is a metric until the write ends', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const { host, transport, finishWrite } = await hosting({ connected: [persist(1), mark('a')] });
+    const age = () => metricOf(host, 'conclave_disk_write_age_seconds');
+    host.dispatch({ type: 'connected', node: 'n2' });
+    vi.advanceTimersByTime(40_000);
+    expect(age()).toMatchObject({ values: [{ value: 40 }] });
+    finishWrite();
+    await vi.waitFor(() => expect(transport.done).toEqual(['a']), 60_000);
+    expect(age()).toMatchObject({ values: [{ value: 0 }] });
   });
 
   test('the host exits if a write hangs, before the queue behind it fills the memory', async () => {

@@ -22,6 +22,8 @@ export class HostMetrics {
   readonly #requests = new Tally<'operation' | 'code'>();
   readonly #taskTimes = new Histogram();
   readonly #writeTimes = new Histogram();
+  /** Start of the write that is under way; there is one at a time. */
+  #writeBegunMs: number | undefined;
   readonly #loopDelays = new Histogram();
 
   onSent(type: string, bytes: number): void {
@@ -51,9 +53,18 @@ export class HostMetrics {
     if (operation === 'task' && outcome.ok) this.#taskTimes.observe(ms);
   }
 
-  /** Records a batch that is durable. */
-  onWritten(ms: number): void {
-    this.#writeTimes.observe(ms);
+  onWriteBegun(): void {
+    this.#writeBegunMs = performance.now();
+  }
+
+  /** Records that the batch is durable. */
+  onWritten(): void {
+    this.#writeTimes.observe(this.#writeAgeMs);
+    this.#writeBegunMs = undefined;
+  }
+
+  get #writeAgeMs(): number {
+    return this.#writeBegunMs === undefined ? 0 : performance.now() - this.#writeBegunMs;
   }
 
   /** Records the longest delay of the event loop within a second. */
@@ -80,6 +91,7 @@ export class HostMetrics {
         'Time until a batch is durable on disk',
         this.#writeTimes.value(),
       ),
+      gauge('conclave_disk_write_age_seconds', 'Age of the write that is under way, or 0', this.#writeAgeMs / 1_000),
       histogram(
         'conclave_event_loop_delay_seconds',
         'Longest delay of the event loop in each second; delays keep the node from its heartbeats',
