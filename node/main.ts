@@ -609,8 +609,8 @@ function servicesForApi(
   return {
     ask: (operation, ...more) =>
       operation.type === 'register'
-        ? registrantCalls.register(operation, (checked) => host.ask(checked, ...more))
-        : performWithBlobs(blobs, operation, (checked) => host.ask(checked, ...more)),
+        ? registrantCalls.register(operation, (checked) => host.askForClient(checked, ...more))
+        : performWithBlobs(blobs, operation, (checked) => host.askForClient(checked, ...more)),
     nodeName: name,
     backups: backups.service,
     sealSecret: gateway.sealSecret,

@@ -193,24 +193,20 @@ export class LiveHost {
     }
   }
 
+  /** Like `ask`, and counted in the metrics. The node's own requests, such as the flushes of journals, are not. */
+  async askForClient(...request: Parameters<LiveHost['ask']>): Promise<Outcome> {
+    const askedMs = performance.now();
+    const outcome = await this.ask(...request);
+    this.#metrics.onAnswered(request[0].type, outcome, performance.now() - askedMs);
+    return outcome;
+  }
+
   /** Passes an operation to the node. Resolves with its outcome and never rejects. `progress`: see `Asked`. */
-  async ask(
+  ask(
     operation: Operation,
     progress?: Asked['progress'],
     trace?: TraceContext,
     requester?: RequesterLine,
-  ): Promise<Outcome> {
-    const askedMs = performance.now();
-    const outcome = await this.#answerTo(operation, progress, trace, requester);
-    this.#metrics.onAnswered(operation.type, outcome, performance.now() - askedMs);
-    return outcome;
-  }
-
-  #answerTo(
-    operation: Operation,
-    progress: Asked['progress'],
-    trace: TraceContext | undefined,
-    requester: RequesterLine | undefined,
   ): Promise<Outcome> {
     if (this.#isStopped || this.#openRequests.size >= askedMax) {
       const error = this.#isStopped

@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Effect } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
+import { errors, refusal } from '../../node/core/model/errors.ts';
 import type { Node } from '../../node/core/node.ts';
 import { LiveHost } from '../../node/runtime/live-host.ts';
 import type { Runner, Store, Transport, TransportEvents } from '../../node/runtime/runner/ports.ts';
@@ -150,6 +151,16 @@ describe('the live host', () => {
     finishWrite();
     await vi.waitFor(() => expect(transport.done).toEqual(['a']), 60_000);
     expect(age()).toMatchObject({ values: [{ value: 0 }] });
+  });
+
+  test("only the tasks of clients are counted, not the node's own", async () => {
+    const outcome = refusal(errors.nodeEnding({}));
+    const { host } = await hosting({ request: ['r1', 'r2'].map((request) => ({ type: 'reply', request, outcome })) });
+    const task = { type: 'task', agent: 'a', task: 't1', payload: new Uint8Array(), ttlMs: 1_000 } as const;
+    await host.ask(task);
+    expect(metricOf(host, 'conclave_requests_total')).toMatchObject({ values: [] });
+    await host.askForClient(task);
+    expect(metricOf(host, 'conclave_requests_total')).toMatchObject({ values: [{ value: 1 }] });
   });
 
   test('the host exits if a write hangs, before the queue behind it fills the memory', async () => {

@@ -47,8 +47,6 @@ export class HostMetrics {
 
   /** Records the answer to a request of a client. */
   onAnswered(operation: string, outcome: Outcome, ms: number): void {
-    // No client asks for this operation.
-    if (operation === 'webhookNext') return;
     this.#requests.add({ operation, code: outcome.ok ? 'ok' : outcome.error.code });
     if (operation === 'task' && outcome.ok) this.#taskTimes.observe(ms);
   }
