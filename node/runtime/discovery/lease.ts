@@ -8,6 +8,8 @@ import {
 } from '../../core/model/registrants/registrant.ts';
 
 const ownership = { owner: 'discovery', asAdmin: true };
+/** Renewals after which a record that is not active is registered again. Only that shows who has its address. */
+const renewalsInVainMax = 5;
 
 /** The registration that a node keeps for a program that it has found. Several nodes may keep the same one. */
 export class Lease {
@@ -17,6 +19,7 @@ export class Lease {
   /** The last registration as JSON: a program that can do something else is registered again. */
   #registered = '';
   #refusal: string | undefined;
+  #renewalsInVain = 0;
 
   constructor(ask: (operation: Operation) => Promise<Outcome>) {
     this.#ask = ask;
@@ -53,7 +56,10 @@ export class Lease {
     this.#refusal = wrong && `its description is invalid (${wrong})`;
     if (wrong !== undefined) return;
     if (this.#view !== undefined) await this.#refresh(this.#view.id, load);
-    const isCurrent = this.#looksOn ? this.#view?.state === 'active' : this.#registered === JSON.stringify(found);
+    const isActive = this.#view?.state === 'active';
+    this.#renewalsInVain = isActive ? 0 : this.#renewalsInVain + 1;
+    const isOverdue = this.#renewalsInVain > renewalsInVainMax;
+    const isCurrent = this.#looksOn ? isActive : this.#registered === JSON.stringify(found) && !isOverdue;
     if (this.#view !== undefined && isCurrent && this.#scanInTheWay === undefined) return;
     await this.#register(registration);
     if (this.#view === undefined || this.#refusal !== undefined) return;
@@ -67,6 +73,7 @@ export class Lease {
   }
 
   async #register(registration: Registration): Promise<void> {
+    this.#renewalsInVain = 0;
     await this.#take({ type: 'register', registration, ...ownership });
     const registrant = this.#scanInTheWay;
     if (registrant === undefined || this.#refusal !== undefined) return;

@@ -67,6 +67,15 @@ describe('the lease of a found program', () => {
     expect([lease.registrant, lease.problem]).toEqual(['worker-1', undefined]);
   });
 
+  test('a record that stays unconfirmed is registered again, as a scan may have taken its address', async () => {
+    const { cluster, renew } = open();
+    await renew();
+    cluster.record = { ...own, state: 'registering' };
+    const asked: string[] = [];
+    for (let round = 0; round < 10; round++) asked.push(...(await renew()));
+    expect(asked.filter((type) => type === 'register')).toHaveLength(1);
+  });
+
   test('a scan does not keep the record of a discovered container alive', async () => {
     const { lease, renew } = open();
     const scanned = { name: '192.0.2.9-8001', source: 'scanned' };
