@@ -200,6 +200,12 @@ describe('agents', () => {
     expect(body.detail).not.toContain('Nothing was changed');
   });
 
+  it('the error names an agent whose deployment has no known outcome', async () => {
+    at.node.answers.deploy = () => errors.outcomeUnknown({ what: 'command' });
+    const { status, body } = await deploy({});
+    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${at.asked('deploy')[0]?.name}`)]);
+  });
+
   it('an agent that runs is a success, even if its state cannot be read', async () => {
     at.node.answers.state = ({ agent }) => errors.agentNotReady({ agent });
     expect(await deploy({})).toMatchObject({ status: 200, body: { deployment_details: { success: true } } });

@@ -38,15 +38,14 @@ const probedContainers = (api: Api): Promise<RegistrantView[]> =>
     probedWithinMs,
   );
 
+const mayRun = (agent: string, why: string): Refusal =>
+  new Refusal(504, `Agent ${agent} ${why}. It may run. Use "conclave delete ${agent}" before you deploy again.`);
+
 /** Deletes the agent of a deployment that fails. The client learns no id, so nobody else would. */
 async function discard(api: Api, agent: string): Promise<void> {
   await perform(api, { type: 'delete', agent }).catch((error: Error) => {
     if (hasCode(error, 'agentUnknown')) return;
-    const advice = `It may still run. Use "conclave delete ${agent}" before you deploy again.`;
-    throw new Refusal(
-      504,
-      `Agent ${agent} was deployed, but neither its start nor its deletion is confirmed. ${advice}`,
-    );
+    throw mayRun(agent, 'was deployed, but neither its start nor its deletion is confirmed');
   });
 }
 
@@ -60,10 +59,13 @@ const deploymentDetailsOf = (api: Api, agent: string): Promise<object> =>
 async function deploy({ api, body }: Call) {
   const deployment = readDeployment(body);
   const operation = toDeploy(deployment, await probedContainers(api));
+  const id = operation.name as string;
   await perform(api, operation).catch((error: Error) => {
+    // A deletion would not help, as the deployment may be committed after it.
+    if (hasCode(error, 'outcomeUnknown') || hasCode(error, 'deadlineExceeded'))
+      throw mayRun(id, 'was ordered, but its deployment is not confirmed');
     throw hasCode(error, 'strategyUnknown') ? new Refusal(500, error.message) : error;
   });
-  const id = operation.name as string;
   const hasEnded = ({ status }: AgentView): boolean => status === 'active' || status === 'crash_looping';
   const started = settled(() => agentOf(api, id), hasEnded, startedWithinMs);
   const { status, remote, crashLoop, reason } = await started.catch(async (error: Error) => {
