@@ -31,9 +31,15 @@ function publish(all: readonly ClusterEvent[]): void {
 const takeNew = (some: readonly ClusterEvent[]): ClusterEvent[] =>
   some.filter((event) => isShown(event) && !known.has(keyOf(event)) && known.add(keyOf(event)));
 
+/** A node first tells its own events without a log index, and later has the copy from the log in their place. */
+function withoutReplaced(newer: readonly ClusterEvent[]): ClusterEvent[] {
+  const copies = new Set(newer.map(({ at_ms, kind }) => `${at_ms} ${kind}`));
+  return events.peek().filter(({ index, at_ms, kind }) => index > 0 || !copies.has(`${at_ms} ${kind}`));
+}
+
 export function addEvents(added: readonly ClusterEvent[]): void {
   const fresh = takeNew(added);
-  if (fresh.length > 0) publish([...events.peek(), ...fresh]);
+  if (fresh.length > 0) publish([...withoutReplaced(fresh.filter(({ index }) => index > 0)), ...fresh]);
 }
 
 export function forgetEvents(): void {
@@ -45,9 +51,7 @@ export function forgetEvents(): void {
 /** Loads the events of a level that the node has stored, and merges them with the known ones. */
 export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal): Promise<void> {
   const stored = await request<ClusterEvent[]>(`/events?follow=false&level=${level}`, { signal: stop });
-  // A node first tells its own events without a log index, and later stores the copy from the log in their place.
-  const storedKinds = new Set(stored.map(({ at_ms, kind }) => `${at_ms} ${kind}`));
-  const kept = events.peek().filter(({ index, at_ms, kind }) => index > 0 || !storedKinds.has(`${at_ms} ${kind}`));
+  const kept = withoutReplaced(stored);
   known = new Set(kept.map(keyOf));
   publish([...takeNew(stored), ...kept].sort((a, b) => (a.at_ms ?? 0) - (b.at_ms ?? 0) || a.index - b.index));
   if (level === 'info') hasHistory.value = true;
