@@ -231,6 +231,7 @@ export class Manager {
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isAvoided,
+      isOnTrial: (node) => health.isOnTrial(node),
       isStuck,
       withoutRoom,
       queuedAgents: () => this.#queue.agents(),

@@ -26,7 +26,11 @@ export const intoNodeMax = 4;
 /** After a rebalance was stopped, the next plan waits for this share of `rebalanceCalmMs`. */
 const againShare = 0.1;
 
-type Observations = LeaderObservations & { withoutRoom: WithoutRoom };
+interface Observations extends LeaderObservations {
+  withoutRoom: WithoutRoom;
+  /** Whether starts have failed on the node, so that it gets one agent at a time. */
+  isOnTrial(node: NodeId): boolean;
+}
 
 /** A plan that is being carried out. */
 interface RunningPlan {
@@ -198,7 +202,8 @@ export class Rebalancer {
     const most = Math.min(atOnceMax, this.#context.settings.drainMovesMax);
     run.waiting = run.waiting.filter((move) => {
       const into = run.underWay.filter(({ to }) => to === move.to).length;
-      if (run.underWay.length >= most || into >= intoNodeMax) return true;
+      const intoMax = this.#observations.isOnTrial(move.to) ? 1 : intoNodeMax;
+      if (run.underWay.length >= most || into >= intoMax) return true;
       this.#begin(move);
       run.underWay.push(move);
       return false;
@@ -219,7 +224,7 @@ export class Rebalancer {
     return this.#decisions.state.agents.get(agent)?.migration !== undefined || this.#migrations.isProposed(agent);
   }
 
-  /** Begins a move, unless other decisions since the plan have left it without use, or the state would not fit. */
+  /** Begins a move, unless other decisions since the plan have left it without use, or its target is unfit now. */
   #begin({ agent: id, from, to }: Move): void {
     const { state } = this.#decisions;
     const agent = state.agents.get(id);
@@ -231,7 +236,7 @@ export class Rebalancer {
     const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
     if (agent.remote !== undefined)
       return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
-    if (this.#observations.withoutRoom(agent).has(to)) return;
+    if (this.#observations.isAvoided(to) || this.#observations.withoutRoom(agent).has(to)) return;
     const wanted = { ...agent, strategy: 'least_loaded' };
     const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
     this.#migrations.begin(agent, to, reason, { decision, rebalances: true });

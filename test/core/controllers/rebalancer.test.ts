@@ -23,8 +23,11 @@ class Stage {
   readonly begun: Begun[] = [];
   readonly said: string[] = [];
   readonly doubted = new Set<string>();
-  /** Nodes without room for any state. */
+  readonly degraded = new Set<string>();
+  readonly onTrial = new Set<string>();
+  /** Nodes without room for any state but the small ones. */
   readonly full = new Set<string>();
+  readonly small = new Set<string>();
   readonly context = {
     self: 'n1',
     nowMs: 0,
@@ -61,9 +64,10 @@ class Stage {
       migrations as unknown as MigrationController,
       {
         inDoubt: () => this.doubted,
-        isAvoided: () => false,
+        isAvoided: (node) => this.degraded.has(node),
+        isOnTrial: (node) => this.onTrial.has(node),
         isStuck: () => false,
-        withoutRoom: () => this.full,
+        withoutRoom: ({ id }) => (this.small.has(id) ? new Set() : this.full),
         queuedAgents: () => this.state.agents.values(),
       },
     );
@@ -128,6 +132,24 @@ describe('a rebalance', () => {
     stage.full.add('n3');
     stage.run(everyMs + calmMs);
     expect([...new Set(stage.begun.map(({ target }) => target))]).toEqual(['n2']);
+  });
+
+  test('a node on trial gets one agent at a time', () => {
+    const stage = new Stage([16, 0]);
+    stage.onTrial.add('n2');
+    stage.run(2 * calmMs, false);
+    expect(stage.begun).toHaveLength(1);
+    stage.onTrial.clear();
+    stage.run(1_000, false);
+    expect(stage.begun).toHaveLength(intoNodeMax);
+  });
+
+  test('no move begins to a node that was degraded after the plan', () => {
+    const stage = new Stage([16, 0]);
+    stage.run(2 * calmMs, false);
+    stage.degraded.add('n2');
+    stage.run(calmMs);
+    expect(stage.counts).toEqual([16 - intoNodeMax, intoNodeMax]);
   });
 
   test('a due rebalance moves agents to the emptiest nodes, with a reason for each', () => {
