@@ -2,6 +2,7 @@ import type { Candidate } from '../candidate.ts';
 import { fullnessWith, leastLoaded, loadAlone } from '../least-loaded.ts';
 import type { Need } from '../need.ts';
 import type { Planner } from './planner.ts';
+import type { Leaders } from './ranking.ts';
 import { Scales } from './scales.ts';
 
 export interface RebalanceRules {
@@ -29,6 +30,8 @@ export interface MoveCost {
   costS: number;
   /** Whether the agent's strategy does not spread its type, so that the agent may join others of the type. */
   mayCrowd?: boolean | undefined;
+  /** Nodes to which this agent must not move, although they meet its need. */
+  barred?: ReadonlySet<string> | undefined;
   /** Why the agent must stay, whatever a move would gain; `counted` follows the number of agents with that reason. */
   stays?: { why: string; counted: string } | undefined;
 }
@@ -93,21 +96,23 @@ class Rebalance {
   }
 
   /**
-   * The move from a node with the highest gain beyond its cost. Agents with the same need would go to the same node, so
-   * the target is determined once per need.
+   * The move from a node with the highest gain beyond its cost. Agents with the same need and the same limits would go to
+   * the same node, so the target is determined once for them.
    */
   #bestFrom(from: Candidate): Move | undefined {
-    const spreadTargets = new Map<Need, Target>();
-    const otherTargets = new Map<Need, Target>();
+    const targetsByLimits = new Map<string, Map<Need, Target>>();
     let best: Move | undefined;
     let most = 0;
     for (const agent of this.#agentsOn(from)) {
       if (this.#moves.has(agent)) continue;
-      const { costS, stays, mayCrowd = false } = this.#costOf(agent);
-      const targets = mayCrowd ? otherTargets : spreadTargets;
+      const cost = this.#costOf(agent);
+      const { costS, stays } = cost;
+      const limits = limitsOf(cost);
+      let targets = targetsByLimits.get(limits);
+      if (targets === undefined) targetsByLimits.set(limits, (targets = new Map()));
       const need = this.#planner.needOf(agent) as Need;
       let target = stays?.counted ?? targets.get(need);
-      if (target === undefined) targets.set(need, (target = this.#target(agent, from, need, mayCrowd)));
+      if (target === undefined) targets.set(need, (target = this.#target(agent, from, need, cost)));
       const worth = typeof target === 'string' ? 0 : target.gain - costS * gainPerCostS;
       if (typeof target === 'string') this.#stays.set(agent, target);
       else if (worth <= 0) this.#stays.set(agent, 'would cost more than they gain');
@@ -120,13 +125,15 @@ class Rebalance {
   }
 
   /** The emptiest node. If the agent would crowd its type there, the node on which a new agent would be placed. */
-  #target(agent: string, from: Candidate, need: Need, mayCrowd: boolean): Target {
+  #target(agent: string, from: Candidate, need: Need, { mayCrowd, barred }: MoveCost): Target {
     const planner = this.#planner;
     const strategy = mayCrowd ? loadAlone : leastLoaded.name;
     // While the agent is on its site it counts there, which alone could prevent the move.
     const isSpread = need.spread?.skewMax !== undefined;
     if (isSpread) planner.release(agent);
-    const leaders = planner.leaders(need, strategy);
+    const leaders = barred?.size
+      ? this.#leadersWithout(barred, agent, need, strategy)
+      : planner.leaders(need, strategy);
     if (isSpread) planner.reserve(agent, from.node, need);
     if (leaders === undefined) return 'fit on no other node';
     const isAllowed = (to: string): boolean => !planner.wouldCrowd({ agent, need, strategy }, to);
@@ -134,6 +141,14 @@ class Rebalance {
     if (typeof emptiest === 'string' || isAllowed(emptiest.to)) return emptiest;
     const apart = this.#ifGaining(from, leaders.chosen, need);
     return typeof apart !== 'string' && isAllowed(apart.to) ? apart : 'would come closer to others of their type';
+  }
+
+  /** As `Planner.leaders`, among the nodes that are not barred. Takes time for each node. */
+  #leadersWithout(barred: ReadonlySet<string>, agent: string, need: Need, strategy: string): Leaders | undefined {
+    const { ranked = [] } = this.#planner.explain({ agent, need, strategy, turn: 0 }) ?? {};
+    const open = ranked.filter(({ node }) => !barred.has(node));
+    const [chosen] = open;
+    return chosen && { chosen: chosen.node, byScore: open.reduce((a, b) => (b.score > a.score ? b : a)).node };
   }
 
   #ifGaining(from: Candidate, to: string, need: Need): Target {
@@ -160,6 +175,12 @@ class Rebalance {
     this.#moves.set(agent, move);
     for (const node of [from, to]) this.#scales.weigh(node);
   }
+}
+
+/** A key for what limits the targets of an agent besides its need. */
+function limitsOf({ mayCrowd, barred }: MoveCost): string {
+  const crowding = mayCrowd ? 'anywhere' : 'apart';
+  return barred?.size ? [crowding, ...barred].join() : crowding;
 }
 
 function staysText(reasons: Iterable<string>): string {

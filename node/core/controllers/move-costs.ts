@@ -67,6 +67,24 @@ export const betweenNodes =
   (agent: string): MoveCost =>
     agents.get(agent)?.remote === undefined ? costOf(agent) : { costS: 0, stays: fixed('it runs in a container') };
 
+/** The same costs with the places to which each agent must not move, which are looked up once for each agent. */
+export function withBarred(
+  { agents }: ClusterState,
+  costOf: (agent: string) => MoveCost,
+  barredFor: (agent: AgentRecord) => ReadonlySet<string>,
+): (agent: string) => MoveCost {
+  const costs = new Map<string, MoveCost>();
+  return (id) => {
+    let cost = costs.get(id);
+    if (cost !== undefined) return cost;
+    const agent = agents.get(id);
+    cost = costOf(id);
+    if (agent !== undefined && cost.stays === undefined) cost = { ...cost, barred: barredFor(agent) };
+    costs.set(id, cost);
+    return cost;
+  };
+}
+
 const fixed = (why: string): MoveCost['stays'] => ({
   why,
   counted: 'cannot move because of their requirements ("conclave explain" shows them)',

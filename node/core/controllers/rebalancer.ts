@@ -14,7 +14,7 @@ import type { NodeId } from '../wire/message.ts';
 import { ClusterStability, type LeaderObservations } from './cluster-stability.ts';
 import type { WithoutRoom } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
-import { betweenNodes, moveCostsOf } from './move-costs.ts';
+import { betweenNodes, moveCostsOf, withBarred } from './move-costs.ts';
 
 const movesText = (count: number): string => `${count} ${count === 1 ? 'move' : 'moves'}`;
 
@@ -185,7 +185,8 @@ export class Rebalancer {
 
   /** Returns a function that says what it costs to move an agent to another node now, or why it stays. */
   moveCosts(): (agent: string) => MoveCost {
-    return betweenNodes(this.#decisions.state, this.#costs());
+    const { state } = this.#decisions;
+    return withBarred(state, betweenNodes(state, this.#costs()), this.#observations.withoutRoom);
   }
 
   #costs(): (agent: string) => MoveCost {

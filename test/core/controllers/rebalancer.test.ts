@@ -132,6 +132,15 @@ describe('a rebalance', () => {
     stage.full.add('n3');
     stage.run(everyMs + calmMs);
     expect([...new Set(stage.begun.map(({ target }) => target))]).toEqual(['n2']);
+    expect(stage.counts).toEqual([9, 9, 1]);
+  });
+
+  test('agents with small states move to a node that has no room for the others', () => {
+    const stage = new Stage([16, 0]);
+    stage.full.add('n2');
+    for (const n of [14, 15, 16]) stage.small.add(`a1-${n}`);
+    stage.run(everyMs + calmMs);
+    expect(stage.counts).toEqual([13, 3]);
   });
 
   test('a node on trial gets one agent at a time', () => {
