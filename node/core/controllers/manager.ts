@@ -234,6 +234,7 @@ export class Manager {
       isOnTrial: (node) => health.isOnTrial(node),
       isStuck,
       withoutRoom,
+      registrants: placer.registrants,
       queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;

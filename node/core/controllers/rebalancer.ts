@@ -7,6 +7,7 @@ import type { RebalanceView } from '../model/rebalance.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { plannerInputOf } from '../placement/planner-input.ts';
 import { planRegistrantMoves, registrantScales } from '../placement/registrant-balance.ts';
+import type { RegistrantPlacer } from '../placement/registrant-placer.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { candidateOf } from '../state-machine/reservations.ts';
@@ -30,6 +31,7 @@ interface Observations extends LeaderObservations {
   withoutRoom: WithoutRoom;
   /** Whether starts have failed on the node, so that it gets one agent at a time. */
   isOnTrial(node: NodeId): boolean;
+  registrants: Pick<RegistrantPlacer, 'isHealthy' | 'avoidedBy'>;
 }
 
 /** A plan that is being carried out. */
@@ -158,7 +160,14 @@ export class Rebalancer {
   }
 
   #movesBetweenRegistrants(startAt: number): Move[] {
-    return planRegistrantMoves(this.#decisions.state, () => this.#costs(), { ...rebalanceRules, startAt, movesMax });
+    const { state } = this.#decisions;
+    const { registrants } = this.#observations;
+    const costs = () => withBarred(state, this.#costs(), (agent) => registrants.avoidedBy(agent));
+    return planRegistrantMoves(state, (id) => registrants.isHealthy(id), costs, {
+      ...rebalanceRules,
+      startAt,
+      movesMax,
+    });
   }
 
   #movesBetweenNodes(startAt: number, flapping: ReadonlyMap<NodeId, number>): Move[] {
@@ -233,14 +242,20 @@ export class Rebalancer {
     const here = scales.full(from);
     const there = scales.full(to);
     if (agent === undefined || placeOf(agent) !== from || !(here > there) || !this.#migrations.mayBegin(id)) return;
+    if (!this.#mayTake(to, agent)) return;
     const name = (place: string): string => scales.candidate(place)?.name ?? place;
     const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
     if (agent.remote !== undefined)
       return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
-    if (this.#observations.isAvoided(to) || this.#observations.withoutRoom(agent).has(to)) return;
     const wanted = { ...agent, strategy: 'least_loaded' };
     const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
     this.#migrations.begin(agent, to, reason, { decision, rebalances: true });
+  }
+
+  #mayTake(place: string, agent: AgentRecord): boolean {
+    const { registrants, isAvoided, withoutRoom } = this.#observations;
+    if (agent.remote !== undefined) return registrants.isHealthy(place) && !registrants.avoidedBy(agent).has(place);
+    return !isAvoided(place) && !withoutRoom(agent).has(place);
   }
 
   /** The nodes by their reservations in the log. */

@@ -10,21 +10,26 @@ const activeIn = ({ registrants }: ClusterState): Registrant[] =>
   [...registrants.values()].filter(({ state }) => state === 'active');
 
 /** The active registrants by their reservations in the log. */
-export const registrantScales = (state: ClusterState): Scales =>
-  new Scales(activeIn(state).map((each) => registrantCandidate(each, state.reservations.onRegistrant(each.id))));
+export const registrantScales = (state: ClusterState, among: readonly Registrant[] = activeIn(state)): Scales =>
+  new Scales(among.map((each) => registrantCandidate(each, state.reservations.onRegistrant(each.id))));
 
 const isPreferred = 'are in their preferred container';
 
-/** Plans the moves that even out remote agents over the active registrants, by the rules that apply to nodes. */
+/**
+ * Plans the moves that even out remote agents over the active registrants, by the rules that apply to nodes. An unhealthy
+ * registrant is left out: it keeps its agents and gets no others.
+ */
 export function planRegistrantMoves(
   state: ClusterState,
+  isHealthy: (registrant: string) => boolean,
   costs: () => (agent: string) => MoveCost,
   rules: RebalanceRules,
 ): Move[] {
-  if (state.registrants.size < 2 || registrantScales(state).isWithin(rules.startAt)) return [];
+  const healthy = activeIn(state).filter(({ id }) => isHealthy(id));
+  if (healthy.length < 2 || registrantScales(state, healthy).isWithin(rules.startAt)) return [];
   const planner = new Planner();
   const preferring = new Set<string>();
-  for (const registrant of activeIn(state)) {
+  for (const registrant of healthy) {
     planner.setNode(registrantProfile(registrant));
     for (const { id, type, remote } of state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds)) {
       if (remote === undefined) continue;

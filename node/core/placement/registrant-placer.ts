@@ -75,6 +75,15 @@ export class RegistrantPlacer {
     return this.#failures.leftMs(`${agent} ${registrant}`, this.#leader.nowMs());
   }
 
+  isHealthy(registrant: string): boolean {
+    return (this.#leader.loadOf(registrant)?.score ?? 100) > unhealthyScoreMax;
+  }
+
+  /** The registrants in which the agent has failed lately. */
+  avoidedBy({ id }: AgentRecord): ReadonlySet<string> {
+    return new Set(this.#state.registrants.keys().filter((registrant) => this.#avoidedMs(id, registrant) > 0));
+  }
+
   /** Decides where an agent is to go now; undefined for an agent that is not remote. */
   decide(agent: AgentToPlace, { nodes, turn, wish }: Asked): Decision | undefined {
     if (!isRemote(agent)) return undefined;
@@ -129,7 +138,7 @@ export class RegistrantPlacer {
     const tried = allowed.filter(({ node }) => this.#avoidedMs(id, node) === avoidedMs);
     const present = tried.find(({ node }) => node === placement?.registrant);
     if (present !== undefined) return instead(rated, present.node, 'the agent is there');
-    const healthy = tried.filter(({ node }) => (this.#leader.loadOf(node)?.score ?? 100) > unhealthyScoreMax);
+    const healthy = tried.filter(({ node }) => this.isHealthy(node));
     const sound = healthy.length > 0 ? healthy : tried;
     const preferred = sound.find(({ node, name }) => [node, name].includes(remote.preferredContainer ?? ''));
     if (preferred !== undefined) return instead(rated, preferred.node, 'it is the preferred container');

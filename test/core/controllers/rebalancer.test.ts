@@ -4,13 +4,15 @@ import { intoNodeMax, Rebalancer } from '../../../node/core/controllers/rebalanc
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { RegistrantPlacer } from '../../../node/core/placement/registrant-placer.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { createAgent } from '../create-agent.ts';
 import { noLoads as loads } from '../no-loads.ts';
+import { RemoteLog } from '../remote-log.ts';
 
 const decision = { strategy: 'least_loaded', node: 'n1', ranked: [], rejected: [] };
 const { rebalanceCalmMs: calmMs, rebalanceEveryMs: everyMs, rebalanceCoolDownMs: coolDownMs } = defaultSettings;
@@ -35,6 +37,11 @@ class Stage {
     settings: { ...defaultSettings },
     out: { report: ({ kind, text }: { kind: string; text: string }) => void this.said.push(`${kind}: ${text}`) },
   };
+  readonly scores = new Map<string, number>();
+  readonly registrants = new RegistrantPlacer(this.state, {
+    nowMs: () => this.context.nowMs,
+    loadOf: (id) => ({ score: this.scores.get(id) ?? 100, load: {} }),
+  });
   rebalancer = this.lead();
 
   /** With this number of agents on each node. */
@@ -50,6 +57,8 @@ class Stage {
     const migrations = {
       mayBegin: () => true,
       isProposed: () => false,
+      toRegistrant: ({ id: agent }: AgentRecord, { only: target }: { only: string }, reason: string) =>
+        void this.begun.push({ agent, target, reason }),
       begin: (agent: { id: string; placement: { epoch: number } }, target: string, reason: string, more: object) => {
         this.begun.push({ agent: agent.id, target, reason });
         const boot = this.state.members.get(target)?.boot ?? 0;
@@ -68,6 +77,7 @@ class Stage {
         isOnTrial: (node) => this.onTrial.has(node),
         isStuck: () => false,
         withoutRoom: ({ id }) => (this.small.has(id) ? new Set() : this.full),
+        registrants: this.registrants,
         queuedAgents: () => this.state.agents.values(),
       },
     );
@@ -240,6 +250,46 @@ describe('a rebalance', () => {
     expect(stage.begun).toHaveLength(5);
     run(everyMs + 2 * calmMs);
     expect(stage.begun.length).toBeGreaterThan(5);
+  });
+});
+
+describe('a rebalance of remote agents', () => {
+  /** Twelve agents in one registrant, none in the other, and a rebalance that is about to begin. */
+  function uneven() {
+    const stage = new Stage([]);
+    const log = new RemoteLog(stage.state);
+    log.join('n1');
+    const [full = '', empty = ''] = ['full', 'empty'].map((name) => log.register(name, ['n1']));
+    for (let n = 1; n <= 12; n++) log.run(`r${n}`, full, 'n1');
+    stage.run(calmMs - 1_000);
+    return { stage, empty };
+  }
+
+  test.each([
+    [50, 0],
+    [51, 6],
+  ])('a registrant with the score %i gets %i agents', (score, count) => {
+    const { stage, empty } = uneven();
+    stage.scores.set(empty, score);
+    expect(stage.rebalancer.view().containers?.moves).toHaveLength(count);
+    stage.run(5_000);
+    expect(stage.begun).toHaveLength(count);
+  });
+
+  test('no move begins into a registrant whose score has fallen since the plan', () => {
+    const { stage, empty } = uneven();
+    while (stage.begun.length === 0) stage.run(1);
+    stage.scores.set(empty, 0);
+    stage.run(5_000);
+    expect(stage.begun).toHaveLength(intoNodeMax);
+  });
+
+  test('a registrant gets other agents than those that have failed there lately', () => {
+    const { stage, empty } = uneven();
+    for (let n = 1; n <= 10; n++)
+      stage.registrants.failed({ id: `r${n}`, placement: { registrant: empty } } as AgentRecord);
+    stage.run(5_000);
+    expect(stage.begun.map(({ agent }) => agent)).toEqual(['r11', 'r12']);
   });
 });
 
