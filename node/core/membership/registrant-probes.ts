@@ -3,6 +3,8 @@ import type { Done, Operation } from '../interface/operation.ts';
 import { type ReachFailure, type Registrant, registrantLimits } from '../model/registrants/registrant.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { nameOf } from '../state-machine/member-name.ts';
+import { isBetterHost, nodeToReplace } from './registrant-via.ts';
 
 /** What this node knows of one registrant beyond the log. */
 interface Probing {
@@ -23,7 +25,8 @@ const announceAgainMs = 1_000;
 
 /**
  * Keeps this node's part of `via` right. A node that may call registrants tells the cluster its networks, probes the
- * registrants that it reaches or that need more such nodes, and reports only what differs from the log.
+ * registrants that it reaches or that need more such nodes, and reports only what differs from the log. It takes the
+ * place of another node if `via` is full of nodes that cannot host agents.
  */
 export class RegistrantProbes {
   readonly #context: Context;
@@ -49,8 +52,9 @@ export class RegistrantProbes {
     if (this.#networks.length === 0 || !this.#announce()) return;
     const { self, nowMs, out } = this.#context;
     const { registrants } = this.#state;
-    const needsProbe = ({ state, via }: Registrant): boolean =>
-      state !== 'inactive' && (via.includes(self) || via.length < registrantLimits.viaMax);
+    const isBetter = isBetterHost(this.#state, self);
+    const needsProbe = (one: Registrant): boolean =>
+      one.state !== 'inactive' && (this.#hasPlace(one) || isBetter(one.via));
     for (const id of this.#probings.keys()) {
       const known = registrants.get(id);
       if (known === undefined || !needsProbe(known)) this.#probings.delete(id);
@@ -62,9 +66,28 @@ export class RegistrantProbes {
     // The longest wait goes first, so that registrants that never answer cannot keep the others from their turn.
     due.sort((a, b) => dueMsOf(a) - dueMsOf(b));
     for (const registrant of due.slice(0, probesAtOnceMax - this.#underWay.size)) {
-      this.#underWay.add(registrant.id);
-      out.push({ type: 'probeRegistrant', registrant });
+      if (this.#hasPlace(registrant) || nodeToReplace(this.#state, registrant) !== undefined) {
+        this.#underWay.add(registrant.id);
+        out.push({ type: 'probeRegistrant', registrant });
+      } else this.#probings.set(registrant.id, { dueMs: nowMs + intervalMsMax, failures: 0 });
     }
+  }
+
+  /** Whether this node is in `via`, or can enter it without replacing another. */
+  #hasPlace({ via }: Registrant): boolean {
+    return via.includes(this.#context.self) || via.length < registrantLimits.viaMax;
+  }
+
+  /** Asks to take another node out of a full `via` in favour of this one. Returns whether it did. */
+  #makePlace(registrant: Registrant): boolean {
+    const { self } = this.#context;
+    const state = this.#state;
+    if (this.#hasPlace(registrant) || !isBetterHost(state, self)(registrant.via)) return false;
+    const node = nodeToReplace(state, registrant);
+    if (node === undefined) return false;
+    const failure = { reason: `${nameOf(state, self)} replaces it, to host agents that it cannot take` };
+    this.#ask({ type: 'reportReach', registrant: registrant.id, node, failure }, () => {});
+    return true;
   }
 
   /** Returns whether the log has this node's networks, and sends them if it has others. */
@@ -93,7 +116,9 @@ export class RegistrantProbes {
     const pauseMs = failure === undefined ? msMax : delayAfter(failures, { msMin: retryMsMin, msMax });
     const probing: Probing = { dueMs: this.#context.nowMs + pauseMs, failures, reported: failure && before?.reported };
     this.#probings.set(id, probing);
-    if (!this.#isNews(known, probing, failure)) return;
+    // This node's own report follows without a wait, so that no third node gets the free place.
+    const replaces = failure === undefined && this.#makePlace(known);
+    if (!replaces && !this.#isNews(known, probing, failure)) return;
     probing.dueMs = Number.POSITIVE_INFINITY;
     const brief = failure && { ...failure, reason: failure.reason.slice(0, registrantLimits.reasonLengthMax) };
     this.#ask({ type: 'reportReach', registrant: id, node: this.#context.self, failure: brief }, (outcome) => {
