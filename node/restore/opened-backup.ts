@@ -137,7 +137,7 @@ export class OpenedBackup {
     const keys = { verifying: this.#tokenKeys, retired: [...state.keys.retired] };
     return {
       agents: declarations.flatMap(({ agents }) => agents.map(({ name }) => name)),
-      begin: stepOf({ type: 'restoreBegin', source }),
+      begin: stepOf({ type: 'restoreBegin', source, types: [...state.types.keys()] }),
       contents: [...records, ...declarations.map(stepOf)],
       end: stepOf({ type: 'restoreEnd', id, keys }),
     };

@@ -32,8 +32,8 @@ export type RestoreOperation =
   | ({ type: 'restoreAgents' } & AgentsRestoration)
   /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
   | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
-  /** Begins the restore of a whole cluster, or resumes it. */
-  | { type: 'restoreBegin'; source: RestoreSource }
+  /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
+  | { type: 'restoreBegin'; source: RestoreSource; types?: string[] | undefined }
   | { type: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
   /** Lets the restored agents run, and the old tokens count. */
   | { type: 'restoreEnd'; id: string; keys: RestoredKeys }
@@ -138,8 +138,12 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
     if (!(bytes instanceof Uint8Array) || bytes.byteLength > partBytesMax) return `part: at most ${partBytesMax} bytes`;
     return isIndex(offset) && Number(offset) + bytes.byteLength <= Number(total) ? undefined : 'offset';
   },
-  restoreBegin: ({ source: s }) =>
-    isObject(s) && isId(s.id) && isId(s.cluster) && isIndex(s.index) && isIndex(s.takenMs) ? undefined : 'source',
+  restoreBegin({ source: s, types = [] }) {
+    if (!isListOf(types, limits.typesMax, isId)) return 'types';
+    return isObject(s) && isId(s.id) && isId(s.cluster) && isIndex(s.index) && isIndex(s.takenMs)
+      ? undefined
+      : 'source';
+  },
   restoreRecords: (f) =>
     isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', byKind(recordChecks)) : 'id',
   restoreEnd: ({ id, keys }) =>

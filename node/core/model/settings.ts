@@ -394,7 +394,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
 /**
  * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
  * audit of requests. `flows`: also blobs, secrets, model providers and their usage. `keptVersions`: deployed code
- * that its type still keeps has its old number.
+ * that its type still keeps has its old number. `typesForgotten`: unused types make room for those of a restore or of home.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -409,6 +409,7 @@ export const logVersionFor = {
   flows: 5,
   admissionBatches: 6,
   keptVersions: 7,
+  typesForgotten: 8,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

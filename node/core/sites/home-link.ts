@@ -13,6 +13,7 @@ import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
 import type { Home } from '../model/sites/home.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
+import { typesToForget } from '../placement/type-room.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
@@ -228,10 +229,21 @@ export class HomeLink {
       if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
       // A home that may bring no code must not raise the version of the site's log.
-      if (this.#decisions.state.home.record?.allow.code)
+      if (this.#decisions.state.home.record?.allow.code) {
         keepVersionNumber(this.#decisions, this.#init.logUpgrade, draft);
+        this.#makeRoomForType(draft.intent);
+      }
       this.#decisions.proposeOnce('homeIntent', intent.id, draft);
     }
+  }
+
+  /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
+  #makeRoomForType({ order }: Intent): void {
+    if (order.kind !== 'deploy' && order.kind !== 'moveArrive') return;
+    const wanted = order.kind === 'deploy' ? order.agentType : order.code.type;
+    const types = typesToForget(this.#decisions, [wanted], (type) => this.#decisions.state.home.types.has(type));
+    if (types.length > 0 && this.#init.logUpgrade.raiseUnasked('typesForgotten') === undefined)
+      this.#decisions.propose({ kind: 'typesForget', types });
   }
 
   /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */

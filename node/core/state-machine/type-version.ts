@@ -127,10 +127,13 @@ export function whyNotKind({ logVersion }: ClusterState, known: TypeRecord, sour
 export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0) + 1 < limits.versionsOfTypeMax;
 
 /** The type that was defined first among those that no agent, group or rollout uses. */
-export function oldestUnused({ agents, groups, types, sites }: ClusterState): string | undefined {
+export const oldestUnused = (state: ClusterState): string | undefined => unusedTypes(state)[0];
+
+/** The types that no agent, group or rollout uses, in the order in which they were defined. */
+export function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
   const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
   const isUsed = (type: string): boolean =>
     agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
-  return unused.sort((a, b) => a.defined - b.defined)[0]?.type;
+  return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
 }

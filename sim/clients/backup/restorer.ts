@@ -72,7 +72,8 @@ export class Restorer {
       this.#step({ type: 'restoreRecords', id, batch, records: some }),
     );
     const end = this.#step({ type: 'restoreEnd', id, keys: { verifying: [], retired: [] } });
-    inTurn([this.#step({ type: 'restoreBegin', source }), ...records, ...agents, end], (error) =>
+    const begin = this.#step({ type: 'restoreBegin', source, types: [...backup.state.types.keys()] });
+    inTurn([begin, ...records, ...agents, end], (error) =>
       error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
     );
   }

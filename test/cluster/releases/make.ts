@@ -120,6 +120,21 @@ async function returnToKeptCode(): Promise<void> {
   }
 }
 
+/** Leaves an entry that forgets a type in the log: a restore brings one more type than the cluster has room for. */
+async function restoreAtLimitOfTypes(): Promise<void> {
+  const file = join(home, 'cluster.backup');
+  const source = 'export default { init: () => 0, handle: () => 0 };';
+  await ask('POST', '/agents', { name: 'saved', type: 'saved', source });
+  conclave(['task', 'saved', '{}']);
+  conclave(['backup', '--out', file]);
+  conclave(['delete', 'saved']);
+  for (let filler = 0; filler < 256; filler++) {
+    await ask('PUT', `/groups/filler-${filler}`, { type: `filler-${filler}`, source, replicas: 0 });
+    await ask('DELETE', `/groups/filler-${filler}`);
+  }
+  conclave(['restore', file, '--agent', 'saved']);
+}
+
 /** So much makes the node compact its log into a snapshot. */
 async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
@@ -133,6 +148,7 @@ try {
   for (let brought = 2; brought <= version; brought++) await features[brought]?.();
   if (version !== 6) await compact();
   if (version >= 7) await returnToKeptCode();
+  if (version >= 8) await restoreAtLimitOfTypes();
   await ask('PUT', '/../kv/last', version);
   const told: Told = {};
   for (const { path, since, pick } of views) if (since <= version) told[path] = pick(await ask('GET', path));

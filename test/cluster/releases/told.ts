@@ -33,4 +33,5 @@ export const views: readonly View[] = [
   { path: '/../providers', since: 5, pick: whole },
   { path: '/../usage', since: 5, pick: whole },
   { path: '/types/kept', since: 7, pick: listed('versions', 'version') },
+  { path: '/types', since: 8, pick: listed('types', 'type') },
 ];

@@ -131,6 +131,8 @@ export interface AgentsRestoration {
 export type RestoreCommand =
   /** The next entry has an index above this one. */
   | { kind: 'indexRaise'; above: number }
+  /** Makes room for other types. A type that has come into use since the proposal stays. */
+  | { kind: 'typesForget'; types: string[] }
   | ({ kind: 'agentsRestore' } & AgentsRestoration)
   /** A majority of these holders has the checkpoint of the agent that was created at that index. */
   | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }

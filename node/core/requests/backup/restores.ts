@@ -9,6 +9,7 @@ import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/res
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
+import { typesToForget } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
@@ -62,18 +63,20 @@ export class Restores {
     if (replaced !== undefined && isNeededByMove(state, replaced))
       return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
     const feature = featureOf([{ kind: 'code', code }]);
-    if (!this.#prepare(newAgentsOf(state, restoration).length === 0 ? undefined : above, by, done, feature)) return;
+    const isNew = newAgentsOf(state, restoration).length > 0;
+    if (isNew && !this.#makeRoom([code.type], by, done)) return;
+    if (!this.#prepare(isNew ? above : undefined, by, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
 
-  begin({ source }: OperationOf<'restoreBegin'>, by: Serial, done: StatusDone): void {
+  begin({ source, types = [] }: OperationOf<'restoreBegin'>, by: Serial, done: StatusDone): void {
     const { state } = this.#decisions;
     const isNew = !isHeld(state, source.id);
     const refused = isNew ? whyNotBegin(state) : undefined;
     if (refused !== undefined) return conclude(this.#decisions, refused, by, this.#withStatus(done));
     const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
-    if (!this.#prepare(above, by, done)) return;
+    if (!this.#makeRoom(types, by, done) || !this.#prepare(above, by, done)) return;
     this.#beginning += 1;
     this.#propose({ kind: 'restoreBegin', source, by }, (outcome) => {
       this.#beginning -= 1;
@@ -106,6 +109,15 @@ export class Restores {
     const record = name === undefined ? undefined : state.agents.get(name);
     const agent = record && { created: record.created, origin: record.origin?.id, isArriving: !!record.arrival };
     return { cluster: this.#context.out.cluster, restore: state.restore, contents: contentsOf(state), agent };
+  }
+
+  /** Proposes to forget unused types if the wanted ones would exceed the limit. Returns false after a refusal. */
+  #makeRoom(wanted: readonly string[], by: Serial | undefined, done: Done<never>): boolean {
+    const types = typesToForget(this.#decisions, wanted);
+    if (types.length === 0) return true;
+    if (!this.#prepare(undefined, by, done, 'typesForgotten')) return false;
+    this.#decisions.propose({ kind: 'typesForget', types });
+    return true;
   }
 
   /** Proposes the version and the index that the next command needs. Returns false after a refusal. */

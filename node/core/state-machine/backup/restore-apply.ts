@@ -3,12 +3,13 @@ import { type AgentsRestoration, type RestoredAgent, skippedIndexMax } from '../
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { firstVersion } from '../../model/mailbox.ts';
 import { remoteSpecOf } from '../../model/registrants/remote-spec.ts';
-import { type Applied, accepted, refuse } from '../applied.ts';
+import { type Applied, accepted, refuse, unreported } from '../applied.ts';
 import { limitsOf, roomForAgents } from '../cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { nameOf } from '../member-name.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
+import { unusedTypes } from '../type-version.ts';
 import { typeWithCode } from './restored-code.ts';
 
 /** Kind of the event about new records of restored agents. */
@@ -103,6 +104,14 @@ export const restoreAppliers = {
     if (above > skippedIndexMax(atMs)) return refuse(`the log does not skip to index ${above}`);
     state.skipTo(above);
     return accepted('indexRaised', `log indexes and epochs continue above ${above}`, { above, skipped: state.skipped });
+  },
+
+  typesForget(state: ClusterState, { types }: CommandOf<'typesForget'>): Applied {
+    for (const type of unusedTypes(state).filter((unused) => types.includes(unused))) {
+      state.types.delete(type);
+      state.home.types.delete(type);
+    }
+    return unreported;
   },
 
   agentsRestore(state: ClusterState, command: Restoring, index: number): Applied {

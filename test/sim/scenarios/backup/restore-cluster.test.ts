@@ -2,9 +2,11 @@ import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { indexAfterBackup, type RestoredTie, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../../node/core/model/errors.ts';
+import { limits } from '../../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../../node/core/model/sites/allowance.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
-import { declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationOf, declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import type { AgentRecord, TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
@@ -79,6 +81,46 @@ function homeTie(names: Record<'agents' | 'groups' | 'types', string[]>): Restor
 
 /** What belongs to home. No query shows its groups and types, but a backup has them. */
 const homeOf = (cluster: Cluster) => backupFrom(cluster).state.home.encode();
+
+/** Defines types that nothing uses. */
+function leaveTypes(cluster: Cluster, types: readonly string[]): void {
+  const { type: _, name: __, count: ___, ...spec } = deployment('any');
+  for (const agentType of types) {
+    cluster.world.request('n1', { type: 'setGroup', ...spec, agentType, source: 'old', group: agentType, replicas: 0 });
+    result(cluster, { type: 'deleteGroup', group: agentType });
+  }
+}
+
+describe('a restore at the limit of types', () => {
+  const full = oldBackup();
+  const counter = full.state.types.get('counter') as TypeRecord;
+  for (let at = 2; at < limits.typesMax; at++) full.state.types.set(`type-${at}`, { ...counter, type: `type-${at}` });
+
+  test('replaces the oldest unused types that it does not bring, and keeps the numbers of versions', () => {
+    const cluster = newCluster('many types');
+    const versionOf = (agentType: string): number | undefined =>
+      (cluster.ask('n1', { type: 'agentType', agentType }) as { result?: { version: number } }).result?.version;
+    leaveTypes(cluster, ['type-2', 'older', 'newer']);
+    expect(restore(cluster, full)).toBeUndefined();
+    expect(['type-2', 'older', 'newer', 'type-255'].map(versionOf)).toEqual([1, undefined, 1, 1]);
+
+    const one = declarationOf(backup, backup.state.agents.get('counter') as AgentRecord, 'guest');
+    result(cluster, { ...one, code: { ...one.code, type: 'guest', version: 5 } });
+    expect(['type-2', 'newer', 'guest'].map(versionOf)).toEqual([undefined, 1, 5]);
+  });
+
+  test('does not begin while a member cannot forget types', () => {
+    const cluster = new Cluster('too old', { nodes: 1, settings: { logVersionMax: 7 } });
+    awaitSettled(cluster.world, [], 30_000);
+    leaveTypes(cluster, ['older', 'newer']);
+    const outcome = cluster.ask('n1', {
+      type: 'restoreBegin',
+      source: full.source,
+      types: [...full.state.types.keys()],
+    });
+    expect(outcome).toMatchObject({ error: { message: expect.stringContaining('log version 8') } });
+  });
+});
 
 describe('the restore of a whole cluster', () => {
   test('brings back groups, keys, tokens, policies and the audit trail, and the sites only on request', () => {
