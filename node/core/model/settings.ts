@@ -395,6 +395,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
  * audit of requests. `flows`: also blobs, secrets, model providers and their usage. `keptVersions`: deployed code
  * that its type still keeps has its old number. `typesForgotten`: unused types make room for those of a restore or of home.
+ * `restoredProviderKeys`: a restore marks the secrets that the cluster has under the name of a provider's key.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -410,6 +411,7 @@ export const logVersionFor = {
   admissionBatches: 6,
   keptVersions: 7,
   typesForgotten: 8,
+  restoredProviderKeys: 8,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

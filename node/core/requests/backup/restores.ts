@@ -85,7 +85,8 @@ export class Restores {
   }
 
   addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
-    if (this.#prepare(undefined, by, done, featureOf(records)))
+    const feature = marksSecret(this.#decisions, records) ? 'restoredProviderKeys' : featureOf(records);
+    if (this.#prepare(undefined, by, done, feature))
       this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
   }
 
@@ -141,6 +142,22 @@ export class Restores {
   #withStatus(done: StatusDone): (result: Result) => void {
     return (result) => done(result.ok ? { ok: true, result: this.status() } : result);
   }
+}
+
+/**
+ * Whether the records have a provider's key under whose name this cluster has a secret that agents would get. A provider
+ * that is restored with it marks that secret in every version of the log.
+ */
+function marksSecret(decisions: Decisions, records: readonly RestoredRecord[]): boolean {
+  const { secrets, providers } = decisions.state.gateway;
+  const put = [...decisions.proposedDrafts()].flatMap((draft) => (draft.kind === 'secretPut' ? [draft.secret] : []));
+  const open = new Set([...secrets.filter(({ isForProvider }) => !isForProvider), ...put].map(({ name }) => name));
+  for (const record of records) {
+    if (record.kind === 'secret' && record.isForProvider && open.has(record.name)) return true;
+    if (record.kind === 'provider' && providers.every(({ name }) => name !== record.provider.name))
+      open.delete(record.provider.secret ?? '');
+  }
+  return false;
 }
 
 /** A backup without flows, blobs, secrets and providers leaves the way back to an older program open. */

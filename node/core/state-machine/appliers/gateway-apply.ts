@@ -70,10 +70,13 @@ export function storeProvider({ gateway }: ClusterState, provider: Provider): bo
   const providers = withItem(gateway.providers, provider, ({ name }) => name === provider.name);
   if (providers.length > providersMax) return false;
   gateway.providers = providers;
-  gateway.secrets = gateway.secrets.map((one) =>
-    one.name === provider.secret ? { ...one, isForProvider: true } : one,
-  );
+  markForProvider(gateway, provider.secret);
   return true;
+}
+
+/** Keeps all secrets of that name from agents. */
+export function markForProvider(gateway: GatewayTable, name: string | undefined): void {
+  gateway.secrets = gateway.secrets.map((one) => (one.name === name ? { ...one, isForProvider: true } : one));
 }
 
 /** Applies the commands about secrets, providers and their use. Deterministic, like `apply`. No event has a value. */

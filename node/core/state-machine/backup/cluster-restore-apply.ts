@@ -3,10 +3,10 @@ import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
-import { limits } from '../../model/settings.ts';
+import { limits, logVersionFor } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
-import { isSameSecret, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
+import { isSameSecret, markForProvider, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
 import { kvAppliers } from '../appliers/kv-apply.ts';
 import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -69,6 +69,8 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
     return isKnown || storeProvider(state, provider) ? undefined : full('providers');
   },
   secret(state, secret) {
+    if (secret.isForProvider && state.logVersion >= logVersionFor.restoredProviderKeys)
+      markForProvider(state.gateway, secret.name);
     const isKnown = state.gateway.secrets.some((other) => isSameSecret(other, secret));
     return isKnown || storeSecret(state, { ...secret, key: '', sealed: '' }) ? undefined : full('secrets');
   },

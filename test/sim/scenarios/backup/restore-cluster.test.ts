@@ -6,7 +6,8 @@ import { limits } from '../../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../../node/core/model/sites/allowance.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { declarationOf, declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
-import type { AgentRecord, TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
+import { type AgentRecord, ClusterState, type TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
+import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
@@ -59,6 +60,18 @@ function backupFrom({ world }: Cluster): Backup {
 const backup = oldBackup();
 const { id } = backup.source;
 
+/** A copy of the backup with a changed state. */
+function backupWith(change: (state: ClusterState) => void): Backup {
+  const state = new ClusterState();
+  loadState(state, encodeState(backup.state));
+  change(state);
+  return { ...backup, state };
+}
+
+const withoutProviders = backupWith(({ gateway }) => {
+  gateway.providers = [];
+});
+
 function newCluster(seed: string, nodes = 1): Cluster {
   const cluster = new Cluster(seed, { nodes });
   awaitSettled(cluster.world, [], 30_000);
@@ -92,9 +105,10 @@ function leaveTypes(cluster: Cluster, types: readonly string[]): void {
 }
 
 describe('a restore at the limit of types', () => {
-  const full = oldBackup();
-  const counter = full.state.types.get('counter') as TypeRecord;
-  for (let at = 2; at < limits.typesMax; at++) full.state.types.set(`type-${at}`, { ...counter, type: `type-${at}` });
+  const full = backupWith(({ types }) => {
+    const counter = types.get('counter') as TypeRecord;
+    for (let at = 2; at < limits.typesMax; at++) types.set(`type-${at}`, { ...counter, type: `type-${at}` });
+  });
 
   test('replaces the oldest unused types that it does not bring, and keeps the numbers of versions', () => {
     const cluster = newCluster('many types');
@@ -145,6 +159,23 @@ describe('the restore of a whole cluster', () => {
       result(cluster, { type: 'restoreTies', id, ties });
     expect(result(cluster, { type: 'sites' })).toMatchObject([{ name: 'eu-1', pending: 1 }]);
   });
+
+  test.each([
+    ['has', undefined, 5],
+    ['had', undefined, 8],
+    ['had', 'counter', 8],
+  ])(
+    'keeps from agents the key that a provider %s, if it was put before for the type %s',
+    (tense, agentType, version) => {
+      const from = tense === 'has' ? backup : withoutProviders;
+      const cluster = newCluster('put before');
+      const key = { id: 'k2', copies: [['n1', 'AAAA']] as [string, string][] };
+      result(cluster, { type: 'putSecret', secret: { name: 'KEY', agentType, sealed: 'AAAA', key } });
+      expect(restore(cluster, from)).toBeUndefined();
+      expect(result(cluster, { type: 'secrets' }).find(({ isLost }) => !isLost)).toMatchObject({ isForProvider: true });
+      expect(result(cluster, { type: 'status' }).logVersion).toBe(version);
+    },
+  );
 
   test('takes no site over whose agent has the name of one that was deployed since the restore', () => {
     const cluster = newCluster('namesake');
