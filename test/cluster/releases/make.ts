@@ -123,8 +123,8 @@ async function returnToKeptCode(): Promise<void> {
 /** Leaves an entry that forgets a type in the log: a restore brings one more type than the cluster has room for. */
 async function restoreAtLimitOfTypes(): Promise<void> {
   const file = join(home, 'cluster.backup');
-  const source = 'export default { init: () => 0, handle: () => 0 };';
-  await ask('POST', '/agents', { name: 'saved', type: 'saved', source });
+  const source = 'export default { init: () => 0, handle: () => ({ state: 1 }) };';
+  await ask('POST', '/agents/deploy', { name: 'saved', agent_type: 'saved', source });
   conclave(['task', 'saved', '{}']);
   conclave(['backup', '--out', file]);
   conclave(['delete', 'saved']);
