@@ -5,11 +5,12 @@ import { Violation } from '../engine/checker.ts';
 /**
  * How an agent has come through the loss. `survived`: its cluster was not lost. `restored`: it comes from the backup.
  * `moved`: it moved after the backup began, so the copy that is left may be from any time since the watch began.
+ * `recovered`: it continues from the replica of a survivor, which may be as old.
  */
-export type Fate = 'survived' | 'restored' | 'moved';
+export type Fate = 'survived' | 'restored' | 'moved' | 'recovered';
 
 /** The first period in which a task of each fate may be lost. */
-const lostFrom: Record<Fate, number> = { moved: 1, restored: 2, survived: Number.POSITIVE_INFINITY };
+const lostFrom: Record<Fate, number> = { moved: 1, recovered: 1, restored: 2, survived: Number.POSITIVE_INFINITY };
 
 const outcomes: Readonly<Record<string, string>> = {
   intentApplied: 'applied',

@@ -100,6 +100,8 @@ export interface TakeOverSettings {
   goesOnMs: number;
   /** Whether a minority of the new cluster fails during the restore, and stays broken until the links are back. */
   losesMinority?: true;
+  /** Whether the cluster loses only its majority, and is recovered from a survivor in place of a restore, if it can be. */
+  isRecovered?: true;
 }
 
 /** The flows of a run. Its times are the means between two events of a kind, ms. */

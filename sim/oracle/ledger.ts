@@ -2,6 +2,7 @@ import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
 import type { TimeoutProfile } from '../../node/core/model/settings.ts';
+import type { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { logWritesIn } from './written.ts';
@@ -86,6 +87,8 @@ export class Ledger implements Observer {
   /** The indexes that are skipped in total after each entry that skips some. */
   readonly #skipped = new Map<number, number>();
   #index = 0;
+  /** The end of the log from which the cluster was recovered; 0 if it never was. */
+  #recoveredFrom = 0;
   #reporter: NodeId | undefined;
   readonly #instances: () => readonly Instance[];
 
@@ -144,6 +147,14 @@ export class Ledger implements Observer {
     return others;
   }
 
+  /** Goes back to the agents of the survivor's log from which the cluster is recovered. */
+  goBackTo({ agents, index }: ClusterState): void {
+    this.#recoveredFrom = index;
+    this.agents.clear();
+    for (const { id, type, created, active } of agents.values())
+      this.agents.set(id, { type, createdAt: created, placement: active, active });
+  }
+
   /** A restarted node replays the log. Its report of the newest entry must not be recorded a second time. */
   started(node: NodeId): void {
     if (node === this.#reporter) this.#reporter = undefined;
@@ -154,7 +165,7 @@ export class Ledger implements Observer {
     const { skipped } = report.details;
     // The index of a node in a batch is itself a skipped one.
     if (typeof skipped === 'number') this.#skipped.set(kind === 'memberJoined' ? index - 1 : index, skipped);
-    if (index === 0 || (index === this.#index && node !== this.#reporter)) return;
+    if (index <= this.#recoveredFrom || (index === this.#index && node !== this.#reporter)) return;
     if (index < this.#index) {
       // The first node that applied the entry may have lost power before its report, or may have received a snapshot
       // instead of the log.

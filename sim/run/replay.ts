@@ -169,7 +169,7 @@ function isPicky(picky: PickySettings | null): boolean {
 
 function isTakeOver(takeOver: TakeOverSettings | null): boolean {
   if (takeOver?.lost !== 'home' && takeOver?.lost !== 'site') return false;
-  if ((takeOver.losesMinority ?? true) !== true) return false;
+  if ((takeOver.losesMinority ?? true) !== true || (takeOver.isRecovered ?? true) !== true) return false;
   return isCount(takeOver.nodes, nodesMax) && takeOver.nodes > 0 && isCount(takeOver.goesOnMs, 1e9);
 }
 

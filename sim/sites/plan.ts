@@ -48,6 +48,9 @@ const talliesChance = 0.15;
 /** Probability that a cluster is lost after the run, and restored with `--take-over`. */
 const takeOverChance = 1 / 8;
 
+/** Probability that a cluster of one of the other runs loses its majority in the end, and is recovered. */
+const recoveryChance = 1 / 7;
+
 /** Probability that a run keeps the lowered limits of its ordinary plan. */
 const quotasChance = 0.3;
 
@@ -171,9 +174,11 @@ function drawUpgrades(random: Random, sites: RemoteSites): Pick<RemoteSites, 'up
 function drawTakeOver(random: Random, { nodes, faults: chosen, takeOver }: Wishes): Pick<RemoteSites, 'takeOver'> {
   // A take-over brings faults of its own.
   const isDrawn = random.chance(takeOverChance) && chosen === undefined;
-  if (!isDrawn && !takeOver) return {};
+  const isRecovered = !isDrawn && !takeOver && chosen === undefined && random.fork('recovery').chance(recoveryChance);
+  if (!isDrawn && !takeOver && !isRecovered) return {};
   const lost = random.pick(['home', 'site'] as const);
   const settings = { lost, nodes: nodes ?? random.pick([1, 3, 3]), goesOnMs: random.pick([0, 100, 500, 2_000]) };
+  if (isRecovered) return { takeOver: { ...settings, isRecovered } };
   return { takeOver: { ...settings, ...(settings.nodes >= 3 && random.chance(0.5) && { losesMinority: true }) } };
 }
 

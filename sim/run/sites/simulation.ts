@@ -116,12 +116,12 @@ export class SitesSimulation {
     for (const { name, world } of all.clusters)
       for (const observer of this.#checkers.map((checker) => checker.at(name)))
         world.watch(this.#takeOver?.untilLoss(observer) ?? observer);
-    this.world.watch(
-      onEntry((report) => {
-        this.events.set(report.kind, (this.events.get(report.kind) ?? 0) + 1);
-        this.#moves.onEntry(report);
-      }),
-    );
+    const counting = onEntry((report) => {
+      this.events.set(report.kind, (this.events.get(report.kind) ?? 0) + 1);
+      this.#moves.onEntry(report);
+    });
+    // A recovered home may end the same moves in another way.
+    this.world.watch({ ...counting, outlastsCluster: settings.takeOver?.lost === 'site' });
   }
 
   #createRoomDemands(): RoomDemands {

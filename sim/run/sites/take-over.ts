@@ -1,6 +1,7 @@
 import type { Operation, Results } from '../../../node/core/interface/operation.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
+import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { onEntry, ownAgent } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed, type Picture } from '../../checkers/eventually-agreed.ts';
@@ -19,6 +20,7 @@ import type { SitesWorld } from '../../sites/sites-world.ts';
 import type { World } from '../../world/world.ts';
 import { restoreInto } from '../new-cluster.ts';
 import { createReplacement, type NamedSimulation } from './clusters.ts';
+import { LostMajority } from './lost-majority.ts';
 import { PendingMessages } from './pending-messages.ts';
 
 export interface TakeOverInit {
@@ -43,7 +45,8 @@ const isCutBy = (lost: string, site: unknown): boolean => lost === 'home' || los
 
 /**
  * The end of some runs. Intents, moves and tasks begin again. Meanwhile home or a site is backed up, lost for good, and
- * restored into a new cluster with `--take-over`. Then the clusters must agree, and work together as before.
+ * restored into a new cluster with `--take-over`; or it loses its majority, and is recovered from a survivor. Then the
+ * clusters must agree, and work together as before.
  */
 export class TakeOver {
   readonly #init: TakeOverInit;
@@ -85,19 +88,24 @@ export class TakeOver {
   /** The clusters must be healthy and at rest. Throws a `WorldFailure` when a guarantee is violated. */
   run(): void {
     const { settings, moves } = this.#init;
-    const lost = settings.lost === 'home' ? this.#all.home : this.#random.pick(this.#sites);
-    this.#world.act('phase', 'world', `intents, moves and tasks begin again, and ${lost.name} is backed up`);
+    const lost = settings.lost === 'home' ? this.#all.home : this.#random.pick(this.#losableSites);
+    this.#world.act('phase', 'world', `intents, moves and tasks begin again, before ${lost.name} is lost`);
     this.#beginWork();
     const ended = new Set(moves.latest.filter((move) => !moves.open.includes(move)));
-    const backup = this.#backUp(lost);
-    this.#world.runFor(settings.goesOnMs);
-    this.#restore(lost, backup, this.#lose(lost, backup));
+    const majority = settings.isRecovered && LostMajority.choose(this.#all, lost, this.#random.fork('lost majority'));
+    const state = majority ? this.#recover(lost, majority) : this.#backUpAndRestore(lost);
     this.#expectLinks(lost.name);
     const crossing = moves.latest.filter((move) => !ended.has(move) && isCutBy(lost.name, move.site));
     const inDoubt = [...new Set(crossing.map(({ agent }) => String(agent)))];
-    for (const agent of this.#agents.keys()) this.#agents.set(agent, this.#fateOf(agent, lost.name, crossing));
+    for (const agent of this.#agents.keys()) {
+      const fate = this.#fateOf(agent, lost.name, crossing);
+      this.#agents.set(agent, majority && fate === 'restored' ? 'recovered' : fate);
+    }
+    majority?.deleteLostAgents();
     this.#awaitAgreed(inDoubt);
-    this.#expectTies(lost.name, backup);
+    this.#expectIntents(state);
+    // The owner of a recovered site has gone on with the requests that had no answer.
+    if (!majority) this.#expectAllowance(lost.name, state);
     for (const site of this.#sites) this.#all.carryOut(site, { type: 'homeAllow', allow: generous });
     for (const agent of inDoubt) this.#keepOneCopy(agent);
     this.#awaitAgreed();
@@ -113,6 +121,12 @@ export class TakeOver {
   /** The sites that have not parted. */
   get #sites(): NamedSimulation[] {
     return this.#all.clusters.slice(1).filter(({ name }) => !this.#init.parted.has(name));
+  }
+
+  /** A recovery prefers the sites that have a minority. */
+  get #losableSites(): NamedSimulation[] {
+    const large = this.#sites.filter(({ ledger }) => ledger.voters.length >= 3);
+    return this.#init.settings.isRecovered && large.length > 0 ? large : this.#sites;
   }
 
   // ---- before the loss ----
@@ -141,7 +155,8 @@ export class TakeOver {
 
   #watch({ name, world }: NamedSimulation): void {
     const checker = this.#checker;
-    world.watch(onEntry((report) => (name === 'home' ? checker.atHome(report) : checker.atSite(name, report))));
+    const observer = onEntry((report) => (name === 'home' ? checker.atHome(report) : checker.atSite(name, report)));
+    world.watch({ ...observer, outlastsCluster: true });
   }
 
   #keepBusy(agent: string): void {
@@ -177,6 +192,45 @@ export class TakeOver {
 
   // ---- the loss and the restore ----
 
+  /** Returns the state in the backup. */
+  #backUpAndRestore(lost: NamedSimulation): ClusterState {
+    const backup = this.#backUp(lost);
+    this.#world.runFor(this.#init.settings.goesOnMs);
+    this.#restore(lost, backup, this.#lose(lost, backup));
+    return backup.state;
+  }
+
+  /** Returns the state in the survivor's log. */
+  #recover(lost: NamedSimulation, majority: LostMajority): ClusterState {
+    const { settings, operators } = this.#init;
+    majority.goOn(settings.goesOnMs);
+    this.#isLost = true;
+    operators.stop();
+    const state = majority.loseAndRecover();
+    this.#beginHistory(lost, state);
+    // A link that replaces one in the survivor's log is no event. The orders will show that it works.
+    if (lost.name === 'home') for (const { name } of this.#sites) this.#linked.add(name);
+    this.#await('an answer to every operator', () => operators.isIdle());
+    return state;
+  }
+
+  /** The new history of a cluster begins with `state`. */
+  #beginHistory({ name, world }: NamedSimulation, state: ClusterState): void {
+    if (name === 'home') {
+      this.#checker.homeLost();
+      this.#moves = new LoggedMoves();
+      world.watch(onEntry((report) => this.#moves.onEntry(report)));
+    } else {
+      this.#checker.siteLost(name, state.home.record?.outcomes.map(({ id }) => id) ?? []);
+    }
+    for (const { line } of this.#all.sites) {
+      line.heal();
+      // The keys are part of what is taken over.
+      line.readsKeys = true;
+    }
+    this.#watchLinks();
+  }
+
   /** Returns the empty cluster that the lines lead to from now on. */
   #lose(lost: NamedSimulation, backup: Backup): NamedSimulation {
     const { settings, operators } = this.#init;
@@ -195,17 +249,7 @@ export class TakeOver {
     const replacement = createReplacement(this.#all, lost, settings.nodes);
     this.#all = this.#all.withReplacement(lost, replacement);
     this.#watch(replacement);
-    if (settings.lost === 'home') {
-      this.#checker.homeLost();
-      this.#moves = new LoggedMoves();
-      replacement.world.watch(onEntry((report) => this.#moves.onEntry(report)));
-    } else this.#checker.siteLost(lost.name, backup.state.home.record?.outcomes.map(({ id }) => id) ?? []);
-    for (const { line } of this.#all.sites) {
-      line.heal();
-      // The keys are part of what is taken over.
-      line.readsKeys = true;
-    }
-    this.#watchLinks();
+    this.#beginHistory(replacement, backup.state);
     if (settings.lost === 'home' && this.#random.chance(0.3)) this.#readdress();
     return replacement;
   }
@@ -286,11 +330,15 @@ export class TakeOver {
     return isThere ? 'restored' : 'survived';
   }
 
-  /** A restored home has the intents that waited in the backup, and a restored site has its owner's allowance. */
-  #expectTies(lost: string, { state }: Backup): void {
+  /** Home learns the outcome of each intent that waited in its backup, or in its survivor's log. */
+  #expectIntents(state: ClusterState): void {
     const pending = state.sites.values().flatMap((site) => site.pending.map(({ id }) => id));
     const wrong = this.#checker.wrongIntent([...pending]);
     if (wrong !== undefined) throw this.#failure(wrong);
+  }
+
+  /** A restored site has its owner's allowance. */
+  #expectAllowance(lost: string, state: ClusterState): void {
     const views = this.#all.carryOut(this.#all.home, { type: 'sites' }) as Results['sites'];
     const [now, saved] = [views.find(({ name }) => name === lost)?.status?.allow, state.home.record?.allow];
     if (JSON.stringify(now) !== JSON.stringify(saved))

@@ -97,6 +97,22 @@ test.each(['home', 'site'] as const)('a restored cluster takes over from a lost 
   expect(() => read(text.replace(`"lost": "${lost}"`, '"lost": "all"'))).toThrow('It is damaged: plan.remoteSites');
 });
 
+test.each(['home', 'site'] as const)(
+  'a %s that has lost its majority is recovered, and works with the others',
+  (lost) => {
+    const drawn = drawSitesPlan('recovery', { nodes: lost === 'home' ? 3 : 1, minutes: 0, faults: [] });
+    const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
+    const takeOver = { lost, nodes: 1, goesOnMs: 500, isRecovered: true } as const;
+    const remoteSites = { nodes: [lost === 'site' ? 3 : 1, 1], ...times, strikes: [], takeOver };
+    const plan = { ...drawn, workload: { ...drawn.workload, holders: 3 }, remoteSites };
+    const simulation = new SitesSimulation(plan);
+    expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
+    expect(simulation.all.clusters.map(({ world }) => world.gone.size)).toEqual(
+      lost === 'home' ? [2, 0, 0] : [0, 2, 0],
+    );
+  },
+);
+
 test('the counts of a run have the faults of its later phases, and no log index that an arriving agent skips', () => {
   const plan = drawSitesPlan('5', { minutes: 0.05, faults: [], takeOver: true });
   const { counts, steps } = runSitesPlan(plan);

@@ -1,0 +1,91 @@
+import type { Results } from '../../../node/core/interface/operation.ts';
+import { restore } from '../../../node/core/replication/restored.ts';
+import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { stateAfter } from '../../../node/recover/survivor.ts';
+import { addressIndexOf } from '../../engine/addresses.ts';
+import type { Random } from '../../engine/random.ts';
+import { letLag } from '../../faults/disaster.ts';
+import type { SitesWorld } from '../../sites/sites-world.ts';
+import { inspect, recover } from '../disaster/command.ts';
+import type { NamedSimulation } from './clusters.ts';
+
+/** Longest time until the operator has recovered the cluster, ms. The other side notices a cut only after the longer ones. */
+const downMsMax = 10_000;
+
+/** Home or a site loses all nodes but one, which may lag. An operator recovers the cluster from that node. */
+export class LostMajority {
+  readonly #all: SitesWorld<NamedSimulation>;
+  readonly #cluster: NamedSimulation;
+  readonly #survivor: NodeId;
+  readonly #random: Random;
+
+  private constructor(all: SitesWorld<NamedSimulation>, cluster: NamedSimulation, survivor: NodeId, random: Random) {
+    this.#all = all;
+    this.#cluster = cluster;
+    this.#survivor = survivor;
+    this.#random = random;
+  }
+
+  /**
+   * Undefined if the cluster has no minority, or if no node holds all its agents. The runs of a single cluster judge
+   * agents that lose all their holders.
+   */
+  static choose(all: SitesWorld<NamedSimulation>, cluster: NamedSimulation, random: Random): LostMajority | undefined {
+    const { world, ledger } = cluster;
+    const holdsAll = (node: NodeId): boolean =>
+      ledger.agents.values().every(({ active }) => active?.holders.includes(node) ?? true);
+    const candidates = world.running.filter((node) => holdsAll(node) && ledger.members.get(node)?.draining === false);
+    if (ledger.voters.length < 3 || candidates.length === 0) return undefined;
+    return new LostMajority(all, cluster, random.pick(candidates), random);
+  }
+
+  /** Lets the survivor apply all that is committed now. Then it may fall behind, while the cluster goes on. */
+  goOn(forMs: number): void {
+    const { world, ledger, patienceMs } = this.#cluster;
+    const { index } = ledger;
+    const hasApplied = (): boolean => world.reports.get(this.#survivor)?.some((each) => each.index >= index) === true;
+    world.runUntil(hasApplied, patienceMs, `that ${this.#survivor} applies entry ${index}`, 'eventually-progress');
+    letLag(world, ledger, [this.#survivor], this.#random, forMs);
+    world.runFor(forMs);
+  }
+
+  /** Returns the state that the survivor's log leads to. Only the observers that outlast a cluster go on. */
+  loseAndRecover(): ClusterState {
+    const { name, world, ledger } = this.#cluster;
+    const survivor = this.#survivor;
+    world.act('phase', 'world', `${name} loses its majority for good, and is recovered from ${survivor}`);
+    // An answer at one cluster may rest on the disks of another, so no cluster's checkers can go on.
+    for (const each of this.#all.clusters) {
+      each.world.dismissObservers();
+      each.world.watch(each.ledger);
+    }
+    const lost = world.nodes.filter((node) => node !== survivor);
+    const how = this.#random.pick(['noticed', 'silent'] as const);
+    for (const node of world.nodes) world.crash(node, how);
+    for (const node of lost) world.gone.add(node);
+    world.heal();
+    world.runFor(this.#random.between(downMsMax / 4, downMsMax));
+    const state = stateAfter(restore(world.host(survivor).disk.load()).log);
+    recover(world, [...(inspect(world, [survivor]).command ?? []), '--redeployed', 'delete'], true);
+    ledger.goBackTo(state);
+    world.restart(survivor);
+    if (this.#random.chance(0.5)) for (const node of lost) this.#replace(node);
+    return state;
+  }
+
+  /** Starts a lost node with an empty data directory and the survivor's address. */
+  #replace(node: NodeId): void {
+    const { world } = this.#cluster;
+    const heir = world.addNode(0, addressIndexOf(world.host(node).profile), 0);
+    world.host(heir).join.push(...world.host(this.#survivor).profile.addresses);
+  }
+
+  /** Deletes the agents that were created so late that the survivor has no state of them. */
+  deleteLostAgents(): void {
+    const cluster = this.#cluster;
+    const views = this.#all.carryOut(cluster, { type: 'agents', consistency: 'leader' }) as Results['agents'];
+    for (const { id: agent, stuck } of views)
+      if (stuck !== undefined) this.#all.outcomeOf(cluster, { type: 'delete', agent });
+  }
+}
