@@ -140,6 +140,8 @@ export interface FlowSettings {
 /** The lowered limits of the shards of blobs, and the longest time between two requests of their users, ms. */
 export interface BlobSettings extends Omit<ShardLimits, 'shardBytesMax'> {
   everyMsMax: number;
+  /** How long a sweep waits for an agent's references until everything heals; as long as in a live node when omitted. */
+  sweepTtlMs?: number;
 }
 
 /** Load and limits of a run of consensus alone. */

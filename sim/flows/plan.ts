@@ -75,6 +75,8 @@ const drawBlobs = (random: Random): BlobSettings => ({
   sweepEveryMs: random.pick([100, 500]),
   blobsOfShardMax: random.pick([4, blobLimits.blobsOfShardMax]),
   everyMsMax: random.pick([100, 400]),
+  // Few faults keep an agent silent for as long as a sweep waits in a live node.
+  ...(random.chance(3 / 4) && { sweepTtlMs: random.pick([100, 300]) }),
 });
 
 /** A simulated run takes 1 to 20 kB, and has up to some 30 operations. */

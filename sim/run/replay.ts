@@ -124,7 +124,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
 }
 
 const areBlobs = (blobs: BlobSettings | null): boolean =>
-  (['keptMs', 'sweepEveryMs', 'blobsOfShardMax', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1);
+  (['keptMs', 'sweepEveryMs', 'blobsOfShardMax', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1) &&
+  (blobs?.sweepTtlMs ?? 1) >= 1;
 
 function isSetting([name, value]: [string, { capabilities?: unknown } | undefined]): boolean {
   if (name === 'remoteSpec') return Array.isArray(value?.capabilities);

@@ -218,6 +218,11 @@ const simpler: readonly Candidate[] = [
         return { ...plan, flows };
       },
   ),
+  (plan) => {
+    if (plan.flows?.blobs?.sweepTtlMs === undefined) return undefined;
+    const { sweepTtlMs: _, ...blobs } = plan.flows.blobs;
+    return { ...plan, flows: { ...plan.flows, blobs } };
+  },
   (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),

@@ -6,11 +6,14 @@ import type { Shard } from '../../../node/flows/blobs/shard.ts';
 import type { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
 import type { ProgramHost } from '../../engine/program.ts';
 import type { World } from '../../world/world.ts';
+import { CompleteSweeps } from '../checkers/complete-sweeps.ts';
 import { ExecutorRealm } from '../executor.ts';
 import type { NodeBorder, Settled } from './code.ts';
 
 /** The world's side of the realm in which all shards and all nodes' clients run. */
 export class BlobRealm {
+  /** Replaces the time to live of the queries of sweeps. */
+  sweepTtlMs: number | undefined;
   readonly #world: World;
   readonly #realm: ExecutorRealm;
   readonly #clients = new Map<NodeId, ShardClient>();
@@ -33,11 +36,15 @@ export class BlobRealm {
       return () => (planned = undefined);
     };
     const process = world.host(host.node).runner;
-    const border = this.#borderAt(host.node, (operation, done) =>
-      world.request(host.node, operation, ({ outcome }) => {
-        if (outcome && world.host(host.node).runner === process) later(0, () => done(outcome));
-      }),
-    );
+    const sweeps = new CompleteSweeps(agent);
+    const border = this.#borderAt(host.node, (operation, done) => {
+      sweeps.asked(operation);
+      world.request(host.node, this.#withSweepTtl(operation), ({ outcome }) => {
+        if (!outcome || world.host(host.node).runner !== process) return;
+        sweeps.answered(operation, outcome);
+        later(0, () => done(outcome));
+      });
+    });
     return this.#realm.entry.blobs.createShard(agent, { ...border, later }, limits);
   }
 
@@ -47,6 +54,11 @@ export class BlobRealm {
     this.#clients.set(node, client);
     const onSettled = (settled: Settled<T>): void => void this.#calls.push(() => done(settled));
     this.#enter(() => this.#realm.entry.blobs.settle(method(client), onSettled));
+  }
+
+  #withSweepTtl(operation: Operation): Operation {
+    const ttlMs = this.sweepTtlMs;
+    return operation.type === 'query' && ttlMs !== undefined ? { ...operation, ttlMs } : operation;
   }
 
   #createClient(node: NodeId): ShardClient {

@@ -93,6 +93,7 @@ export class BlobUsers implements Participant {
     this.#settings = settings;
     this.#random = world.random.fork('blobs');
     this.#realm = new BlobRealm(world, code);
+    this.#realm.sweepTtlMs = settings.sweepTtlMs;
     this.#programs = new BlobPrograms(world, this.#realm, settings);
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#kept = new KeptBlobs(settings.keptMs, () => world.nowMs);
@@ -237,6 +238,8 @@ export class BlobUsers implements Participant {
   finish(withinMs: number, isLost: (agent: string) => boolean): void {
     this.#isStopped = true;
     this.#isLost = isLost;
+    // On a slow network no sweep might ever get all answers in the short time.
+    this.#realm.sweepTtlMs = undefined;
     const writeMs = withinMs + 2 * silentMs * this.#existingShards().filter(isLost).length;
     this.#await(this.#demandOfWrite(), writeMs, 'eventually-blob-written');
     // A sweep removes nothing while an agent with references is silent.

@@ -6,7 +6,7 @@ import { Simulation } from '../../../sim/run/simulation.ts';
 import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
-const blobs = { keptMs: 300, sweepEveryMs: 100, blobsOfShardMax: 4, everyMsMax: 50 };
+const blobs = { keptMs: 300, sweepEveryMs: 100, blobsOfShardMax: 4, everyMsMax: 50, sweepTtlMs: 300 };
 const flows = { ...drawFlowsPlan('blobs', { faults: [] }).flows, agents: 1, users: 0, blobs };
 const plan = calmPlan('blobs', { nodes: 1, workload: { agents: 1, clients: 0 }, flows } as Partial<Plan>);
 
@@ -33,6 +33,11 @@ test('blobs are written to several shards, read and collected', () => {
 
 test.each([
   ['anytime-blob-kept', 'used.has(hash)', 'false'],
+  [
+    'anytime-sweep-complete',
+    'return found.flat();',
+    'await referencesOf(ask, "absent").catch(() => []); return found.flat();',
+  ],
   ['eventually-blobs-collected', 'this.#collector.start();', ''],
   ['eventually-blob-written', 'await send(0);', 'return false;'],
 ])('%s reports a planted defect', (checker, from, to) => {
@@ -55,4 +60,5 @@ test('the replay file of a plan with blobs is read back, and refused without one
   };
   expect(read(plan)).toEqual(plan);
   expect(() => read({ ...plan, flows: { ...flows, blobs: { keptMs: 1 } } })).toThrow('plan.flows.blobs');
+  expect(() => read({ ...plan, flows: { ...flows, blobs: { ...blobs, sweepTtlMs: 0 } } })).toThrow('plan.flows.blobs');
 });
