@@ -16,7 +16,7 @@ export interface AgentsLimits extends WorkerLimits {
   pingIntervalMs: number;
   /** Consecutive pings that the process may leave unanswered. */
   pingsMax: number;
-  /** Bytes that the process may leave unread. */
+  /** Bytes that the process may leave unread, and so may the node, apart from the answers to tasks. */
   unreadBytesMax: number;
 }
 
@@ -228,7 +228,7 @@ export class WorkerProcessRunner implements Runner {
     made.process = begun;
     this.#process = begun;
     const inThreads = { ...variables, ...locale };
-    begun.send({ type: 'open', workerUrl: workerUrl.href, directory, variables: inThreads, limits });
+    begun.send({ type: 'open', workerUrl: workerUrl.href, directory, variables: inThreads, limits, unreadBytesMax });
     if (this.#sparesWanted !== undefined) begun.send({ type: 'keep', threads: this.#sparesWanted });
     return begun;
   }

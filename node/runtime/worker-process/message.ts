@@ -11,7 +11,10 @@ import type { ChannelMessage } from './channel.ts';
  * large state are sent as `state` before the `start`.
  */
 export type ToWorkerProcess =
-  | ({ type: 'open'; workerUrl: string } & Pick<WorkerRunnerInit, 'directory' | 'variables' | 'limits'>)
+  | ({ type: 'open'; workerUrl: string; unreadBytesMax: number } & Pick<
+      WorkerRunnerInit,
+      'directory' | 'variables' | 'limits'
+    >)
   /** Bytes: chunks of the state. */
   | { type: 'state'; id: number }
   /** Bytes: the last chunks of the state; none if the agent starts without a state. */

@@ -12,11 +12,6 @@ import type { FromWorkerProcess, ToWorkerProcess } from './message.ts';
 const mb = 1024 * 1024;
 /** While the node has more than this unread, log lines and progress messages are dropped. */
 const unreadForWatching = 8 * mb;
-/**
- * The process ends when the node leaves more than this unread. Answers are limited by the number of requests, so such a
- * node has failed.
- */
-const unreadBytesMax = 256 * mb;
 /** Largest answer to a task: a result of 16 MB, and the rest. No node accepts a larger one. */
 const answerMbMax = 24;
 
@@ -51,6 +46,13 @@ class WorkerProcessProgram {
   /** Number of chunks that the node has not processed yet, and the callbacks that send the next ones. */
   #unreadChunks = 0;
   readonly #chunkCallbacks: (() => void)[] = [];
+  /** A node that leaves more than this unread has failed, and the process ends. Set by the first message. */
+  #unreadBytesMax = 0;
+  /**
+   * The answers to tasks among the unread bytes. They do not count towards that limit, since any number of agents may
+   * answer at once. They have their own: an agent begins its next task only when its answer is written.
+   */
+  #answerBytes = 0;
 
   constructor(stream: Socket, fd: number) {
     this.#channel = new WorkerProcessChannel({
@@ -70,7 +72,7 @@ class WorkerProcessProgram {
   }
 
   #send(message: FromWorkerProcess, ...bytes: Uint8Array[]): void {
-    if (this.#channel.unreadBytes > unreadBytesMax) {
+    if (this.#channel.unreadBytes - this.#answerBytes > this.#unreadBytesMax) {
       process.stderr.write('its node did not read its output\n');
       process.exit(1);
     }
@@ -156,7 +158,8 @@ class WorkerProcessProgram {
     this.#idOf.delete(instanceKey(known.agent, known.epoch));
   }
 
-  #open({ workerUrl, ...given }: Extract<ToWorkerProcess, { type: 'open' }>): void {
+  #open({ workerUrl, unreadBytesMax, ...given }: Extract<ToWorkerProcess, { type: 'open' }>): void {
+    this.#unreadBytesMax = unreadBytesMax;
     this.#runner = createWorkerRunner({
       workerUrl: new URL(workerUrl),
       ...given,
@@ -230,6 +233,8 @@ class WorkerProcessProgram {
     const { inserted: _, ...where } = change ?? {};
     const changeHead = change === undefined ? undefined : (where as Omit<typeof change, 'inserted'>);
     this.#send({ type: 'ran', id, task, ok, change: changeHead, leads: outputs !== undefined }, ...bytes);
+    this.#answerBytes += size;
+    this.#channel.afterWrite(() => (this.#answerBytes -= size));
   }
 
   #sendUsage(): void {

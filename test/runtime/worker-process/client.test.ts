@@ -118,6 +118,25 @@ describe('the process that worker agents share', () => {
     expect(await Promise.race([answers, stage.first('failed')])).toEqual(agents.map(() => 1));
   });
 
+  test('results wait for a busy node although they exceed the limit of unread bytes', async () => {
+    create({ unreadBytesMax: 500_000 });
+    await Promise.all(['a', 'b', 'last'].map((agent) => begin(agent, 1, 'type')));
+    const pid = await pidOf('a');
+    const answers = Promise.all(['a', 'b'].map((agent) => stage.run(agent, 't', 'return "x".repeat(2e6)')));
+    // The main thread of the process confirms each write, and has taken both results by the second one.
+    const mark = join(directory, 'answered');
+    tell(
+      'last',
+      `for (const line of 'ab') await new Promise((written) => process.stdout.write(line, written));
+      (await import('node:fs')).writeFileSync(${JSON.stringify(mark)}, '')`,
+    );
+    // The tasks are sent in a microtask. Then the node reads nothing.
+    await Promise.resolve();
+    while (isThere(pid) && !existsSync(mark)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    const lengths = answers.then((all) => all.map(({ value }) => String(value).length));
+    expect(await Promise.race([lengths, stage.first('failed')])).toEqual([2e6, 2e6]);
+  });
+
   test('a process that was paused begins no task whose deadline has passed', async () => {
     await begin('a');
     const pid = await pidOf('a');
