@@ -17,6 +17,15 @@ interface QueuedMessage {
   size: number;
 }
 
+/** Messages that are encoded together, once the stream has room for them. */
+interface Frame {
+  messages: QueuedMessage[];
+  /** Size of all byte arrays together. */
+  size: number;
+  jsonLength: number;
+  written?: () => void;
+}
+
 export interface WorkerProcessChannelInit {
   stream: Duplex;
   /**
@@ -35,7 +44,7 @@ export interface WorkerProcessChannelInit {
 }
 
 const lengthBytes = 4;
-/** Size at which a batch is split into several frames. */
+/** Size at which a batch is split into several frames, and at which the stream is given no further frame. */
 const frameBytesWanted = 1024 * 1024;
 /** Largest frame that is accepted. Every single message is smaller. */
 const frameBytesMax = 64 * 1024 * 1024;
@@ -44,6 +53,8 @@ const frameBytesMax = 64 * 1024 * 1024;
 export class WorkerProcessChannel {
   readonly #init: WorkerProcessChannelInit;
   #messages: QueuedMessage[] = [];
+  readonly #frames: Frame[] = [];
+  /** Size of the messages and the frames. */
   #queuedBytes = 0;
   /** Callbacks of the next write. */
   #behind: (() => void)[] = [];
@@ -101,24 +112,40 @@ export class WorkerProcessChannel {
 
   /** Writes all queued messages. Calls back, perhaps at once, when the system has accepted them or never will. */
   write(written?: () => void): void {
-    const { stream } = this.#init;
-    const messages = this.#messages;
+    const frames = framesOf(this.#messages);
     const behind = written === undefined ? this.#behind : [...this.#behind, written];
     this.#messages = [];
-    this.#queuedBytes = 0;
     this.#behind = [];
     const done = (): void => {
       for (const one of behind) one();
     };
-    if (messages.length > 0 && stream.writable) this.#send(encodeFrames(messages), done);
-    else done();
+    const last = frames.at(-1);
+    if (last === undefined) return done();
+    last.written = done;
+    this.#frames.push(...frames);
+    this.#flush();
   }
 
-  #send(bytes: Buffer, written: () => void): void {
+  /** Encoding copies the bytes. For many large messages at once, that would block this process for seconds. */
+  #flush(): void {
+    const { stream } = this.#init;
+    while (!stream.writable || stream.writableLength < frameBytesWanted) {
+      const frame = this.#frames.shift();
+      if (frame === undefined) return;
+      this.#queuedBytes -= frame.jsonLength + frame.size;
+      if (stream.writable) this.#send(encodeFrame(frame), frame.written);
+      else frame.written?.();
+    }
+  }
+
+  #send(bytes: Buffer, written: (() => void) | undefined): void {
     const { stream, fd } = this.#init;
     const sent = fd === undefined || stream.writableLength > 0 ? 0 : writtenAtOnce(fd, bytes);
-    if (sent < bytes.byteLength) stream.write(bytes.subarray(sent), written);
-    else written();
+    if (sent === bytes.byteLength) return written?.();
+    stream.write(bytes.subarray(sent), () => {
+      written?.();
+      this.#flush();
+    });
   }
 }
 
@@ -131,27 +158,25 @@ function writtenAtOnce(fd: number, bytes: Buffer): number {
   }
 }
 
-function encodeFrames(messages: readonly QueuedMessage[]): Buffer {
-  const frames: Buffer[] = [];
-  let from = 0;
-  let size = 0;
-  let jsonLength = 0;
-  for (const [at, message] of messages.entries()) {
-    size += message.size;
-    jsonLength += message.json.length;
-    if (jsonLength + size < frameBytesWanted && at < messages.length - 1) continue;
-    frames.push(encodeFrame(messages.slice(from, at + 1), size));
-    from = at + 1;
-    size = 0;
-    jsonLength = 0;
+function framesOf(messages: readonly QueuedMessage[]): Frame[] {
+  const frames: Frame[] = [];
+  let frame: Frame | undefined;
+  for (const message of messages) {
+    if (frame === undefined || frame.jsonLength + frame.size >= frameBytesWanted) {
+      frame = { messages: [], size: 0, jsonLength: 0 };
+      frames.push(frame);
+    }
+    frame.messages.push(message);
+    frame.size += message.size;
+    frame.jsonLength += message.json.length;
   }
-  return frames.length === 1 && frames[0] !== undefined ? frames[0] : Buffer.concat(frames);
+  return frames;
 }
 
 /**
  * Frame layout: length of the rest (4 bytes), length of the JSON (4 bytes), the JSON, then all byte arrays in order.
  */
-function encodeFrame(messages: readonly QueuedMessage[], size: number): Buffer {
+function encodeFrame({ messages, size }: Frame): Buffer {
   const json = `[${messages.map((message) => message.json).join(',')}]`;
   const jsonBytes = Buffer.byteLength(json);
   const frame = Buffer.allocUnsafe(2 * lengthBytes + jsonBytes + size);
