@@ -212,7 +212,8 @@ export class WorkerProcess {
     const message = checkedFromAgents(received);
     if (message === undefined) return this.end('it sent an unexpected message');
     this.#hasAnswered = true;
-    if (message.type === 'pong') this.#unansweredPings = 0;
+    // Any message counts, since a pong may wait behind many large results.
+    this.#unansweredPings = 0;
     this.#init.onMessage(message, received.bytes);
   }
 
