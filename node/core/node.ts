@@ -720,6 +720,7 @@ export class Node {
       return restore !== undefined && agents.get(agent)?.origin?.id === restore.id;
     },
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
+    receiverOf: (name) => this.#addressing.receiverOf(name),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
       this.#hold.pass(() => this.#requests.ask(operation, answer, undefined, trace));

@@ -51,6 +51,7 @@ export class Host implements MailHost {
           : 'topic' in to && to.topic !== 'nothing'
             ? ['x', 'y']
             : [],
+      receiverOf: (name) => name.replace(/^eu:/, ''),
       ask: (operation, done) => void this.asked.push({ operation, done }),
       mayAcknowledge: () => this.mayAcknowledge,
       isAtSite: () => this.isAtSite,

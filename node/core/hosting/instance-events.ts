@@ -26,6 +26,8 @@ export interface InstanceEvents {
   progress(task: QueuedTask, progress: MessageOf<'taskProgress'>): void;
   /** The agents to which an address refers now. */
   resolve(to: Address, unsent: Unsent, from: string): string[];
+  /** One name for all names that may mean the same agent. */
+  receiverOf(name: string): string;
   /** Sends a task to another agent. */
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */

@@ -1,4 +1,4 @@
-import { inboxOf } from '../hub/inbox-name.ts';
+import { inboxOf, isInbox } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
@@ -96,6 +96,22 @@ export class Addressing {
     const isFromHome = ofHome.has(from);
     const found = this.#resolve(to, unsent, isFromHome);
     return isFromHome ? found.filter((agent) => ofHome.has(agent)) : found;
+  }
+
+  /**
+   * One name for all names that may mean the same agent: `<site>:<agent>` becomes `<agent>`, wherever that agent is now,
+   * since it may move while a message is under way. Only members of groups, which never move, have namesakes at other
+   * sites; these stay apart, so that one cut line does not hold up the messages for all of them.
+   */
+  receiverOf(name: string): string {
+    const { sites, agents, home } = this.#state;
+    const colon = name.indexOf(':');
+    if (colon === -1 || (sites.size === 0 && home.record === undefined)) return name;
+    if (isInbox(name) || agents.has(name) || sites.ofAgent(name) !== undefined) return name;
+    const [site, agent] = [name.slice(0, colon), name.slice(colon + 1)];
+    if (sites.ofAgent(agent)?.site.name === site) return agent;
+    const there = sites.get(site)?.status?.agents.find(({ id }) => id === agent);
+    return there?.group === undefined ? agent : name;
   }
 
   #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {

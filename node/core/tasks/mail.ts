@@ -33,7 +33,7 @@ import { MessageMarks } from './message-marks.ts';
 import type { StepDraft } from './task-host.ts';
 import type { QueuedTask } from './task-queue.ts';
 import { messageAskMs } from './task-time.ts';
-import { laneOf, UndeliveredMessages } from './undelivered-messages.ts';
+import { UndeliveredMessages } from './undelivered-messages.ts';
 
 /** The sending agent's instance. */
 export interface MailHost {
@@ -55,6 +55,8 @@ export interface MailHost {
 export interface MailCarrier {
   /** The agents that an address stands for now; empty if there are none. */
   resolve(to: Sending['to'], unsent: Unsent, from: string): string[];
+  /** One name for all names that may mean the same agent. */
+  receiverOf(name: string): string;
   /** Sends a task to an agent, wherever it runs. */
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /**
@@ -162,7 +164,7 @@ export class Mail {
   /** Outcomes of messages that are still in the mailbox. */
   readonly #answers = new Map<string, Outcome<'task'>>();
   readonly #deliveryState = [this.#inFlight, this.#inFlightTo, this.#tries, this.#dueMs, this.#answers];
-  readonly #undelivered = new UndeliveredMessages();
+  readonly #undelivered = new UndeliveredMessages((message) => this.#laneOf(message));
   readonly #marks: MessageMarks;
   readonly #drops: MessageDrops;
   #evicted: readonly string[] = noIds;
@@ -181,7 +183,7 @@ export class Mail {
     this.#sender = sender;
     this.#instance = instance;
     this.#carrier = carrier;
-    this.#marks = new MessageMarks(sender);
+    this.#marks = new MessageMarks(sender, (name) => carrier.receiverOf(name));
     this.#drops = new MessageDrops(context, agent);
   }
 
@@ -476,7 +478,7 @@ export class Mail {
     // another.
     const lanes = new Set<string>();
     for (const message of messages) {
-      const lane = laneOf(message);
+      const lane = this.#laneOf(message);
       const isFirst = !lanes.has(lane) || this.#answers.has(message.id);
       if (message.sequence <= durableSequence) {
         const tries = this.#triesOf(message);
@@ -490,6 +492,11 @@ export class Mail {
       this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#foundNoReceiver(message));
     if (messages.some(needsStep)) this.#instance.settle();
     this.#forget(messages, timers);
+  }
+
+  /** Messages with one key to one agent form a lane, in which none may overtake another. */
+  #laneOf({ to, key }: AgentMessage): string {
+    return `${this.#carrier.receiverOf(to)} ${key}`;
   }
 
   #triesOf({ id, sequence, time }: AgentMessage): Tries {
@@ -595,7 +602,7 @@ export class Mail {
     this.#end(first, outcome);
     const { nowMs } = this.#context;
     for (const message of this.#instance.mailbox.letters) {
-      if (laneOf(message) !== laneOf(first) || this.#answers.has(message.id)) continue;
+      if (this.#laneOf(message) !== this.#laneOf(first) || this.#answers.has(message.id)) continue;
       if (nowMs - (this.#tries.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
     }
   }
@@ -617,10 +624,12 @@ export class Mail {
 
   /**
    * Whether a refusal would hide that an earlier try may have taken effect, so that the sender might have the work done
-   * twice. An unknown agent took its effects with it, except at a site: there it may live on at home.
+   * twice. An unknown agent took its effects with it, unless it may live on elsewhere: the sender is at a site, or has
+   * named the site of an agent that may have left it.
    */
-  #hidesArrival({ id }: AgentMessage, { code }: ErrorBody): boolean {
-    if (!refusals.has(code) || (code === 'agentUnknown' && !this.#carrier.isAtSite())) return false;
+  #hidesArrival({ id, to }: AgentMessage, { code }: ErrorBody): boolean {
+    const mayLiveOn = this.#carrier.isAtSite() || this.#carrier.receiverOf(to) !== to;
+    if (!refusals.has(code) || (code === 'agentUnknown' && !mayLiveOn)) return false;
     return this.#tries.get(id)?.mayHaveArrived === true;
   }
 

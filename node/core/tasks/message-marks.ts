@@ -1,10 +1,10 @@
 import type { AgentMessage } from '../model/mailbox.ts';
 import { readMessageId } from '../model/message-id.ts';
 
-/** The lowest step with unsettled messages, by receiver and sender, as of step `sequence`. */
+/** The lowest step with unsettled messages, by sender and then by the receiver's name, as of step `sequence`. */
 interface Marks {
   sequence: number;
-  lowest: ReadonlyMap<string, number>;
+  lowest: ReadonlyMap<string, ReadonlyMap<string, number>>;
 }
 
 /**
@@ -14,11 +14,14 @@ interface Marks {
  */
 export class MessageMarks {
   readonly #sender: string;
+  readonly #receiverOf: (name: string) => string;
   #currentMarks: Marks = { sequence: 0, lowest: new Map() };
   #nextMarks: Marks | undefined;
 
-  constructor(sender: string) {
+  /** `receiverOf`: one name for all names of an agent, which keeps only one mark for each sender. */
+  constructor(sender: string, receiverOf: (name: string) => string) {
     this.#sender = sender;
+    this.#receiverOf = receiverOf;
   }
 
   /** Notes the messages that are under way after the step `sequence`. */
@@ -33,19 +36,24 @@ export class MessageMarks {
   below(message: AgentMessage): number {
     const { sender, step } = this.#nameOf(message);
     const { lowest, sequence } = this.#currentMarks;
+    // The names are compared only now: what a name means may have changed since the marks were taken.
+    const receiver = this.#receiverOf(message.to);
+    let known: number | undefined;
+    for (const [to, first] of lowest.get(sender) ?? []) {
+      if (this.#receiverOf(to) === receiver) known = Math.min(first, known ?? first);
+    }
     // A branch sent its messages in its own steps, of which this history knows only the messages still under way.
-    const known = lowest.get(keyOf(message.to, sender)) ?? (sender === this.#sender ? sequence + 1 : 0);
-    return Math.min(step, known);
+    return Math.min(step, known ?? (sender === this.#sender ? sequence + 1 : 0));
   }
 
-  #lowestOf(messages: readonly AgentMessage[]): Map<string, number> {
-    const lowest = new Map<string, number>();
+  #lowestOf(messages: readonly AgentMessage[]): Marks['lowest'] {
+    const bySender = new Map<string, Map<string, number>>();
     for (const message of messages) {
       const { sender, step } = this.#nameOf(message);
-      const key = keyOf(message.to, sender);
-      lowest.set(key, Math.min(step, lowest.get(key) ?? step));
+      const lowest = bySender.get(sender) ?? new Map<string, number>();
+      bySender.set(sender, lowest.set(message.to, Math.min(step, lowest.get(message.to) ?? step)));
     }
-    return lowest;
+    return bySender;
   }
 
   #nameOf({ id }: AgentMessage): { sender: string; step: number } {
@@ -57,5 +65,3 @@ export class MessageMarks {
     this.#nextMarks = undefined;
   }
 }
-
-const keyOf = (to: string, sender: string): string => `${to} ${sender}`;

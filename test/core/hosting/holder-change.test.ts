@@ -44,6 +44,7 @@ class Stage {
       resolve: () => [],
       isAtSite: () => false,
       isRestored: () => false,
+      receiverOf: (name) => name,
       ask: () => {},
       mayAcknowledge: () => true,
       patience: () => 1,

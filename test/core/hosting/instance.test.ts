@@ -40,6 +40,7 @@ function recovering(planned = false) {
     resolve: () => [],
     isAtSite: () => false,
     isRestored: () => false,
+    receiverOf: (name) => name,
     ask: () => {},
     mayAcknowledge: () => true,
     patience: () => 1,

@@ -160,3 +160,18 @@ test('if no agent of a type answers, one in a crash loop comes before those that
   for (const id of Object.keys(many)) change(id, id === 'c7' ? { crashLoop } : { placement: elsewhere });
   expect(chosen()).toEqual({ c7: 300 });
 });
+
+test.each([
+  ['eu:w-1', 'w-1', 'has that name at home'],
+  ['us:w-1', 'us:w-1', 'is a namesake in a group at another site'],
+  ['us:arriving', 'arriving', 'is on its way to the site'],
+  ['eu:left', 'left', 'has left the site'],
+  ['user:7', 'user:7', 'has a colon in its own name'],
+  ['conclave.inbox:w-1', 'conclave.inbox:w-1', 'is an inbox'],
+])('the receiver of %s is %s if the agent %s', (name, receiver) => {
+  const { state, to } = addressing({ 'user:7': ['t', 'n1'], arriving: ['t', 'n1'], left: ['t', 'n1'] }, {});
+  const member = { id: 'w-1', type: 't', group: 'w' };
+  state.sites.set({ name: 'eu', id: '1', named: [member], status: { agents: [member] } } as never);
+  state.sites.set({ name: 'us', id: '2', status: { agents: [member, { id: 'arriving', type: 't' }] } } as never);
+  expect(to.receiverOf(name)).toBe(receiver);
+});

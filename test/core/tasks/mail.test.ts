@@ -542,3 +542,32 @@ test('the messages of a backup wait once for an unknown receiver, and a new one 
   host.answer(3, unknown);
   expect(host.given[2]?.[1]).toMatchObject({ reply: 'behind it' });
 });
+
+describe('messages to two names of one agent', () => {
+  /** Sends each message in a step of its own. */
+  function hostThatSent(...messages: { to: string; key?: string; reply?: number }[]): Host {
+    const host = new Host();
+    for (const [task, message] of messages.entries()) host.step(`t${task}`, { send: [{ ...message, task }] });
+    host.mail.pump(host.sequence);
+    return host;
+  }
+
+  test('a message waits for an earlier one to the other name', () => {
+    const host = hostThatSent({ to: 'eu:x' }, { to: 'x' });
+    expect(host.asked).toHaveLength(1);
+    host.answer(0, done(1));
+    expect(host.asked.map(({ operation }) => operation.agent)).toEqual(['eu:x', 'x']);
+  });
+
+  test('a message with another key does not call a message to the other name settled', () => {
+    const host = hostThatSent({ to: 'eu:x' }, { to: 'x', key: 'other' }, { to: 'y' });
+    expect(host.asked.map(({ operation }) => operation.settledBelow)).toEqual([1, 1, 3]);
+  });
+
+  test('the outcome is unknown if the receiver has left the named site after a try that may have arrived', () => {
+    const host = new Host(hostThatSent({ to: 'eu:x', reply: 1 }).mailbox, 1);
+    host.mail.pump(1);
+    host.answer(0, failed(errors.agentUnknown({ agent: 'eu:x' })));
+    expect(host.given[0]?.[1]).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  });
+});

@@ -200,7 +200,7 @@ test('the largest set of remembered tasks and messages fits into one message bet
 
 /** An agent that sends messages, and its host's records of pending ones. */
 class Sender {
-  readonly marks = new MessageMarks('a:7');
+  readonly marks = new MessageMarks('a:7', (name) => name);
   messages: AgentMessage[] = [];
   sequence = 0;
 

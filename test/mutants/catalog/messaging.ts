@@ -9,7 +9,9 @@ export const messaging: readonly Mutant[] = [
     area,
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
     file: 'node/core/tasks/message-marks.ts',
-    edits: [{ from: 'Math.min(step, lowest.get(key) ?? step)', to: 'Math.max(step, lowest.get(key) ?? step)' }],
+    edits: [
+      { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
+    ],
     foundAfter: 22,
   },
   {
