@@ -152,9 +152,9 @@ const refusal = (reason: string): Uint8Array => encoder.encode(JSON.stringify({ 
 function outputsOf(serial: number, { send, timer }: CounterTask): Uint8Array {
   const outputs: AgentOutputs = { send: [], timers: [] };
   if (send !== undefined) {
-    const { to, serial: counted, reply, countsError } = send;
+    const { to, site, serial: counted, reply, countsError } = send;
     outputs.send.push({
-      to,
+      to: site === undefined ? to : `${site}:${to}`,
       task: { serial: counted, isMail: true },
       ...(reply !== undefined && { reply: { serial: reply, ...(countsError && { countsError }) } }),
     });

@@ -9,8 +9,11 @@ export interface Client {
 
 /** Further tasks that a task causes, with the serials that they count. */
 export interface Derived {
-  /** Sends a task to another agent. `reply`: the serial that the answer counts at the sender, an error only with `countsError`. */
-  send?: { to: string; serial: number; reply?: number; countsError?: true };
+  /**
+   * Sends a task to another agent, with `site` as `<site>:<to>`. `reply`: the serial that the answer counts at the
+   * sender, an error only with `countsError`.
+   */
+  send?: { to: string; site?: string; serial: number; reply?: number; countsError?: true };
   timer?: { afterMs: number; serial: number };
 }
 

@@ -18,6 +18,8 @@ export interface Cause extends Derived {
 interface Knowledge {
   /** The counters that send and receive. */
   agents: readonly string[];
+  /** Whether the agent is at this site for good, so that `<site>:<agent>` always means it. */
+  staysAt(site: string, agent: string): boolean;
   /** Whether a site has begun to part, so that home may no longer know its agents. */
   hasParting(): boolean;
   /** Whether an agent has stayed at a site that has parted. */
@@ -46,9 +48,9 @@ export class Delivered {
   readonly #firstRuns = new Map<unknown, number>();
   /** By agent, the last moment at which it ran at a site. */
   readonly #lastAway = new Map<string, number>();
-  /** By the serial of a reply, the moment at which the task that asks for it first ran. */
+  /** By the serial of a reply, the moment at which the task that asks for it first ran, unless its address may lapse. */
   readonly #asked = new Map<number, number>();
-  /** By sender, the reports of dropped messages. */
+  /** By sender, the reports of dropped messages, with the receiver's name without a site. */
   readonly #drops = new Map<unknown, Report['details'][]>();
   /** Agents with a dead-lettered message, reply or timer, which nobody retries. */
   readonly #deadLettering = new Set<unknown>();
@@ -74,7 +76,8 @@ export class Delivered {
         const { agent, task, code } = details;
         if (kind === 'taskSetAside' && String(task).startsWith('~')) this.#deadLettering.add(agent);
         if (kind !== 'letterDropped' || !this.#knowledge.agents.includes(String(agent))) return;
-        this.#drops.set(agent, [...(this.#drops.get(agent) ?? []), details]);
+        const to = String(details.to).replace(/^.*:/, '');
+        this.#drops.set(agent, [...(this.#drops.get(agent) ?? []), { ...details, to }]);
         if (cluster === home && code === 'agentUnknown' && !this.#knowledge.hasParting())
           throw new Violation(this.name, `at home, ${text}`);
       },
@@ -84,7 +87,8 @@ export class Delivered {
   #onRun(cluster: string, agent: string, { serial, send, reply, error }: CounterTask): void {
     const moment = ++this.#moment;
     if (typeof serial === 'number' && !this.#firstRuns.has(serial)) this.#firstRuns.set(serial, moment);
-    if (send?.reply !== undefined && !this.#asked.has(send.reply)) this.#asked.set(send.reply, moment);
+    const mayLapse = send?.site !== undefined && !this.#knowledge.staysAt(send.site, send.to);
+    if (send?.reply !== undefined && !mayLapse && !this.#asked.has(send.reply)) this.#asked.set(send.reply, moment);
     if (cluster !== home) this.#lastAway.set(agent, moment);
     if (reply === undefined || error?.code !== 'agentUnknown' || this.#knowledge.hasParting()) return;
     if ((this.#lastAway.get(agent) ?? 0) < (this.#asked.get(reply.serial) ?? 0))

@@ -85,6 +85,8 @@ export interface RemoteSites {
   brokenLine?: LineBreak;
   /** Probability that a task makes its agent send a message or set a timer; without it, none does. */
   messageChance?: number;
+  /** Probability that such a message names its receiver as `<site>:<agent>`; without it, none does. */
+  siteNameChance?: number;
   /** Probability that a client tries to cancel its task; without it, none does. */
   cancelChance?: number;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */

@@ -112,6 +112,7 @@ const simpler: readonly Candidate[] = [
     [
       'takeOver',
       'messageChance',
+      'siteNameChance',
       'cancelChance',
       'brokenLine',
       'leavesMinority',

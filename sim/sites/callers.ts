@@ -25,7 +25,7 @@ const cancelWithinMs = [20, 300, 2_000];
 /** A cut line may heal, and an owner may relent. */
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable', 'siteRefuses'] as const);
 
-type CallerSettings = Pick<RemoteSites, 'messageChance' | 'cancelChance'>;
+type CallerSettings = Pick<RemoteSites, 'messageChance' | 'siteNameChance' | 'cancelChance'>;
 
 /** Draws the messages and timers that the task with this serial makes its agent produce. */
 type DrawOutputs = (agent: string, serial: number) => Outputs;
@@ -59,7 +59,7 @@ export class Callers {
   #isStopped = false;
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
-    const { messageChance: chance, cancelChance = 0 } = settings;
+    const { messageChance: chance, siteNameChance = 0, cancelChance = 0 } = settings;
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
@@ -69,7 +69,8 @@ export class Callers {
     this.#cancels = () => !this.#isStopped && cancellations.chance(cancelChance);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
-    this.#messages = chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance });
+    this.#messages =
+      chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance, siteNameChance });
     if (!limits.isLowered('resultsMax')) return;
     // An agent takes its results along when it moves, so one observer follows it through all clusters.
     const repeats = excusingRepeats(agents, limits, oracle, log);

@@ -9,6 +9,7 @@ import type { ClientLog } from '../clients/workload.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { AcknowledgedTasks, Sender } from '../oracle/acknowledged-tasks.ts';
+import { envoyAt } from './operators.ts';
 import type { Parting } from './parting.ts';
 import type { SitesWorld } from './sites-world.ts';
 
@@ -20,6 +21,8 @@ export interface MessagesInit {
   log: ClientLog;
   /** Probability that a task makes its agent send a message or set a timer. */
   chance: number;
+  /** Probability that a message names its receiver as `<site>:<agent>`. */
+  siteNameChance: number;
 }
 
 /** What a task makes its agent do, and what the checker may expect of that. */
@@ -40,6 +43,7 @@ export class Messages {
   readonly checker: Delivered;
   readonly #init: MessagesInit;
   readonly #random: Random;
+  readonly #nameRandom: Random;
   readonly #unansweredCounts = new Map<string, number>();
   #serial = firstSerial;
 
@@ -47,8 +51,10 @@ export class Messages {
     const { all, parting, agents, oracle } = init;
     this.#init = init;
     this.#random = all.home.world.random.fork('messages');
+    this.#nameRandom = all.home.world.random.fork('names of receivers');
     this.checker = new Delivered({
       agents,
+      staysAt: (site, agent) => agent === envoyAt(site),
       hasParting: () => parting.site !== undefined,
       hasParted: (agent) => parting.ownerOf(agent) !== all.home,
       isRepeated: (agent, serial) => oracle.mayRepeat(agent, serial),
@@ -64,9 +70,21 @@ export class Messages {
     if (random.chance(0.2)) return { timer: { afterMs: random.below(timerMsMax), serial: this.#serialAt(agent, by) } };
     const to = random.pick(this.#init.agents);
     const unanswered = this.#unansweredCounts.get(agent) ?? 0;
-    if (unanswered >= unansweredMax || random.chance(0.75)) return this.#messageWithReply(to, by);
+    if (unanswered >= unansweredMax || random.chance(0.75))
+      return this.#messageWithReply(to, by, this.#drawSite(to, true));
     this.#unansweredCounts.set(agent, unanswered + 1);
-    return { send: { to, serial: this.#serialAt(to, by) } };
+    return { send: { to, ...this.#drawSite(to, false), serial: this.#serialAt(to, by) } };
+  }
+
+  /**
+   * Draws whether a message names the site that has its receiver now. A roamer may have left by the time of the message,
+   * and only a reply tells the checker which message has failed for that reason.
+   */
+  #drawSite(to: string, hasReply: boolean): { site?: string } {
+    const { all, siteNameChance } = this.#init;
+    const site = all.sites.find(({ cluster }) => cluster.ledger.agents.has(to))?.cluster.name;
+    if (site === undefined || !(hasReply || to === envoyAt(site))) return {};
+    return this.#nameRandom.chance(siteNameChance) ? { site } : {};
   }
 
   /** Draws a message for healthy clusters in which no agent moves, where its outcome is known in advance. */
@@ -78,8 +96,9 @@ export class Messages {
     return { ...this.#messageWithReply(to, { agent, serial: cause }), expected: isReached ? 'ok' : 'agentUnknown' };
   }
 
-  #messageWithReply(to: string, by: Sender): Derived {
-    return { send: { to, serial: this.#serialAt(to, by), reply: this.#serialAt(by.agent, by), countsError: true } };
+  #messageWithReply(to: string, by: Sender, at: { site?: string } = {}): Derived {
+    const serial = this.#serialAt(to, by);
+    return { send: { to, ...at, serial, reply: this.#serialAt(by.agent, by), countsError: true } };
   }
 
   /** Returns a new serial, which `owner` may count because of the task `by`. */

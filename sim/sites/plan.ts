@@ -116,7 +116,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
-    ...(random.fork('messages').chance(0.6) && { messageChance: random.fork('share of messages').pick([0.3, 0.9]) }),
+    ...drawMessages(random),
     ...(random.fork('cancellations').chance(0.4) && { cancelChance: 0.5 }),
     ...drawTakeOver(random.fork('take-over'), wishes),
   };
@@ -162,6 +162,12 @@ function drawQuotasKept(
   // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
   const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
+}
+
+function drawMessages(random: Random): Pick<RemoteSites, 'messageChance' | 'siteNameChance'> {
+  if (!random.fork('messages').chance(0.6)) return {};
+  const messageChance = random.fork('share of messages').pick([0.3, 0.9]);
+  return { messageChance, ...(random.fork('names with sites').chance(0.6) && { siteNameChance: 0.5 }) };
 }
 
 /** A rollout, or code that only one side has, keeps a roamer in its place. So no run that demands moves has upgrades. */

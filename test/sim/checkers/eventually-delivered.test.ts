@@ -8,7 +8,13 @@ import { bytes, report } from './planted.ts';
 function checkerOf(...sends: { serial: number; reply?: number }[]) {
   const known = { hasParting: false };
   const hasParting = (): boolean => known.hasParting;
-  const checker = new Delivered({ agents: ['a', 'b'], hasParting, hasParted: hasParting, isRepeated: () => false });
+  const checker = new Delivered({
+    agents: ['a', 'b'],
+    hasParting,
+    hasParted: hasParting,
+    isRepeated: () => false,
+    staysAt: () => false,
+  });
   for (const [at, send] of sends.entries())
     checker.acknowledged({ agent: 'a', serial: at, total: at, send: { to: 'b', ...send } });
   const run = (cluster: string, agent: string, task: object): void =>
