@@ -335,6 +335,8 @@ export class Mail {
     const { answerTo } = aside ?? {};
     const outcome = answerTo === undefined ? undefined : outcomeOfRetry(step, this.#agent);
     if (answerTo === undefined || outcome === undefined) return mailbox;
+    // An inbox has only accepted the message, and sends its container's answer later.
+    if (outcome.ok && isInbox(this.#agent)) return mailbox;
     this.#ownFrom ??= sequence;
     const about = { task: step.task, agent: this.#agent, answer: replyOf(outcome) };
     const message = { ...lateAnswer(about, { answerTo }, sequence), ...traceField(trace) };

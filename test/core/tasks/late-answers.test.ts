@@ -4,6 +4,7 @@ import { lateAnswerIdOf, replyIdOf } from '../../../node/core/model/message-id.t
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { howToTake } from '../../../node/core/tasks/late-answers.ts';
 import type { TaskAside, TaskResult } from '../../../node/core/wire/message.ts';
+import { Host } from '../mail-host.ts';
 
 const message = '~m:asker:1-2-0-0';
 const task = lateAnswerIdOf(message);
@@ -32,4 +33,15 @@ test('a late answer after a reply counts as heard, unless its message was evicte
   const howAfter = (evicted: string[]) => howToTake({ task, retry: '' } as never, emptyMailbox, results, evicted);
   expect(howAfter([])).toBe('heard');
   expect(howAfter([message])).toBe('unknown');
+});
+
+test.each([
+  ['an agent that does', 'clerk', true, [{ ok: true, result: 'done' }]],
+  ['an inbox that refuses', 'conclave.inbox:anna-1', false, [{ ok: false }]],
+  ['an inbox that accepts', 'conclave.inbox:anna-1', true, []],
+])('%s a retried message gives a late answer only if no container will', (_, agent, ok, answers) => {
+  const step = { task: message, ok, value: toBytes(ok ? '"done"' : '{"reason":"the inbox is full"}') };
+  const { mail } = new Host(emptyMailbox, 0, agent);
+  const after = mail.withLateAnswer(emptyMailbox, 1, step, { answerTo: 'asker' } as TaskAside);
+  expect(after.letters.map((late) => late.task)).toMatchObject(answers);
 });
