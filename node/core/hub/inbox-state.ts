@@ -30,10 +30,21 @@ export interface Sent {
   by: string;
   /** Tells a repetition from another message with the same id. */
   digest: string;
+  /** The same, whatever the order of keys. Missing if an earlier version took or stored the message. */
+  contentHash?: number;
   expiresMs: number;
   /** `to`: the name of an agent or an inbox. */
   receivers: { to: string; answer?: Answer }[];
   bytes: number;
+}
+
+/** What tells a message from others with its id. */
+export type Fingerprint = Pick<Sent, 'by' | 'digest' | 'contentHash'>;
+
+/** The status of a message whose id the inbox knows already. */
+export function statusOfKnown(known: Fingerprint, { by, digest, contentHash }: Fingerprint): InboxStatus {
+  const isSame = known.digest === digest || (contentHash !== undefined && known.contentHash === contentHash);
+  return isSame && known.by === by ? 'repeated' : 'idReused';
 }
 
 /**
@@ -67,6 +78,7 @@ export type InboxCommand =
       message: Omit<Message, 'content'>;
       by: string;
       digest: string;
+      contentHash?: number;
       /** An encrypted message has other content for each receiver. */
       copies: { to: string; content: Content }[];
     }

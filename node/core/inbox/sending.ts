@@ -1,5 +1,12 @@
 import { containerOf, isInbox } from '../hub/inbox-name.ts';
-import type { Answer, InboxCommand, InboxState, InboxStatus, Sent } from '../hub/inbox-state.ts';
+import {
+  type Answer,
+  type InboxCommand,
+  type InboxState,
+  type InboxStatus,
+  type Sent,
+  statusOfKnown,
+} from '../hub/inbox-state.ts';
 import { type Content, hubLimits, type Message, madeMsOf, taskPriorities } from '../hub/message.ts';
 import { bytesOf, type Step, totalBytes } from './step.ts';
 
@@ -24,15 +31,17 @@ const dropped: Answer = {
 /** Accepts a message once for its id, and hands its copies to the messaging between agents. */
 export function send(step: Step, command: Extract<InboxCommand, { kind: 'send' }>): InboxStatus {
   const { state, nowMs } = step;
-  const { message, by, digest, copies } = command;
+  const { message, by, digest, contentHash, copies } = command;
   const { id, priority, expiresMs } = message;
   const known = state.sent.find((sent) => sent.id === id);
-  if (known !== undefined) return known.digest === digest && known.by === by ? 'repeated' : 'idReused';
+  if (known !== undefined) return statusOfKnown(known, command);
   const madeMs = madeMsOf(id);
   // The horizon also holds on a host whose clock is behind that of the host that forgot the id.
   if (madeMs <= Math.max(state.horizonMs, nowMs - hubLimits.rememberedMs)) return 'tooOld';
   if (madeMs > nowMs + hubLimits.aheadMsMax) return 'tooNew';
-  const sent = measured({ id, by, digest, expiresMs, receivers: copies.map(({ to }) => ({ to })), bytes: 0 });
+  const receivers = copies.map(({ to }) => ({ to }));
+  const hash = contentHash !== undefined && { contentHash };
+  const sent = measured({ id, by, digest, ...hash, expiresMs, receivers, bytes: 0 });
   state.sent.splice(state.sent.findLastIndex((other) => madeMsOf(other.id) <= madeMs) + 1, 0, sent);
   state.counts.sent += 1;
   if (expiresMs <= nowMs) {

@@ -1,4 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { emptyInbox, handleInboxTask } from '../../../node/core/inbox/inbox.ts';
+import { errors } from '../../../node/core/model/errors.ts';
+import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { registrantView } from '../registrants/registrant-view.ts';
 import { Served } from '../served.ts';
 
@@ -38,5 +41,50 @@ describe('a request that the hub refuses before anything is stored', () => {
   test('a public key with which no secret can be agreed is refused', async () => {
     const key = JSON.stringify({ kty: 'OKP', crv: 'X25519', x: 'A'.repeat(43) });
     expect(await refusalOf('PUT', '/hub/inboxes/worker/key', key)).toContain('not a public key');
+  });
+});
+
+describe('a message that is repeated under its id', () => {
+  const id = `${Date.now()}-order`;
+
+  /** Gives the node an inbox with the real code, and returns its state. */
+  function runInbox() {
+    const state = emptyInbox();
+    served.node.answers.task = ({ agent, task, payload }) => {
+      const { result } = handleInboxTask({ agent, state, nowMs: Date.now() }, JSON.parse(fromBytes(payload)), task);
+      return { agent, task, value: toBytes(JSON.stringify(result)) };
+    };
+    served.node.answers.state = ({ agent }) => ({
+      agent,
+      epoch: 1,
+      sequence: 1,
+      state: toBytes(JSON.stringify(state)),
+    });
+    return state;
+  }
+
+  const send = async (payload: object, more: object = {}) =>
+    (await served.send('POST', '/hub/messages', { id, to: { container: 'worker' }, payload, ...more })).json();
+
+  test('the repetition is recognised after the receiver has deregistered', async () => {
+    runInbox();
+    const first = await send({ a: 1 });
+    served.node.answers.registrants = () => errors.registrantUnknown({ registrant: 'worker' });
+    expect(await send({ a: 1 })).toEqual({ ...first, repeated: true });
+    expect((await send({ a: 2 })).error.code).toBe('idReused');
+    expect((await send({ a: 1 }, { id: `${id}-2` })).error.code).toBe('registrantUnknown');
+  });
+
+  test('the order of keys does not count', async () => {
+    runInbox();
+    await send({ a: 1, b: { c: 2, d: 3 } });
+    expect(await send({ b: { d: 3, c: 2 }, a: 1 })).toMatchObject({ repeated: true });
+    expect((await send({ a: 1, b: { c: 3, d: 2 } })).error.code).toBe('idReused');
+  });
+
+  test('the digest that an earlier version stored still matches', async () => {
+    const digest = 'n--nancwEGuYobCE0ihCos';
+    runInbox().sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
+    expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
   });
 });

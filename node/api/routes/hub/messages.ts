@@ -1,14 +1,15 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { inboxOf, isInbox, operatorsInbox } from '../../../core/hub/inbox-name.ts';
-import type { InboxStatus } from '../../../core/hub/inbox-state.ts';
+import { type Fingerprint, type InboxStatus, statusOfKnown } from '../../../core/hub/inbox-state.ts';
 import { hubLimits, type Party, type Priority } from '../../../core/hub/message.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { taskLimits } from '../../../core/model/task-limits.ts';
+import { contentHash } from '../../json/content-hash.ts';
 import { type Caller, checkRole } from '../access.ts';
 import { type Api, perform, refuseAbove } from '../route.ts';
 import { checkContent, contentFor, type GivenContent } from './encryption.ts';
-import { command, findContainer, isOwner, notOwner } from './inbox.ts';
+import { command, findContainer, isOwner, notOwner, readInbox } from './inbox.ts';
 
 export type Address = { container: string } | { agent: string } | { topic: string } | { broadcast: true };
 
@@ -88,12 +89,29 @@ async function receiversOf(api: Api, to: Address, { inbox }: Sender): Promise<st
 }
 
 /** A payload that is to be encrypted is left out: from its hash on a disk, a short one could be guessed. */
-function digestOf({ to, type, payload, jwe, encrypt }: Draft, from: Party): string {
+function fingerprintOf({ to, type, payload, jwe, encrypt }: Draft, from: Party, { name }: Caller): Fingerprint {
   const content = encrypt === true || jwe !== undefined ? 'encrypted' : { payload };
-  return createHash('sha256')
-    .update(JSON.stringify([from, to, type, content]))
-    .digest('base64url')
-    .slice(0, 22);
+  const json = JSON.stringify([from, to, type, content]);
+  const digest = createHash('sha256').update(json).digest('base64url').slice(0, 22);
+  return { by: name, digest, contentHash: contentHash(json) };
+}
+
+/** One copy for each receiver. Throws if the message cannot be sent to those that its address means now. */
+async function copiesOf(api: Api, draft: Draft, sender: Sender) {
+  const receivers = await receiversOf(api, draft.to, sender);
+  const copies = await Promise.all(receivers.map(async (to) => ({ to, content: await contentFor(api, to, draft) })));
+  const bytes = Buffer.byteLength(JSON.stringify(copies));
+  refuseAbove(hubLimits.copiesBytesMax, bytes, `sum of the copies for ${copies.length} receivers`);
+  return copies;
+}
+
+/** The accepted message with this id, whose receivers may have changed since. Throws `error` if there is none. */
+async function sentBefore(api: Api, { inbox }: Sender, id: string | undefined, error: unknown) {
+  // After a temporary error the sender repeats the message anyway.
+  if (id === undefined || !(error instanceof ConclaveError) || error.status >= 500) throw error;
+  const known = (await readInbox(api, inbox)).state.sent.find((sent) => sent.id === id);
+  if (known === undefined) throw error;
+  return known;
 }
 
 function refuseUnless(status: InboxStatus, id: string): void {
@@ -113,15 +131,17 @@ export async function sendMessage(api: Api, caller: Caller, draft: Draft) {
   const id = draft.id ?? `${Date.now()}-${randomUUID()}`;
   const expiresMs = Date.now() + ttlMs;
   const sender = await senderOf(api, caller, draft.from);
-  const receivers = await receiversOf(api, to, sender);
-  const copies = await Promise.all(
-    receivers.map(async (one) => ({ to: one, content: await contentFor(api, one, draft) })),
-  );
+  const fingerprint = fingerprintOf(draft, sender.party, caller);
+  let copies: Awaited<ReturnType<typeof copiesOf>>;
+  try {
+    copies = await copiesOf(api, draft, sender);
+  } catch (error) {
+    const known = await sentBefore(api, sender, draft.id, error);
+    refuseUnless(statusOfKnown(known, fingerprint), id);
+    return { id, receivers: known.receivers.map((one) => one.to), expiresMs: known.expiresMs, sender, repeated: true };
+  }
   const message = { id, from: sender.party, type, ...('topic' in to && { topic: to.topic }), priority, expiresMs };
-  const bytes = Buffer.byteLength(JSON.stringify(copies));
-  refuseAbove(hubLimits.copiesBytesMax, bytes, `sum of the copies for ${copies.length} receivers`);
-  const digest = digestOf(draft, sender.party);
-  const status = await command(api, sender.inbox, { kind: 'send', message, by: caller.name, digest, copies }, priority);
+  const status = await command(api, sender.inbox, { kind: 'send', message, ...fingerprint, copies }, priority);
   refuseUnless(status, id);
-  return { id, receivers, expiresMs, sender, repeated: status === 'repeated' };
+  return { id, receivers: copies.map((one) => one.to), expiresMs, sender, repeated: status === 'repeated' };
 }
