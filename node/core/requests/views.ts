@@ -47,6 +47,7 @@ import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
 import { AgentOrder } from './agent-order.ts';
+import { isOrphan } from './hub/inboxes.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
 import { homeLine } from './sites/home-line.ts';
 import { moveFields } from './sites/site-agent-views.ts';
@@ -273,8 +274,11 @@ export class Views {
   #agentsOf({ topic, ...page }: AgentsAsked): AgentRecord[] {
     const { agents } = this.#decisions.state;
     const { limit } = page;
-    if (topic !== undefined || limit === undefined)
-      return pageOf(topic === undefined ? agents.values() : agents.ofTopic(topic), ({ id }) => id, page);
+    if (topic !== undefined) {
+      const subscribers = agents.ofTopic(topic).filter(({ id }) => !isOrphan(this.#decisions.state, id));
+      return pageOf(subscribers, ({ id }) => id, page);
+    }
+    if (limit === undefined) return pageOf(agents.values(), ({ id }) => id, page);
     const ids = agents.view(AgentOrder).page({ ...page, limit });
     return ids.map((id) => agents.get(id) as AgentRecord);
   }

@@ -182,7 +182,11 @@ test('an inbox outlives its container by the longest TTL, and none is made for a
   const [anna, bert] = [hub.register('anna'), hub.register('bert')];
   const inboxes = () => hub.ask({ type: 'inboxes' }).inboxes.map(({ agent }) => agent);
   hub.send(anna, bert, 1);
+  const subscribers = () => hub.ask({ type: 'agents', topic: 'news' }).map(({ id }) => id);
+  hub.ask({ type: 'setTopics', agent: inboxOf(anna), topics: ['news'] });
+  expect(subscribers()).toEqual([inboxOf(anna)]);
   hub.ask({ type: 'deregister', registrant: anna, owner: 'anna' });
+  expect(subscribers()).toEqual([]);
   world.runFor(orphanKeptMs - 1_000);
   expect(inboxes()).toEqual([inboxOf(anna), inboxOf(bert)]);
   world.runFor(62_000);
