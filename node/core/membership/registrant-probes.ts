@@ -66,7 +66,7 @@ export class RegistrantProbes {
     // The longest wait goes first, so that registrants that never answer cannot keep the others from their turn.
     due.sort((a, b) => dueMsOf(a) - dueMsOf(b));
     for (const registrant of due.slice(0, probesAtOnceMax - this.#underWay.size)) {
-      if (this.#hasPlace(registrant) || nodeToReplace(this.#state, registrant) !== undefined) {
+      if (this.#hasPlace(registrant) || nodeToReplace(this.#state, self, registrant) !== undefined) {
         this.#underWay.add(registrant.id);
         out.push({ type: 'probeRegistrant', registrant });
       } else this.#probings.set(registrant.id, { dueMs: nowMs + intervalMsMax, failures: 0 });
@@ -83,7 +83,7 @@ export class RegistrantProbes {
     const { self } = this.#context;
     const state = this.#state;
     if (this.#hasPlace(registrant) || !isBetterHost(state, self)(registrant.via)) return false;
-    const node = nodeToReplace(state, registrant);
+    const node = nodeToReplace(state, self, registrant);
     if (node === undefined) return false;
     const failure = { reason: `${nameOf(state, self)} replaces it, to host agents that it cannot take` };
     this.#ask({ type: 'reportReach', registrant: registrant.id, node, failure }, () => {});

@@ -69,8 +69,8 @@ test.each([
   expect([via(), reports.length]).toEqual([replacing('n1'), 2]);
 });
 
-test('a draining node without agents in the registrant is replaced first, also by a dedicated node', () => {
-  const { probe, via, host, drainOld, lost } = fullVia({}, offering({ dedicated: ['remote'] }));
+test('a draining node without agents in the registrant is replaced first', () => {
+  const { probe, via, host, drainOld, lost } = fullVia();
   host(old.filter((node) => node !== 'n5'));
   drainOld();
   probe();
@@ -83,6 +83,17 @@ test('if all draining nodes have agents in the registrant, the one with the fewe
   drainOld();
   probe();
   expect([via(), lost()]).toEqual([replacing('n3'), ['n3']]);
+});
+
+test.each([
+  ['is dedicated to another type', offering({ dedicated: ['gpu'] })],
+  ['has too little room', { agentsMax: 1 }],
+])('draining nodes keep their agents in the registrant if the node that could enter %s', (_, profile) => {
+  const { probe, via, host, drainOld, lost } = fullVia({}, profile);
+  host([...old, ...old]);
+  drainOld();
+  probe();
+  expect([via(), lost()]).toEqual([old, []]);
 });
 
 test('a full node keeps its agents in the registrant', () => {
