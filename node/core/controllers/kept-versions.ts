@@ -1,25 +1,11 @@
 import type { Decisions } from '../log/decisions.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { logVersionFor } from '../model/settings.ts';
+import { codeIn } from '../placement/type-room.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { versionWith } from '../state-machine/type-version.ts';
 
 type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
-
-/** The code that a command brings for a type. A restore and a move add theirs without making it the present one. */
-interface Brought {
-  type: string;
-  source: string | undefined;
-  isDeployed: boolean;
-}
-
-function codeIn(draft: Draft): Brought | undefined {
-  const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
-  if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
-    return { type: command.agentType, source: command.source, isDeployed: true };
-  if (command.kind !== 'agentsRestore' && command.kind !== 'moveArrive') return undefined;
-  return { type: command.code.type, source: command.code.source, isDeployed: false };
-}
 
 /**
  * To be called before a command is proposed. Raises the version of the log if the command may deploy code that its type
