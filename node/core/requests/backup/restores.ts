@@ -13,7 +13,13 @@ import { typesToForget } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
-import { awaitsState, isHeld, newAgentsOf, takenName } from '../../state-machine/backup/restore-apply.ts';
+import {
+  awaitsState,
+  isHeld,
+  newAgentsOf,
+  takenName,
+  whyNotRestore,
+} from '../../state-machine/backup/restore-apply.ts';
 import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
@@ -63,8 +69,11 @@ export class Restores {
     if (replaced !== undefined && isNeededByMove(state, replaced))
       return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
     const feature = featureOf([{ kind: 'code', code }]);
-    const isNew = newAgentsOf(state, restoration).length > 0;
-    if (isNew && !this.#makeRoom([code.type], by, done)) return;
+    const added = newAgentsOf(state, restoration);
+    const isNew = added.length > 0;
+    // No type is forgotten for a command that the log will refuse.
+    const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
+    if (needsType && !this.#makeRoom([code.type], by, done)) return;
     if (!this.#prepare(isNew ? above : undefined, by, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);

@@ -55,7 +55,12 @@ export function takenName(state: ClusterState, restoration: AgentsRestoration): 
   return agents.find((agent) => isTaken(agent) && state.agents.get(agent.name)?.created !== replaces)?.name;
 }
 
-function whyNotRestore(state: ClusterState, command: Restoring, agents: RestoredAgent[]): ConclaveError | undefined {
+/** Why the new agents of a restoration cannot be created, whatever their type; undefined when they can. */
+export function whyNotRestore(
+  state: ClusterState,
+  command: AgentsRestoration,
+  agents: RestoredAgent[],
+): ConclaveError | undefined {
   const taken = takenName(state, command);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
   if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: limitsOf(state).agentsMax });

@@ -119,7 +119,10 @@ describe('a restore at the limit of types', () => {
     expect(['type-2', 'older', 'newer', 'type-255'].map(versionOf)).toEqual([1, undefined, 1, 1]);
 
     const one = declarationOf(backup, backup.state.agents.get('counter') as AgentRecord, 'guest');
-    result(cluster, { ...one, code: { ...one.code, type: 'guest', version: 5 } });
+    const guest = { ...one, code: { ...one.code, type: 'guest', version: 5 } };
+    const twice = cluster.ask('n1', { ...guest, agents: [...one.agents, ...one.agents] });
+    expect([twice.ok, versionOf('type-2')]).toEqual([false, 1]);
+    result(cluster, guest);
     expect(['type-2', 'newer', 'guest'].map(versionOf)).toEqual([undefined, 1, 5]);
   });
 
