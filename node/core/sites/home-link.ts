@@ -13,11 +13,11 @@ import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
 import type { Home } from '../model/sites/home.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
-import { typesToForget } from '../placement/type-room.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
+import { makeRoomForType, waitsForEarlierIntents } from './home-types.ts';
 import { Line, wallMsAt } from './line.ts';
 import { Pace } from './pace.ts';
 import { SiteLoadSum } from './site-load.ts';
@@ -230,20 +230,12 @@ export class HomeLink {
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
       // A home that may bring no code must not raise the version of the site's log.
       if (this.#decisions.state.home.record?.allow.code) {
+        if (waitsForEarlierIntents(this.#decisions, draft)) break;
         keepVersionNumber(this.#decisions, this.#init.logUpgrade, draft);
-        this.#makeRoomForType(draft.intent);
+        makeRoomForType(this.#decisions, this.#init.logUpgrade, draft);
       }
       this.#decisions.proposeOnce('homeIntent', intent.id, draft);
     }
-  }
-
-  /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
-  #makeRoomForType({ order }: Intent): void {
-    if (order.kind !== 'deploy' && order.kind !== 'moveArrive') return;
-    const wanted = order.kind === 'deploy' ? order.agentType : order.code.type;
-    const types = typesToForget(this.#decisions, [wanted], (type) => this.#decisions.state.home.types.has(type));
-    if (types.length > 0 && this.#init.logUpgrade.raiseUnasked('typesForgotten') === undefined)
-      this.#decisions.propose({ kind: 'typesForget', types });
   }
 
   /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */

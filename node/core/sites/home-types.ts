@@ -1,0 +1,45 @@
+import type { Decisions } from '../log/decisions.ts';
+import type { LogUpgrade } from '../membership/log-upgrade.ts';
+import { limits } from '../model/settings.ts';
+import { hasCode } from '../model/type-capability.ts';
+import { codeIn, expectedTypes, typesToForget } from '../placement/type-room.ts';
+import { refuse } from '../state-machine/applied.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { Draft } from '../state-machine/command.ts';
+import { applyOrder } from '../state-machine/sites/order-apply.ts';
+
+type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;
+
+/**
+ * Whether an intent is left for the next receipt. Whether a new type needs room, which type may go and whether the order
+ * is allowed all depend on the outcomes of the intents before it.
+ */
+export function waitsForEarlierIntents(log: Decisions, draft: IntentDraft): boolean {
+  const type = codeIn(draft)?.type;
+  if (type === undefined || log.countProposed('homeIntent') === 0) return false;
+  const { types } = expectedTypes(log);
+  return types.size >= limits.typesMax && !types.has(type);
+}
+
+/** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
+export function makeRoomForType(
+  log: Decisions,
+  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
+  draft: IntentDraft,
+): void {
+  const wanted = codeIn(draft)?.type;
+  if (wanted === undefined) return;
+  const types = typesToForget(log, [wanted], (type) => log.state.home.types.has(type));
+  if (types.length === 0 || !lacksOnlyRoom(log.state, draft)) return;
+  if (logUpgrade.raiseUnasked('typesForgotten') === undefined) log.propose({ kind: 'typesForget', types });
+}
+
+/** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */
+function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builtin }: IntentDraft): boolean {
+  const home = state.home.record;
+  if (home === undefined || refusal !== undefined) return false;
+  if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
+  // A dry run: an order whose commands are refused changes nothing. The limit is the last check before those commands.
+  const atLimit = 'the site has reached its limit of agent types';
+  return applyOrder(order, { state, home, builtin, run: () => refuse(atLimit) }) === atLimit;
+}
