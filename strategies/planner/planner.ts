@@ -142,8 +142,8 @@ export class Planner {
   }
 
   /** As in `Ranking`; undefined when no node can take the agent or the strategy is unknown. */
-  leaders(need: Need, strategy: string): Leaders | undefined {
-    return this.#rankingOf(need, strategy)?.leaders();
+  leaders(need: Need, strategy: string, barred?: ReadonlySet<string>): Leaders | undefined {
+    return this.#rankingOf(need, strategy)?.leaders(barred);
   }
 
   /** Whether a move would bring a placed agent closer to others of its type, which its strategy keeps apart. */

@@ -183,13 +183,26 @@ export class Ranking {
     return { node: first?.node, score: first?.score ?? 0, spreading, next, ...this.#tally(sites) };
   }
 
-  /** The leading nodes, without the cost of runners-up and reasons. Only for a strategy without turns. */
-  leaders(): Leaders | undefined {
+  /**
+   * The leading nodes, without the cost of runners-up and reasons. Only for a strategy without turns. A `barred` node
+   * takes time only if it would lead: it is hidden until the others are found.
+   */
+  leaders(barred?: ReadonlySet<string>): Leaders | undefined {
     const sites = this.#spread();
-    const byScore = this.#bestByScore(0, sites);
-    if (byScore === undefined) return undefined;
     const nodeOf = ({ rank }: Pick): string => (this.#candidates[rank] as Candidate).node;
-    return { chosen: nodeOf(this.#best(0, sites) as Pick), byScore: nodeOf(byScore) };
+    const hidden: [rank: number, score: number][] = [];
+    const firstOpen = (best: () => Pick | undefined): string | undefined => {
+      for (let pick = best(); pick !== undefined; pick = best()) {
+        if (!barred?.has(nodeOf(pick))) return nodeOf(pick);
+        hidden.push([pick.rank, this.#scoreOf(pick.rank)]);
+        this.#show(pick.rank, infeasible);
+      }
+      return undefined;
+    };
+    const byScore = firstOpen(() => this.#bestByScore(0, sites));
+    const chosen = firstOpen(() => this.#best(0, sites));
+    for (const [rank, score] of hidden) this.#show(rank, score);
+    return chosen === undefined || byScore === undefined ? undefined : { chosen, byScore };
   }
 
   #whySpread(chosen: Pick | undefined, turn: number, sites: SiteSpread): string | undefined {
@@ -274,10 +287,10 @@ export class Ranking {
     return picks;
   }
 
-  /** Changes a score in the tree that `#best` reads. */
+  /** Changes a score in the trees that `#best` and `#bestByScore` read. */
   #show(rank: number, score: number): void {
-    if (this.#typeSpread === undefined) this.#siteOf(rank).scores.show(this.#leaves[rank] as number, score);
-    else this.#typeSpread.update(rank, score);
+    this.#siteOf(rank).scores.show(this.#leaves[rank] as number, score);
+    this.#typeSpread?.update(rank, score);
   }
 
   #best(turn: number, sites: SiteSpread): Pick | undefined {

@@ -2,7 +2,6 @@ import type { Candidate } from '../candidate.ts';
 import { fullnessWith, leastLoaded, loadAlone } from '../least-loaded.ts';
 import type { Need } from '../need.ts';
 import type { Planner } from './planner.ts';
-import type { Leaders } from './ranking.ts';
 import { Scales } from './scales.ts';
 
 export interface RebalanceRules {
@@ -131,9 +130,7 @@ class Rebalance {
     // While the agent is on its site it counts there, which alone could prevent the move.
     const isSpread = need.spread?.skewMax !== undefined;
     if (isSpread) planner.release(agent);
-    const leaders = barred?.size
-      ? this.#leadersWithout(barred, agent, need, strategy)
-      : planner.leaders(need, strategy);
+    const leaders = planner.leaders(need, strategy, barred);
     if (isSpread) planner.reserve(agent, from.node, need);
     if (leaders === undefined) return 'fit on no other node';
     const isAllowed = (to: string): boolean => !planner.wouldCrowd({ agent, need, strategy }, to);
@@ -141,14 +138,6 @@ class Rebalance {
     if (typeof emptiest === 'string' || isAllowed(emptiest.to)) return emptiest;
     const apart = this.#ifGaining(from, leaders.chosen, need);
     return typeof apart !== 'string' && isAllowed(apart.to) ? apart : 'would come closer to others of their type';
-  }
-
-  /** As `Planner.leaders`, among the nodes that are not barred. Takes time for each node. */
-  #leadersWithout(barred: ReadonlySet<string>, agent: string, need: Need, strategy: string): Leaders | undefined {
-    const { ranked = [] } = this.#planner.explain({ agent, need, strategy, turn: 0 }) ?? {};
-    const open = ranked.filter(({ node }) => !barred.has(node));
-    const [chosen] = open;
-    return chosen && { chosen: chosen.node, byScore: open.reduce((a, b) => (b.score > a.score ? b : a)).node };
   }
 
   #ifGaining(from: Candidate, to: string, need: Need): Target {

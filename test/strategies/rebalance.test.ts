@@ -1,5 +1,6 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { leastLoaded, loadAlone } from '../../strategies/least-loaded.ts';
 import type { Need } from '../../strategies/need.ts';
 import { Planner } from '../../strategies/planner/planner.ts';
 import {
@@ -57,6 +58,31 @@ function replay(counts: readonly number[], { moves }: RebalancePlan): number[] {
   }
   return [...now.values()];
 }
+
+describe('the leading nodes without the barred ones', () => {
+  test('the leaders are those of a planner in which the barred nodes are full, and the ranking stays as it was', () => {
+    const nodes = fc.array(fc.record({ count: fc.nat(5), cpu: fc.nat(9), isBarred: fc.boolean() }), { minLength: 1 });
+    fc.assert(
+      fc.property(nodes, fc.constantFrom(leastLoaded.name, loadAlone), (all, strategy) => {
+        const counts = all.map(({ count }) => count);
+        const place = (i: number) => ({ site: `s${i % 2}`, cpu: (all[i]?.cpu ?? 0) / 10 });
+        const planner = plannerOf(counts, place);
+        const full = plannerOf(counts, (i) => ({ ...place(i), ...(all[i]?.isBarred && { agentsMax: 0 }) }));
+        const barred = new Set(all.flatMap(({ isBarred }, i) => (isBarred ? `n${i}` : [])));
+        const before = planner.leaders(plain, strategy);
+        expect(planner.leaders(plain, strategy, barred)).toEqual(full.leaders(plain, strategy));
+        expect(planner.leaders(plain, strategy)).toEqual(before);
+      }),
+    );
+  });
+
+  test('a rebalance does not rank all nodes for each agent with barred nodes', () => {
+    const planner = plannerOf([4, 0, 0]);
+    const explain = vi.spyOn(planner, 'explain');
+    const { moves } = planRebalance(planner, () => ({ costS: 0, barred: new Set(['n1']) }));
+    expect([moves.map(({ to }) => to), explain.mock.calls.length]).toEqual([['n2', 'n2'], 0]);
+  });
+});
 
 describe('a rebalance', () => {
   test('ten nodes that gain five end within a tenth of the mean, with at most 1.2 times the minimum of moves', () => {
