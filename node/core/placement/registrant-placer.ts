@@ -33,6 +33,8 @@ interface LeaderView {
   loadOf(registrant: string): RegistrantLoad | undefined;
 }
 
+const avoidedMsMax = 600_000;
+
 /** A registrant with a score up to this one gets further agents only if no other can take them. */
 const unhealthyScoreMax = 50;
 
@@ -46,7 +48,9 @@ export class RegistrantPlacer {
   /** Agents in the registrants that this leader has chosen for them, until the log has the decision. */
   readonly #expected = new Map<string, Placed>();
   /** How long an agent avoids a registrant in which it failed, by agent and registrant. */
-  readonly #failures = new Backoff({ msMin: 30_000, msMax: 600_000, calmMs: 600_000 });
+  readonly #failures = new Backoff({ msMin: 30_000, msMax: avoidedMsMax, calmMs: 600_000 });
+  /** The agents that may still avoid a registrant, so that no registrant is looked up for the others. */
+  readonly #failedAgents = new Backoff({ msMin: avoidedMsMax, msMax: avoidedMsMax, calmMs: avoidedMsMax });
 
   constructor(state: ClusterState, leader: LeaderView) {
     this.#state = state;
@@ -56,6 +60,7 @@ export class RegistrantPlacer {
   reset(): void {
     this.#expected.clear();
     this.#failures.clear();
+    this.#failedAgents.clear();
   }
 
   expect({ id, type, remote }: AgentRecord, host: NodeId, registrant: string): void {
@@ -69,6 +74,7 @@ export class RegistrantPlacer {
   /** Notes that the agent did not start in its registrant, or kept failing there. */
   failed({ id, placement }: AgentRecord): void {
     this.#failures.fail(`${id} ${placement?.registrant}`, this.#leader.nowMs());
+    this.#failedAgents.fail(id, this.#leader.nowMs());
   }
 
   #avoidedMs(agent: string, registrant: string): number {
@@ -81,6 +87,7 @@ export class RegistrantPlacer {
 
   /** The registrants in which the agent has failed lately. */
   avoidedBy({ id }: AgentRecord): ReadonlySet<string> {
+    if (this.#failedAgents.isOver(id, this.#leader.nowMs())) return new Set();
     return new Set(this.#state.registrants.keys().filter((registrant) => this.#avoidedMs(id, registrant) > 0));
   }
 

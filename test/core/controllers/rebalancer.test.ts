@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { MigrationController } from '../../../node/core/controllers/migration-controller.ts';
 import { intoNodeMax, Rebalancer } from '../../../node/core/controllers/rebalancer.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
@@ -282,6 +282,13 @@ describe('a rebalance of remote agents', () => {
     stage.scores.set(empty, 0);
     stage.run(5_000);
     expect(stage.begun).toHaveLength(intoNodeMax);
+  });
+
+  test('the registrants are not examined for an agent that has not failed', () => {
+    const { stage, empty } = uneven();
+    stage.registrants.failed({ id: 'r1', placement: { registrant: empty } } as AgentRecord);
+    const keys = vi.spyOn(stage.state.registrants, 'keys');
+    expect([stage.registrants.avoidedBy({ id: 'r2' } as AgentRecord).size, keys.mock.calls.length]).toEqual([0, 0]);
   });
 
   test('a registrant gets other agents than those that have failed there lately', () => {
