@@ -6,7 +6,7 @@ import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /**
  * Returns a check that these sites have opened no further link since this call. A site has a reason for one only if a
- * leader has changed, or its link ends at a broken node of home. A dial of one of its broken nodes may arrive late.
+ * leader has changed, its link ends at a broken node of home, or a late dial of one of its broken nodes has replaced it.
  */
 export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => void {
   const { home } = all;
@@ -16,6 +16,8 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
     const { homeNode = '' } = line;
     const healed = all.nodesOf(site);
     const accepted = line.acceptedFrom(healed);
+    const broken = site.world.nodes.filter((node) => !healed.includes(node));
+    const late = line.acceptedFrom(broken);
     const terms = (): number => home.ledger.term + ledger.term;
     const before = terms();
     // A healed node that was asked to stop during the faults may end only now.
@@ -23,7 +25,7 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
     home.world.watch({ ended: (node) => void (hasEnded ||= node === homeNode) });
     return (): void => {
       const hasReason = terms() > before || hasEnded || !all.nodesOf(home).includes(homeNode);
-      if (line.acceptedFrom(healed) === accepted || hasReason) return;
+      if (line.acceptedFrom(healed) === accepted || hasReason || line.acceptedFrom(broken) > late) return;
       const text = `${name} has opened a new link, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
     };
