@@ -121,7 +121,7 @@ export class SitesSimulation {
       this.#moves.onEntry(report);
     });
     // A recovered home may end the same moves in another way.
-    this.world.watch({ ...counting, outlastsCluster: settings.takeOver?.lost === 'site' });
+    this.world.watch({ ...counting, ...(settings.takeOver?.lost === 'site' && { outlastsCluster: true }) });
   }
 
   #createRoomDemands(): RoomDemands {
