@@ -4,6 +4,7 @@ import { limits } from '../model/settings.ts';
 import { hasCode } from '../model/type-capability.ts';
 import { codeIn, expectedTypes, typesToForget } from '../placement/type-room.ts';
 import { refuse } from '../state-machine/applied.ts';
+import { whyNotGroup } from '../state-machine/appliers/group-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { applyOrder } from '../state-machine/sites/order-apply.ts';
@@ -39,6 +40,7 @@ function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builti
   const home = state.home.record;
   if (home === undefined || refusal !== undefined) return false;
   if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
+  if (order.kind === 'deploy' && whyNotGroup(state, order) !== undefined) return false;
   // A dry run: an order whose commands are refused changes nothing. The limit is the last check before those commands.
   const atLimit = 'the site has reached its limit of agent types';
   return applyOrder(order, { state, home, builtin, run: () => refuse(atLimit) }) === atLimit;

@@ -20,6 +20,18 @@ test("at the site's limit of types, a type of home replaces an unused one of hom
   expect([types.size, [...pair.site.state.home.types]]).toEqual([limits.typesMax, ['third']]);
 });
 
+test('an order that would change the type of a running group replaces no type', () => {
+  const pair = new Pair({ code: true });
+  const { types, home } = pair.site.state;
+  for (const order of [withCode('unused'), { kind: 'delete', name: 'unused' } as const, withCode('used', 1)])
+    pair.order(order);
+  pair.fill('used');
+  for (let at = types.size; at < limits.typesMax; at++)
+    types.set(`own-${at}`, { type: `own-${at}`, source: 's', defined: 0 });
+  expect(pair.order(deploy('used', 1, { agentType: 'other', source: 's' }))).not.toBe('applied');
+  expect([...home.types].sort()).toEqual(['unused', 'used']);
+});
+
 describe('orders that arrive together at a site with two unused types of home', () => {
   /** Returns the types that home has afterwards. `free`: the number of further types for which the site has room. */
   function typesAfter(free: number, orders: readonly Order[]): string[] {
