@@ -2,6 +2,7 @@ import { inboxOf, isInbox } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
+import type { SiteStatus } from '../model/sites/account.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import { isActive, isAnswering } from '../state-machine/agent-silence.ts';
 import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
@@ -9,6 +10,16 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
 import { isOrphan } from './hub/inboxes.ts';
+
+const groupMembers = new WeakMap<SiteStatus, ReadonlySet<string>>();
+
+/** The members of groups at a site. Every message asks for them, so they are collected once for each status. */
+function groupMembersIn(status: SiteStatus | undefined): ReadonlySet<string> {
+  if (status === undefined) return new Set();
+  if (!groupMembers.has(status))
+    groupMembers.set(status, new Set(status.agents.flatMap(({ id, group }) => (group === undefined ? [] : id))));
+  return groupMembers.get(status) as ReadonlySet<string>;
+}
 
 const changing: ReadonlySet<string> = new Set([
   agentsRestoring,
@@ -108,10 +119,13 @@ export class Addressing {
     const colon = name.indexOf(':');
     if (colon === -1 || (sites.size === 0 && home.record === undefined)) return name;
     if (isInbox(name) || agents.has(name) || sites.ofAgent(name) !== undefined) return name;
-    const [site, agent] = [name.slice(0, colon), name.slice(colon + 1)];
-    if (sites.ofAgent(agent)?.site.name === site) return agent;
-    const there = sites.get(site)?.status?.agents.find(({ id }) => id === agent);
-    return there?.group === undefined ? agent : name;
+    const [prefix, agent] = [name.slice(0, colon), name.slice(colon + 1)];
+    const site = sites.get(prefix);
+    // A site does not know the names of home's other sites.
+    if (site === undefined) return home.record === undefined ? name : agent;
+    const named = sites.ofAgent(agent);
+    if (named?.site === site) return agent;
+    return named?.agent.group !== undefined || groupMembersIn(site.status).has(agent) ? name : agent;
   }
 
   #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {

@@ -167,11 +167,14 @@ test.each([
   ['us:arriving', 'arriving', 'is on its way to the site'],
   ['eu:left', 'left', 'has left the site'],
   ['user:7', 'user:7', 'has a colon in its own name'],
+  ['user:8', 'user:8', 'is unknown, and its prefix is no site'],
+  ['asia:w-1', 'asia:w-1', 'is unknown, and its plain name means a member of a group at another site'],
   ['conclave.inbox:w-1', 'conclave.inbox:w-1', 'is an inbox'],
 ])('the receiver of %s is %s if the agent %s', (name, receiver) => {
   const { state, to } = addressing({ 'user:7': ['t', 'n1'], arriving: ['t', 'n1'], left: ['t', 'n1'] }, {});
   const member = { id: 'w-1', type: 't', group: 'w' };
   state.sites.set({ name: 'eu', id: '1', named: [member], status: { agents: [member] } } as never);
   state.sites.set({ name: 'us', id: '2', status: { agents: [member, { id: 'arriving', type: 't' }] } } as never);
+  state.sites.set({ name: 'asia', id: '3' } as never);
   expect(to.receiverOf(name)).toBe(receiver);
 });
