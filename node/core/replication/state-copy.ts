@@ -103,8 +103,8 @@ export class StateCopy {
   #missingCount: number;
   #copiedBytes: number;
   #heardMs: number;
-  /** The last request was not answered: until an answer comes, only one request is in flight. */
-  #isSilent = false;
+  /** Timeouts since the last answer. After one, only a single part is requested: the others' copies need the window. */
+  #timeouts = 0;
   #isOver = false;
 
   constructor({ context, window, version, manifest, known, sources }: StateCopyInit) {
@@ -165,10 +165,12 @@ export class StateCopy {
     const { nowMs, settings, out } = this.#context;
     const [source] = this.#sources;
     if (source === undefined || this.#isOver) return;
-    while (this.#unrequestedParts.length > 0 && !(this.#isSilent && this.#requestedParts.size > 0)) {
+    const isSilent = this.#timeouts > 0;
+    const requestBytes = isSilent ? 1 : settings.stateChunkBytes;
+    while (this.#unrequestedParts.length > 0 && !(isSilent && this.#requestedParts.size > 0)) {
       const places: number[] = [];
       let bytes = 0;
-      while (this.#unrequestedParts.length > 0 && bytes < settings.stateChunkBytes) {
+      while (this.#unrequestedParts.length > 0 && bytes < requestBytes) {
         const place = this.#unrequestedParts[0] as number;
         const length = this.#lengthOf(place);
         if (!this.#window.take(length)) {
@@ -210,7 +212,7 @@ export class StateCopy {
     }
     if (taken.length > 0) {
       this.#heardMs = nowMs;
-      this.#isSilent = false;
+      this.#timeouts = 0;
       this.#window.answered(nowMs - (askedMs ?? nowMs));
     }
     return taken;
@@ -226,7 +228,7 @@ export class StateCopy {
     const { nowMs, settings } = this.#context;
     const late = this.#askAgain((askedMs) => nowMs - askedMs >= settings.holderRetryMs);
     if (late > 0) {
-      this.#isSilent = true;
+      this.#timeouts += 1;
       const [silent, ...others] = this.#sources;
       if (silent !== undefined) this.#sources = [...others, silent];
       this.#window.serve();

@@ -140,8 +140,8 @@ describe('a holder that is offered a large state', () => {
     stage.later(settings.holderRetryMs);
     // One small request, because the last one had no answer.
     expect(stage.asked).toHaveLength(1);
-    expect(stage.asked[0]?.fetch.places).toEqual(first?.fetch.places);
-    stage.answer(state, (pieces) => ({ ...pieces, pieces: pieces.pieces.toReversed() }));
+    expect(stage.asked[0]?.fetch.places).toEqual(first?.fetch.places.slice(0, 1));
+    stage.answer(state, (pieces) => ({ ...pieces, pieces: pieces.pieces.map((piece) => piece.toReversed()) }));
     stage.later(settings.holderRetryMs);
     const again = stage.asked[0]?.fetch;
     if (again !== undefined) for (let i = 0; i < 2; i++) stage.holder.onPieces('n1', piecesFor(again, state, 16));

@@ -60,3 +60,20 @@ test('a small state does not wait for a large one', () => {
   expect(ended[1]).toMatch(/^large/);
   expect(window.bytes).toBe(0);
 });
+
+test('copies whose source is silent leave most of the window to the others', () => {
+  const { statePartBytes, stateFetchBytesMax, holderRetryMs } = defaultSettings;
+  const context = { nowMs: 0, settings: defaultSettings, out: new Outbox(0) } as Context;
+  const window = new FetchWindow(stateFetchBytesMax);
+  const state = StateBytes.of(new Uint8Array(1024 * 1024), statePartBytes);
+  const manifest = decodeManifest(encodeManifest(state), state.checksum) ?? [];
+  const copies = ['a', 'b'].map((agent) => {
+    const version = { agent, epoch: 1, sequence: 1, checksum: state.checksum };
+    return new StateCopy({ context, window, version, manifest, known: [], sources: ['dead'] });
+  });
+  for (let round = 0; round < 4; round++) {
+    for (const copy of copies) copy.tick();
+    context.nowMs += holderRetryMs;
+  }
+  expect(window.bytes).toBe(2 * statePartBytes);
+});
