@@ -142,6 +142,11 @@ export class StateCopy {
     return this.#sources;
   }
 
+  /** Whether every source has left two requests in a row without an answer. */
+  get isStalled(): boolean {
+    return this.#timeouts >= 2 * this.#sources.length;
+  }
+
   /** Adds a node that has the state. */
   addSource(node: NodeId): void {
     this.#heardMs = this.#context.nowMs;

@@ -107,8 +107,29 @@ export class StateRecovery {
   }
 
   tick(): void {
-    if (this.#currentFetch === undefined) this.seal();
-    else this.#currentFetch.copy.tick();
+    if (this.#currentFetch === undefined) return this.seal();
+    const { copy } = this.#currentFetch;
+    copy.tick();
+    if (copy.isStalled && !this.#isOver) this.#goOnWithout(copy);
+  }
+
+  /**
+   * Gives up a step whose holders have fallen silent, once enough others are sealed. None of those has the step, so it
+   * was never acknowledged.
+   */
+  #goOnWithout(copy: StateCopy): void {
+    if (this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
+    copy.end();
+    this.#currentFetch = undefined;
+    for (const node of copy.sources) {
+      this.#sealedCheckpoints.delete(node);
+      this.#keptSteps.delete(node);
+    }
+    this.#choose();
+  }
+
+  get #quorum(): number {
+    return (this.#init.quorum ?? recoveryQuorumOf)(this.#init.previousHolders.length);
   }
 
   /** Asks the holders that have not answered. They need not send a state that this node has already. */
@@ -124,7 +145,7 @@ export class StateRecovery {
   }
 
   onSealed(from: NodeId, { epoch, granted, checkpoint: offered, kept }: MessageOf<'sealed'>): void {
-    const { previousHolders, givenUpHolders, onDeposed, onFound } = this.#init;
+    const { previousHolders, givenUpHolders, onDeposed } = this.#init;
     if (this.#isOver || epoch !== this.#init.epoch) return;
     const checkpoint = this.#ofThisAgent(offered);
     const step = { epoch: 0, sequence: 0, ...this.#ofThisAgent(kept), atMs: this.#init.context.nowMs };
@@ -144,7 +165,11 @@ export class StateRecovery {
       if (checkpoint !== undefined && isSameStep(checkpoint, best)) copy.addSource(from);
       return;
     }
-    if (this.#sealedCheckpoints.size < (this.#init.quorum ?? recoveryQuorumOf)(previousHolders.length)) return;
+    if (this.#sealedCheckpoints.size >= this.#quorum) this.#choose();
+  }
+
+  /** Takes the newest step of the sealed holders and of this node. */
+  #choose(): void {
     const runningState = this.#runningState();
     if (runningState !== undefined && this.#isContradicted(runningState)) {
       // The holders left out their state because this node claimed to have it, so they are asked again.
@@ -155,7 +180,7 @@ export class StateRecovery {
     const best = newestOf([this.#ownStep, runningState, ...this.#sealedCheckpoints.values()]);
     if (best !== undefined && 'parts' in best && best.parts !== undefined) return this.#fetch(best);
     this.end();
-    onFound(best, best !== undefined && best === runningState);
+    this.#init.onFound(best, best !== undefined && best === runningState);
   }
 
   #runningState(): RunningState | undefined {

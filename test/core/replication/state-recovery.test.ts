@@ -4,6 +4,7 @@ import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
+import { encodeManifest } from '../../../node/core/replication/state-manifest.ts';
 import { type RecoveredState, StateRecovery } from '../../../node/core/replication/state-recovery.ts';
 import { nodeContext } from '../node-context.ts';
 
@@ -71,4 +72,38 @@ describe('an agent is recovered', () => {
     expect(foundAmong(4, [ofOldHost])).toEqual([]);
     expect(foundAmong(4, [ofOldHost, ofNewHost])).toEqual(['4/7']);
   });
+});
+
+test('a step whose only holder falls silent is given up once a majority of the others is sealed', () => {
+  const context = nodeContext({ self: 'n9' });
+  const found: (number | undefined)[] = [];
+  const recovery = new StateRecovery({
+    context,
+    holder: new Holder(context, restore(new Map()), () => false),
+    agent: 'a',
+    epoch: 6,
+    previousHolders: ['n1', 'n2', 'n3', 'n4', 'n5'],
+    onFound: (best) => void found.push(best?.sequence),
+    onDeposed: () => {},
+  });
+  const sealed = (node: string, sequence: number): void => {
+    const state = StateBytes.of(toBytes(`state of step ${sequence}`), 4);
+    const kept = { epoch: 4, sequence, checksum: state.checksum };
+    const content =
+      node === 'n1' ? { state: new Uint8Array(), parts: encodeManifest(state) } : { state: state.bytes() };
+    const checkpoint = { ...kept, ...content, results: [] };
+    recovery.onSealed(node, { agent: 'a', epoch: 6, granted: true, sealedEpoch: 6, kept, checkpoint });
+  };
+  const timeOut = (): void => {
+    context.nowMs += context.settings.holderRetryMs;
+    recovery.tick();
+  };
+  sealed('n1', 8);
+  sealed('n2', 7);
+  sealed('n3', 6);
+  for (let round = 0; round < 5; round++) timeOut();
+  expect(found).toEqual([]);
+  sealed('n4', 6);
+  timeOut();
+  expect(found).toEqual([7]);
 });
