@@ -205,7 +205,11 @@ export class Replication {
     const base = acked >= 0 ? { epoch: this.#epoch, sequence: acked } : progress.base;
     const step = base === undefined ? undefined : this.#source.after(base.sequence);
     const isLarge = state.length > this.#context.settings.stateChunkBytes;
-    if (progress.inFlight?.offered !== undefined) return this.#offer(node, progress);
+    const { inFlight, isFull } = progress;
+    // A holder without room for the offered state may have room for the present one.
+    if (isFull && inFlight?.offered !== undefined && state.length < inFlight.offered.state.length)
+      delete inFlight.offered;
+    if (inFlight?.offered !== undefined) return this.#offer(node, progress);
     if (step === undefined && isLarge) return this.#offerLater(node, progress, state.parts.length);
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,

@@ -10,14 +10,15 @@ import type { MessageOf, NodeId } from '../../../node/core/wire/message.ts';
 function hostOf(sequence: number) {
   const sent: string[] = [];
   const context = { self: 'n1', nowMs: 0, settings: defaultSettings } as Context;
-  const sendUrgent = (_to: NodeId, { body }: { body: MessageOf<'replicate'> }): void => {
-    sent.push(body.full ? 'all' : `since ${body.previousSequence}`);
+  const sendUrgent = (_to: NodeId, { type, body }: { type: string; body: MessageOf<'replicate'> }): void => {
+    sent.push(type === 'stateOffer' ? 'offer' : body.full ? 'all' : `since ${body.previousSequence}`);
   };
   Object.assign(context, { out: { sendUrgent } });
   const state = StateBytes.of(new Uint8Array(8), defaultSettings.statePartBytes);
   const source = {
     step: sequence,
-    newest: () => ({ sequence: source.step, state }),
+    state,
+    newest: () => ({ sequence: source.step, state: source.state }),
     all: () => [],
     resultsFrom: () => 0,
     after: () => ({ changes: [], results: [] }),
@@ -25,7 +26,7 @@ function hostOf(sequence: number) {
   const events = { onProgress: () => {}, onDeposed: () => {} };
   const replication = new Replication({
     context,
-    holder: {} as Holder,
+    holder: { later: (_name, _parts, run) => run() } as Holder,
     agent: 'a',
     epoch: 7,
     holders: ['n2'],
@@ -74,4 +75,17 @@ test('a duplicate reply to a step does not send the next one twice', () => {
   answer(7);
   replication.pump();
   expect(sent).toHaveLength(4);
+});
+
+test('a holder without room for a state gets it once it has shrunk', () => {
+  const { replication, source, sent, later } = hostOf(5);
+  const small = source.state;
+  source.state = StateBytes.of(new Uint8Array(1024 * 1024), defaultSettings.statePartBytes);
+  replication.pump();
+  const refusal = { agent: 'a', epoch: 7, sequence: 5, accepted: false, needsFull: true, sealedEpoch: 7, isFull: true };
+  replication.onReplicated('n2', refusal);
+  later();
+  Object.assign(source, { step: 6, state: small });
+  later();
+  expect(sent).toEqual(['offer', 'offer', 'all']);
 });
