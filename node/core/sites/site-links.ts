@@ -2,7 +2,7 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
-import type { Account } from '../model/sites/account.ts';
+import type { Account, SiteCall } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
@@ -164,8 +164,7 @@ export class SiteLinks {
     this.#calls += 1;
     const id = this.#calls;
     const frame = encodeFrame({ type: 'call', id, call });
-    // Tasks that wait for a sealed agent must leave room for the calls of its move.
-    const share = 'move' in call ? 1 : siteLimits.agentCallsShare;
+    const share = shareOf(call);
     const callsMax = share * siteLimits.callsMax;
     const callBytesMax = share * siteLimits.callBytesMax;
     const bytes = frame.byteLength;
@@ -194,4 +193,10 @@ export class SiteLinks {
     accepted.callBytes -= call.bytes;
     return call;
   }
+}
+
+/** The part of a link's room that a call may use. Waiting tasks must leave room for the calls that end their wait. */
+function shareOf(call: SiteCall): number {
+  if ('move' in call) return 1;
+  return call.kind === 'taskCancel' || call.kind === 'tasks' ? siteLimits.cancelCallsShare : siteLimits.agentCallsShare;
 }

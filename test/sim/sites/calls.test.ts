@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { Operation } from '../../../node/core/interface/operation.ts';
+import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../core/sites/pair.ts';
 import { Roaming, roamer, said, task } from './roaming.ts';
@@ -31,6 +32,20 @@ test("every node of home reaches a site's agent by its name, and a task takes ef
   expect(said(home.ask({ type: 'taskCancel', agent: 'envoy-1', task: 'task-1', ttlMs }))).toMatch(/^taskOver/);
   expect(roaming.view('envoy-1')).toMatchObject({ type: 'envoy', status: 'active', site: { name: 'eu-1' } });
   expect(home.result({ type: 'explain', agent: 'envoy-1', consistency: 'leader' }).site).toBe('eu-1');
+});
+
+test('a cancellation crosses a link that is full of tasks', () => {
+  const { callsMax } = siteLimits;
+  onTestFinished(() => void Object.assign(siteLimits, { callsMax }));
+  Object.assign(siteLimits, { callsMax: 8 });
+  const roaming = new Roaming('full link', { nodes: 1 });
+  deployAt(roaming, 'eu-1');
+  roaming.sites.line().delay(500);
+  const tasks = Array.from({ length: 18 }, (_, at) => roaming.send(task('envoy-1', at + 1)));
+  roaming.sites.runFor(100);
+  const cancel = roaming.send({ type: 'taskCancel', agent: 'envoy-1', task: 'task-1', ttlMs: 30_000 });
+  roaming.sites.runUntil(() => cancel.state !== 'waiting');
+  expect(tasks.filter(({ state }) => state !== 'waiting')).toHaveLength(6);
 });
 
 test('a name means one agent at home, whichever site has another of that name', () => {

@@ -30,6 +30,8 @@ export const siteLimits = {
   callBytesMax: 8 * 1024 * 1024,
   /** The part of both that tasks and reads may take. */
   agentCallsShare: 0.75,
+  /** The part that they may take together with the calls that list and cancel tasks. */
+  cancelCallsShare: 0.875,
   /** Heartbeats within the time after which a silent line counts as cut, and the range of the other side's time. */
   heartbeats: 5,
   silentMsMin: 5_000,
