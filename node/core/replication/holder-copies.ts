@@ -179,7 +179,7 @@ export class HolderCopies {
       if (copy.sources.includes(from) && !copy.dropSource(from)) this.#give(incoming);
       return;
     }
-    const taken = copy.take(pieces);
+    const taken = copy.take(from, pieces);
     if (taken.length === 0) return;
     const staged = (): void => {
       copy.kept(taken);

@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
+import { SilentSources } from './silent-sources.ts';
 import { partOf, StateBytes, type StatePart } from './state-bytes.ts';
 import { isNamed, type PartName, partsHere } from './state-manifest.ts';
 
@@ -27,6 +28,7 @@ export class FetchWindow {
   readonly #bytesMax: number;
   /** Copies that found no room, the one that has waited longest first. */
   #waitingCopies = new Set<Pick<StateCopy, 'pump'>>();
+  readonly silent = new SilentSources();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -68,6 +70,11 @@ export class FetchWindow {
     }
   }
 
+  /** Takes room for a part that has come after its timeout. */
+  charge(bytes: number): void {
+    this.#bytes += bytes;
+  }
+
   get bytes(): number {
     return this.#bytes;
   }
@@ -103,8 +110,8 @@ export class StateCopy {
   #missingCount: number;
   #copiedBytes: number;
   #heardMs: number;
-  /** Timeouts since the last answer. After one, only a single part is requested: the others' copies need the window. */
-  #timeouts = 0;
+  /** Indexes of the parts whose request has timed out. A slow source still sends them. */
+  readonly #overdueParts = new Set<number>();
   #isOver = false;
 
   constructor({ context, window, version, manifest, known, sources }: StateCopyInit) {
@@ -142,9 +149,12 @@ export class StateCopy {
     return this.#sources;
   }
 
-  /** Whether every source has left two requests in a row without an answer. */
+  /** Whether every source has left a request without an answer, and has stayed silent for as long again. */
   get isStalled(): boolean {
-    return this.#timeouts >= 2 * this.#sources.length;
+    const { nowMs, settings } = this.#context;
+    const isLong = (node: NodeId): boolean =>
+      nowMs - (this.#window.silent.sinceMs(node) ?? nowMs) >= settings.holderRetryMs;
+    return !this.isComplete && this.#sources.every(isLong);
   }
 
   /** Adds a node that has the state. */
@@ -155,6 +165,7 @@ export class StateCopy {
 
   /** Removes a node that no longer has the state. False when no other node is known to have it. */
   dropSource(node: NodeId): boolean {
+    this.#window.silent.heard(node);
     this.#sources = this.#sources.filter((source) => source !== node);
     this.#askAgain(() => true);
     this.#window.serve();
@@ -167,36 +178,51 @@ export class StateCopy {
 
   /** Requests the missing parts, as far as there is room. */
   pump(): void {
-    const { nowMs, settings, out } = this.#context;
-    const [source] = this.#sources;
+    const { nowMs, settings } = this.#context;
+    const { silent } = this.#window;
+    const source = this.#nextSource();
     if (source === undefined || this.#isOver) return;
-    const isSilent = this.#timeouts > 0;
-    const requestBytes = isSilent ? 1 : settings.stateChunkBytes;
-    while (this.#unrequestedParts.length > 0 && !(isSilent && this.#requestedParts.size > 0)) {
-      const places: number[] = [];
-      let bytes = 0;
-      while (this.#unrequestedParts.length > 0 && bytes < requestBytes) {
-        const place = this.#unrequestedParts[0] as number;
-        const length = this.#lengthOf(place);
-        if (!this.#window.take(length)) {
-          this.#window.wait(this);
-          break;
-        }
-        this.#unrequestedParts.shift();
-        this.#requestedParts.set(place, nowMs);
-        places.push(place);
-        bytes += length;
-      }
-      if (places.length === 0) return;
-      out.sendUrgent(source, { type: 'stateFetch', body: { ...this.version, places, copied: this.#copiedBytes } });
+    if (silent.sinceMs(source) === undefined) {
+      while (this.#request(source, settings.stateChunkBytes));
+    } else if (silent.mayProbe(source, nowMs, settings.holderRetryMs) && this.#request(source, 1)) {
+      silent.probed(source, nowMs);
     }
+  }
+
+  /** The source of the open requests; without any, the first that is not silent. */
+  #nextSource(): NodeId | undefined {
+    const at = this.#sources.findIndex((node) => this.#window.silent.sinceMs(node) === undefined);
+    if (at > 0 && this.#requestedParts.size === 0) this.#sources.unshift(...this.#sources.splice(at, 1));
+    return this.#sources[0];
+  }
+
+  /** Requests parts until they have that many bytes. False if none is missing, or there is no room. */
+  #request(source: NodeId, bytesWanted: number): boolean {
+    const { nowMs, out } = this.#context;
+    const places: number[] = [];
+    let bytes = 0;
+    while (this.#unrequestedParts.length > 0 && bytes < bytesWanted) {
+      const place = this.#unrequestedParts[0] as number;
+      const length = this.#lengthOf(place);
+      if (!this.#window.take(length)) {
+        this.#window.wait(this);
+        break;
+      }
+      this.#unrequestedParts.shift();
+      this.#requestedParts.set(place, nowMs);
+      places.push(place);
+      bytes += length;
+    }
+    if (places.length === 0) return false;
+    out.sendUrgent(source, { type: 'stateFetch', body: { ...this.version, places, copied: this.#copiedBytes } });
+    return true;
   }
 
   /**
    * Accepts parts from another node and returns those that are new here. They take room in the window until `kept` is
    * called. A part that does not match the manifest is requested again.
    */
-  take({ places, pieces }: MessageOf<'statePieces'>): StatePart[] {
+  take(from: NodeId, { places, pieces }: MessageOf<'statePieces'>): StatePart[] {
     const { nowMs } = this.#context;
     const taken: StatePart[] = [];
     const askedMs = this.#requestedParts.get(places[0] ?? -1);
@@ -205,11 +231,16 @@ export class StateCopy {
       const piece = pieces[i];
       if (name === undefined || piece === undefined || this.#parts[place] !== undefined) continue;
       // Only requested parts are hashed, so that no other node can cause this work.
-      if (!this.#requestedParts.has(place) || piece.byteLength !== name.length) continue;
+      const isWanted = this.#requestedParts.has(place) || this.#overdueParts.has(place);
+      if (!isWanted || piece.byteLength !== name.length) continue;
       // The part needs its own copy, since the piece is a view of the whole network frame.
       const part = partOf(piece.slice());
       if (!isNamed(name, part)) continue;
-      this.#requestedParts.delete(place);
+      if (!this.#requestedParts.delete(place)) {
+        this.#unrequestedParts.splice(this.#unrequestedParts.indexOf(place), 1);
+        this.#window.charge(name.length);
+      }
+      this.#overdueParts.delete(place);
       this.#parts[place] = part;
       this.#missingCount -= 1;
       this.#copiedBytes += name.length;
@@ -217,7 +248,7 @@ export class StateCopy {
     }
     if (taken.length > 0) {
       this.#heardMs = nowMs;
-      this.#timeouts = 0;
+      this.#window.silent.heard(from);
       this.#window.answered(nowMs - (askedMs ?? nowMs));
     }
     return taken;
@@ -232,23 +263,24 @@ export class StateCopy {
   tick(): void {
     const { nowMs, settings } = this.#context;
     const late = this.#askAgain((askedMs) => nowMs - askedMs >= settings.holderRetryMs);
-    if (late > 0) {
-      this.#timeouts += 1;
-      const [silent, ...others] = this.#sources;
-      if (silent !== undefined) this.#sources = [...others, silent];
+    for (const place of late) this.#overdueParts.add(place);
+    const [silent, ...others] = this.#sources;
+    if (late.length > 0 && silent !== undefined) {
+      this.#window.silent.timedOut(silent, nowMs);
+      this.#sources = [...others, silent];
       this.#window.serve();
     }
     this.pump();
   }
 
-  #askAgain(isDue: (askedMs: number) => boolean): number {
+  #askAgain(isDue: (askedMs: number) => boolean): number[] {
     const due = [...this.#requestedParts].filter(([, askedMs]) => isDue(askedMs)).map(([place]) => place);
     for (const place of due) {
       this.#requestedParts.delete(place);
       this.#window.give(this.#lengthOf(place));
     }
     this.#unrequestedParts = [...due, ...this.#unrequestedParts];
-    return due.length;
+    return due;
   }
 
   /** The whole state, once it is complete. */
@@ -265,6 +297,7 @@ export class StateCopy {
   /** Stops requesting parts. */
   end(): void {
     this.#askAgain(() => true);
+    this.#overdueParts.clear();
     this.#isOver = true;
     this.#window.serve();
   }

@@ -158,6 +158,7 @@ export class StateRecovery {
       onDeposed();
       return;
     }
+    this.#init.holder.window.silent.heard(from);
     this.#sealedCheckpoints.set(from, checkpoint);
     this.#keptSteps.set(from, step);
     if (this.#currentFetch !== undefined) {
@@ -237,7 +238,7 @@ export class StateRecovery {
     const { copy } = this.#currentFetch ?? {};
     if (this.#isOver || copy === undefined || copy.isComplete || !isSameVersion(copy.version, pieces)) return;
     if (!pieces.gone) {
-      copy.kept(copy.take(pieces));
+      copy.kept(copy.take(from, pieces));
       this.#advance();
     } else if (copy.sources.includes(from) && !copy.dropSource(from)) {
       // No holder has that step any more. They are asked again for what they have now.

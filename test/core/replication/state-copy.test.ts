@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
@@ -51,7 +51,7 @@ test('a small state does not wait for a large one', () => {
       if (effect.type !== 'send' || effect.message.type !== 'stateFetch') continue;
       const asked = effect.message.body as MessageOf<'stateFetch'>;
       const { copy, state } = copies.get(asked.agent) as ReturnType<typeof copyOf>;
-      copy.kept(copy.take(piecesFor(asked, state, stateChunkBytes)));
+      copy.kept(copy.take('n2', piecesFor(asked, state, stateChunkBytes)));
       if (copy.isComplete && !ended.includes(asked.agent)) ended.push(`${asked.agent} after ${answers}`);
       copy.pump();
     }
@@ -61,19 +61,54 @@ test('a small state does not wait for a large one', () => {
   expect(window.bytes).toBe(0);
 });
 
-test('copies whose source is silent leave most of the window to the others', () => {
-  const { statePartBytes, stateFetchBytesMax, holderRetryMs } = defaultSettings;
-  const context = { nowMs: 0, settings: defaultSettings, out: new Outbox(0) } as Context;
-  const window = new FetchWindow(stateFetchBytesMax);
-  const state = StateBytes.of(new Uint8Array(1024 * 1024), statePartBytes);
+describe('copies whose source does not answer in time', () => {
+  const { statePartBytes, stateFetchBytesMax, stateChunkBytes, holderRetryMs } = defaultSettings;
+  const state = StateBytes.of(
+    Uint8Array.from({ length: 1024 * 1024 }, (_, at) => at >>> 14),
+    statePartBytes,
+  );
   const manifest = decodeManifest(encodeManifest(state), state.checksum) ?? [];
-  const copies = ['a', 'b'].map((agent) => {
-    const version = { agent, epoch: 1, sequence: 1, checksum: state.checksum };
-    return new StateCopy({ context, window, version, manifest, known: [], sources: ['dead'] });
-  });
-  for (let round = 0; round < 4; round++) {
-    for (const copy of copies) copy.tick();
-    context.nowMs += holderRetryMs;
+
+  function stage() {
+    const context = { nowMs: 0, settings: defaultSettings, out: new Outbox(0) } as Context;
+    const window = new FetchWindow(stateFetchBytesMax);
+    const copyOf = (agent: string, ...sources: string[]): StateCopy => {
+      const version = { agent, epoch: 1, sequence: 1, checksum: state.checksum };
+      return new StateCopy({ context, window, version, manifest, known: [], sources });
+    };
+    const requests = () =>
+      context.out
+        .take()
+        .flatMap((effect) =>
+          effect.type === 'send' && effect.message.type === 'stateFetch'
+            ? { to: effect.to, ...effect.message.body }
+            : [],
+        );
+    return { context, window, copyOf, requests };
   }
-  expect(window.bytes).toBe(2 * statePartBytes);
+
+  test('ask it for one part in all, and leave the window to the others', () => {
+    const { context, copyOf, requests } = stage();
+    const copies = Array.from({ length: 16 }, (_, at) => copyOf(`a${at}`, 'dead'));
+    copies.push(copyOf('recovered', 'dead', 'alive'));
+    for (const copy of copies) copy.tick();
+    requests();
+    context.nowMs += holderRetryMs;
+    for (const copy of copies) copy.tick();
+    expect(requests().map(({ to, places }) => `${to} ${places.length}`)).toEqual(['dead 1', 'alive 7']);
+  });
+
+  test('take the whole of a late answer', () => {
+    const { context, window, copyOf, requests } = stage();
+    const copy = copyOf('a', 'slow');
+    copy.pump();
+    const [first] = requests();
+    context.nowMs += holderRetryMs;
+    copy.tick();
+    copy.kept(copy.take('slow', piecesFor(first as MessageOf<'stateFetch'>, state, stateChunkBytes)));
+    expect([copy.copiedBytes, window.bytes]).toEqual([stateChunkBytes, 0]);
+    requests();
+    copy.pump();
+    expect(requests()).toMatchObject([{ places: [8, 9, 10, 11, 12, 13, 14, 15] }]);
+  });
 });
