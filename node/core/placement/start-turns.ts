@@ -100,7 +100,7 @@ export class StartTurns {
       if (known?.epoch !== placement.epoch) known = { epoch: placement.epoch, sinceMs: nowMs };
       this.#startingAgents.set(id, known);
       const isOnItsWay = nowMs - known.sinceMs < settings.startPatienceMs && !this.#isHeldUp(agent);
-      if (isOnItsWay) this.#count(placement.host);
+      if (isOnItsWay && this.#state.stands(placement)) this.#count(placement.host);
     }
     this.#lookAtReturns();
     this.#isFull = this.#areAllFull();

@@ -9,7 +9,7 @@ import { Health } from '../../../node/core/placement/health.ts';
 import { StartTurns } from '../../../node/core/placement/start-turns.ts';
 import { WriteDelay } from '../../../node/core/primitives/write-delay.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
-import type { ClusterState, Member } from '../../../node/core/state-machine/cluster-state.ts';
+import { ClusterState, type Member } from '../../../node/core/state-machine/cluster-state.ts';
 import { MemberTable } from '../../../node/core/state-machine/member-table.ts';
 import type { Load } from '../../../node/core/wire/message.ts';
 import { noLoads } from '../no-loads.ts';
@@ -30,6 +30,7 @@ class Stage {
     members: this.members,
     agents: this.agents,
     types: new Map(),
+    stands: ClusterState.prototype.stands,
     isAlive: (node: string) => this.members.has(node),
     alive: () => [...this.members.values()],
   } as unknown as ClusterState;
@@ -256,6 +257,16 @@ describe('starting agents', () => {
     turns.look();
     expect(begin(turns, 2)).toEqual(['n2', undefined]);
     stage.context.nowMs += startPatienceMs;
+    turns.look();
+    expect(begin(turns, 1)).toEqual(['n2']);
+  });
+
+  test('agents do not count as starting on a node that has restarted since', () => {
+    const stage = new Stage();
+    for (let i = 0; i < defaultSettings.startsPerNodeMax; i++)
+      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] } });
+    stage.join('n2', 2);
+    const turns = new StartTurns(stage.context, stage.state, () => false);
     turns.look();
     expect(begin(turns, 1)).toEqual(['n2']);
   });
