@@ -533,6 +533,7 @@ export class Node {
       this.#decisions.raft.peerLost(node, this.#context.nowMs);
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#requests.onDisconnected(node);
+      this.#holder.onDisconnected(node);
     },
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),
     message: (event) => this.#onMessage(event),

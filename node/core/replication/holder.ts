@@ -289,6 +289,11 @@ export class Holder {
     return piecesFor(request, has ? state : undefined, this.#context.settings.stateChunkBytes);
   }
 
+  /** The parts that were requested from that node will not come. */
+  onDisconnected(node: NodeId): void {
+    this.window.silent.add(node, this.#context.nowMs);
+  }
+
   tick(): void {
     this.#copies.tick();
     const swept = this.#sweep.tick();

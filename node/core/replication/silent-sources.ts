@@ -4,13 +4,14 @@ import type { NodeId } from '../wire/message.ts';
 const nodesMax = 256;
 
 /**
- * The nodes that have left a request for parts without an answer. All copies together ask such a node for one part at a
- * time, since a full request of each would keep the fetch window from the recoveries that a dead node has caused.
+ * The nodes that have left a request for parts without an answer, or whose connection has ended. All copies together ask
+ * such a node for one part at a time: a full request of each would keep the fetch window from the recoveries that a dead
+ * node has caused.
  */
 export class SilentSources {
   readonly #nodes = new Map<NodeId, { sinceMs: number; probedMs?: number }>();
 
-  timedOut(node: NodeId, nowMs: number): void {
+  add(node: NodeId, nowMs: number): void {
     if (this.#nodes.has(node)) return;
     this.#nodes.set(node, { sinceMs: nowMs });
     const [oldest = node] = this.#nodes.keys();
@@ -21,7 +22,7 @@ export class SilentSources {
     this.#nodes.delete(node);
   }
 
-  /** The time of the first timeout since the node's last answer; undefined if it is not silent. */
+  /** When the node was found silent; undefined if it is not. */
   sinceMs(node: NodeId): number | undefined {
     return this.#nodes.get(node)?.sinceMs;
   }

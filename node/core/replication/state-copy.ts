@@ -262,12 +262,14 @@ export class StateCopy {
 
   tick(): void {
     const { nowMs, settings } = this.#context;
-    const late = this.#askAgain((askedMs) => nowMs - askedMs >= settings.holderRetryMs);
+    const [source, ...others] = this.#sources;
+    if (source === undefined) return;
+    const silentMs = this.#window.silent.sinceMs(source) ?? Number.NEGATIVE_INFINITY;
+    const late = this.#askAgain((askedMs) => askedMs < silentMs || nowMs - askedMs >= settings.holderRetryMs);
     for (const place of late) this.#overdueParts.add(place);
-    const [silent, ...others] = this.#sources;
-    if (late.length > 0 && silent !== undefined) {
-      this.#window.silent.timedOut(silent, nowMs);
-      this.#sources = [...others, silent];
+    if (late.length > 0) {
+      this.#window.silent.add(source, nowMs);
+      this.#sources = [...others, source];
       this.#window.serve();
     }
     this.pump();
