@@ -28,6 +28,8 @@ export class FetchWindow {
   readonly #bytesMax: number;
   /** Copies that found no room, the one that has waited longest first. */
   #waitingCopies = new Set<Pick<StateCopy, 'pump'>>();
+  /** Copies whose sources are all silent. An answer may end that, so they try again whenever room is given out. */
+  readonly #parkedCopies = new Set<Pick<StateCopy, 'pump'>>();
   readonly silent = new SilentSources();
 
   constructor(bytesMax: number) {
@@ -57,8 +59,14 @@ export class FetchWindow {
     this.#waitingCopies.add(copy);
   }
 
+  park(copy: Pick<StateCopy, 'pump'>): void {
+    this.#parkedCopies.add(copy);
+  }
+
   /** Gives free room to the waiting copies in turn, so that a small state does not wait for all of a large one. */
   serve(): void {
+    for (const copy of this.#parkedCopies) this.#waitingCopies.add(copy);
+    this.#parkedCopies.clear();
     for (const copy of [...this.#waitingCopies]) {
       this.#waitingCopies.delete(copy);
       const before = this.#bytes;
@@ -167,7 +175,7 @@ export class StateCopy {
   dropSource(node: NodeId): boolean {
     this.#window.silent.heard(node);
     this.#sources = this.#sources.filter((source) => source !== node);
-    this.#askAgain(() => true);
+    this.#withdrawRequests();
     this.#window.serve();
     return this.#sources.length > 0;
   }
@@ -178,22 +186,18 @@ export class StateCopy {
 
   /** Requests the missing parts, as far as there is room. */
   pump(): void {
+    if (this.#isOver || this.#unrequestedParts.length === 0) return;
     const { nowMs, settings } = this.#context;
     const { silent } = this.#window;
-    const source = this.#nextSource();
-    if (source === undefined || this.#isOver) return;
-    if (silent.sinceMs(source) === undefined) {
-      while (this.#request(source, settings.stateChunkBytes));
-    } else if (silent.mayProbe(source, nowMs, settings.holderRetryMs) && this.#request(source, 1)) {
-      silent.probed(source, nowMs);
-    }
-  }
-
-  /** The source of the open requests; without any, the first that is not silent. */
-  #nextSource(): NodeId | undefined {
-    const at = this.#sources.findIndex((node) => this.#window.silent.sinceMs(node) === undefined);
-    if (at > 0 && this.#requestedParts.size === 0) this.#sources.unshift(...this.#sources.splice(at, 1));
-    return this.#sources[0];
+    const isHeard = (node: NodeId): boolean => silent.sinceMs(node) === undefined;
+    const mayProbe = (node: NodeId): boolean => silent.mayProbe(node, nowMs, settings.holderRetryMs);
+    // All open requests are at the first source, so that a timeout is blamed on the right one.
+    const candidates = this.#requestedParts.size > 0 ? this.#sources.slice(0, 1) : this.#sources;
+    const source = candidates.find(isHeard) ?? candidates.find(mayProbe);
+    if (source === undefined) return this.#window.park(this);
+    this.#sources = [source, ...this.#sources.filter((other) => other !== source)];
+    if (isHeard(source)) while (this.#request(source, settings.stateChunkBytes));
+    else if (this.#request(source, 1)) silent.probed(source, nowMs);
   }
 
   /** Requests parts until they have that many bytes. False if none is missing, or there is no room. */
@@ -249,7 +253,7 @@ export class StateCopy {
     if (taken.length > 0) {
       this.#heardMs = nowMs;
       this.#window.silent.heard(from);
-      this.#window.answered(nowMs - (askedMs ?? nowMs));
+      if (askedMs !== undefined) this.#window.answered(nowMs - askedMs);
     }
     return taken;
   }
@@ -265,9 +269,10 @@ export class StateCopy {
     const [source, ...others] = this.#sources;
     if (source === undefined) return;
     const silentMs = this.#window.silent.sinceMs(source) ?? Number.NEGATIVE_INFINITY;
-    const late = this.#askAgain((askedMs) => askedMs < silentMs || nowMs - askedMs >= settings.holderRetryMs);
-    for (const place of late) this.#overdueParts.add(place);
-    if (late.length > 0) {
+    const isLate = (askedMs: number): boolean => askedMs < silentMs || nowMs - askedMs >= settings.holderRetryMs;
+    if (this.#requestedParts.values().some(isLate)) {
+      for (const place of this.#requestedParts.keys()) this.#overdueParts.add(place);
+      this.#withdrawRequests();
       this.#window.silent.add(source, nowMs);
       this.#sources = [...others, source];
       this.#window.serve();
@@ -275,14 +280,11 @@ export class StateCopy {
     this.pump();
   }
 
-  #askAgain(isDue: (askedMs: number) => boolean): number[] {
-    const due = [...this.#requestedParts].filter(([, askedMs]) => isDue(askedMs)).map(([place]) => place);
-    for (const place of due) {
-      this.#requestedParts.delete(place);
-      this.#window.give(this.#lengthOf(place));
-    }
-    this.#unrequestedParts = [...due, ...this.#unrequestedParts];
-    return due;
+  #withdrawRequests(): void {
+    const places = [...this.#requestedParts.keys()];
+    this.#requestedParts.clear();
+    for (const place of places) this.#window.give(this.#lengthOf(place));
+    this.#unrequestedParts = [...places, ...this.#unrequestedParts];
   }
 
   /** The whole state, once it is complete. */
@@ -298,7 +300,7 @@ export class StateCopy {
 
   /** Stops requesting parts. */
   end(): void {
-    this.#askAgain(() => true);
+    this.#withdrawRequests();
     this.#overdueParts.clear();
     this.#isOver = true;
     this.#window.serve();

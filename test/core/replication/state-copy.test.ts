@@ -98,6 +98,24 @@ describe('copies whose source does not answer in time', () => {
     expect(requests().map(({ to, places }) => `${to} ${places.length}`)).toEqual(['dead 1', 'alive 7']);
   });
 
+  test('probe the second source if another copy probes the first', () => {
+    const { context, window, copyOf, requests } = stage();
+    for (const node of ['dead', 'alive']) window.silent.add(node, context.nowMs);
+    for (const copy of [copyOf('a', 'dead'), copyOf('b', 'dead', 'alive')]) copy.pump();
+    expect(requests().map(({ agent, to }) => `${agent} ${to}`)).toEqual(['a dead', 'b alive']);
+  });
+
+  test('all go on as soon as one probe is answered', () => {
+    const { context, window, copyOf, requests } = stage();
+    window.silent.add('back', context.nowMs);
+    const [probing, other] = [copyOf('a', 'back'), copyOf('b', 'back')];
+    probing.pump();
+    other.pump();
+    const [probe] = requests();
+    probing.kept(probing.take('back', piecesFor(probe as MessageOf<'stateFetch'>, state, stateChunkBytes)));
+    expect(requests()).toMatchObject([{ agent: 'b' }]);
+  });
+
   test('take the whole of a late answer', () => {
     const { context, window, copyOf, requests } = stage();
     const copy = copyOf('a', 'slow');
@@ -105,10 +123,10 @@ describe('copies whose source does not answer in time', () => {
     const [first] = requests();
     context.nowMs += holderRetryMs;
     copy.tick();
-    copy.kept(copy.take('slow', piecesFor(first as MessageOf<'stateFetch'>, state, stateChunkBytes)));
-    expect([copy.copiedBytes, window.bytes]).toEqual([stateChunkBytes, 0]);
     requests();
+    copy.kept(copy.take('slow', piecesFor(first as MessageOf<'stateFetch'>, state, stateChunkBytes)));
     copy.pump();
+    expect([copy.copiedBytes, window.bytes]).toEqual([stateChunkBytes, stateChunkBytes]);
     expect(requests()).toMatchObject([{ places: [8, 9, 10, 11, 12, 13, 14, 15] }]);
   });
 });
