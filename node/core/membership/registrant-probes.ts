@@ -2,6 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Done, Operation } from '../interface/operation.ts';
 import { type ReachFailure, type Registrant, registrantLimits } from '../model/registrants/registrant.ts';
 import { delayAfter } from '../primitives/backoff.ts';
+import { viaMaxOf } from '../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { isBetterHost, nodeToReplace } from './registrant-via.ts';
@@ -75,7 +76,7 @@ export class RegistrantProbes {
 
   /** Whether this node is in `via`, or can enter it without replacing another. */
   #hasPlace({ via }: Registrant): boolean {
-    return via.includes(this.#context.self) || via.length < registrantLimits.viaMax;
+    return via.includes(this.#context.self) || via.length < viaMaxOf(this.#state);
   }
 
   /** Asks to take another node out of a full `via` in favour of this one. Returns whether it did. */
@@ -129,7 +130,7 @@ export class RegistrantProbes {
 
   #isNews({ via, state, reason }: Registrant, { failures, reported }: Probing, failure?: ReachFailure): boolean {
     const isVia = via.includes(this.#context.self);
-    if (failure === undefined) return !isVia && via.length < registrantLimits.viaMax;
+    if (failure === undefined) return !isVia && via.length < viaMaxOf(this.#state);
     if (failures < failuresReported) return false;
     if (isVia || state === 'active') return isVia;
     // One report for each series of failures: a reason that keeps changing must not fill the log.

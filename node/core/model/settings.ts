@@ -268,14 +268,22 @@ export type Quotas = Readonly<
   > &
     Partial<
       Record<
-        'membersMax' | 'mailboxBytesMax' | 'awaitedMax' | 'forwardsPendingMax' | 'branchesKeptMax' | 'heldBytesMax',
+        | 'membersMax'
+        | 'mailboxBytesMax'
+        | 'awaitedMax'
+        | 'forwardsPendingMax'
+        | 'branchesKeptMax'
+        | 'heldBytesMax'
+        | 'typesMax'
+        | 'viaMax',
         number
       >
     >
 >;
 
 /** A limit that a plan of the simulator may have lowered. */
-export const quotaOf = ({ quotas }: Settings, name: keyof Quotas): number => quotas?.[name] ?? limits[name];
+export const quotaOf = ({ quotas }: Settings, name: keyof Quotas & keyof typeof limits): number =>
+  quotas?.[name] ?? limits[name];
 
 export const defaultSettings: Settings = {
   ...taskLimits,

@@ -1,5 +1,5 @@
 import type { Decisions } from '../log/decisions.ts';
-import { limits } from '../model/settings.ts';
+import { typesMaxOf } from '../state-machine/cluster-limits.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { unusedTypes } from '../state-machine/type-version.ts';
 
@@ -35,8 +35,8 @@ export function expectedTypes(log: Log): { types: Set<string>; unused: Set<strin
     // At the limit, a deployment of this cluster replaces the oldest unused type, and other commands are refused.
     const replaces = code.isDeployed && draft.kind !== 'homeIntent' && !types.has(code.type);
     const [oldest] = unused;
-    if (replaces && types.size >= limits.typesMax && oldest !== undefined) forget(oldest);
-    if (types.size < limits.typesMax) types.add(code.type);
+    if (replaces && types.size >= typesMaxOf(log.state) && oldest !== undefined) forget(oldest);
+    if (types.size < typesMaxOf(log.state)) types.add(code.type);
     unused.delete(code.type);
   }
   return { types, unused };
@@ -52,7 +52,7 @@ export function typesToForget(
   mayGo: (type: string) => boolean = () => true,
 ): string[] {
   const { types, unused } = expectedTypes(log);
-  const surplus = new Set([...types, ...wanted]).size - limits.typesMax;
+  const surplus = new Set([...types, ...wanted]).size - typesMaxOf(log.state);
   if (surplus <= 0) return [];
   const spare = [...unused].filter((type) => !wanted.includes(type) && mayGo(type));
   return spare.length < surplus ? [] : spare.slice(0, surplus);

@@ -1,10 +1,10 @@
 import type { Decisions } from '../log/decisions.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
-import { limits } from '../model/settings.ts';
 import { hasCode } from '../model/type-capability.ts';
 import { codeIn, expectedTypes, typesToForget } from '../placement/type-room.ts';
 import { refuse } from '../state-machine/applied.ts';
 import { whyNotGroup } from '../state-machine/appliers/group-apply.ts';
+import { typesMaxOf } from '../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { applyOrder } from '../state-machine/sites/order-apply.ts';
@@ -19,7 +19,7 @@ export function waitsForEarlierIntents(log: Decisions, draft: IntentDraft): bool
   const type = codeIn(draft)?.type;
   if (type === undefined || log.countProposed('homeIntent') === 0) return false;
   const { types } = expectedTypes(log);
-  return types.size >= limits.typesMax && !types.has(type);
+  return types.size >= typesMaxOf(log.state) && !types.has(type);
 }
 
 /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */

@@ -48,7 +48,7 @@ import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
-import { limitsOf, roomForAgents } from './cluster-limits.ts';
+import { limitsOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
@@ -396,7 +396,7 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   if (command.partition === 'autonomous' && nodeCodeOf((isCode ? command : known)?.source ?? '') === 'flows')
     return refuse('agents of flows cannot be autonomous: a branch would do the steps of their runs a second time');
   if (!isCode && known === undefined) return { ok: false, error: errors.typeUnknown({ type }) };
-  const isFull = known === undefined && state.types.size >= limits.typesMax;
+  const isFull = known === undefined && state.types.size >= typesMaxOf(state);
   const unused = isFull ? oldestUnused(state) : undefined;
   if (isFull && unused === undefined) return refuse('the cluster has reached its limit of agent types');
   // Agents of the type may be on nodes that lack the other runtime.

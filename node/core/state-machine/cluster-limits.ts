@@ -1,3 +1,4 @@
+import { registrantLimits } from '../model/registrants/registrant.ts';
 import { limits } from '../model/settings.ts';
 import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';
@@ -15,6 +16,12 @@ export const limitsOf = ({ logVersion }: ClusterState): ClusterLimits => (logVer
 export const membersMaxOf = (state: ClusterState): number =>
   Math.min(limitsOf(state).membersMax, state.quotas.membersMax ?? limits.membersMax);
 
+/** The number of agent types that the cluster keeps at most. */
+export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
+
+/** The number of nodes that the `via` of a registrant lists at most. */
+export const viaMaxOf = ({ quotas }: ClusterState): number => quotas.viaMax ?? registrantLimits.viaMax;
+
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>
   limitsOf(state).agentsMax - state.agents.size - state.deletedAgents.size;
@@ -22,7 +29,7 @@ export const roomForAgents = (state: ClusterState): number =>
 /** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
 export function whyNoRoomForAgent(state: ClusterState, type: string): string | undefined {
   if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${limitsOf(state).agentsMax} agents`;
-  const hasRoom = state.types.has(type) || state.types.size < limits.typesMax || oldestUnused(state) !== undefined;
+  const hasRoom = state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
   return hasRoom ? undefined : 'the cluster has reached its limit of agent types';
 }
 

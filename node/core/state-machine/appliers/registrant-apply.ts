@@ -10,6 +10,7 @@ import {
 } from '../../model/registrants/registrant.ts';
 import type { NodeId } from '../../wire/message.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
+import { viaMaxOf } from '../cluster-limits.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import { nameOf } from '../member-name.ts';
 
@@ -58,7 +59,7 @@ function without(registrant: Registrant, node: NodeId, reason: string, when: Whe
 
 function reached(state: ClusterState, known: Registrant, node: NodeId, when: When): Applied {
   const { registrants } = state;
-  if (known.via.includes(node) || known.via.length >= registrantLimits.viaMax) return refuse('enough nodes reach it');
+  if (known.via.includes(node) || known.via.length >= viaMaxOf(state)) return refuse('enough nodes reach it');
   if (!registrants.networks.has(node)) return refuse('that node may call no registrants');
   if (registrants.holderAgainst(known) !== undefined) return refuse('its address belongs to another registrant');
   const next = { ...inState(known, 'active', when), via: [...known.via, node] };

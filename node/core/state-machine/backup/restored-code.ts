@@ -4,6 +4,7 @@ import { firstVersion } from '../../model/mailbox.ts';
 import { limits } from '../../model/settings.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import type { TypeCode } from '../../model/version-change.ts';
+import { typesMaxOf } from '../cluster-limits.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
 
@@ -16,7 +17,7 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   const code: TypeCode = { source: restored.source, ...runtimeOf(restored) };
   const known = state.types.get(name);
   if (known === undefined) {
-    if (state.types.size >= limits.typesMax) return refused('the cluster has reached its limit of agent types');
+    if (state.types.size >= typesMaxOf(state)) return refused('the cluster has reached its limit of agent types');
     const more = { ...(wanted !== firstVersion && { version: wanted }), ...(isolation !== undefined && { isolation }) };
     return { type: { ...code, type: name, defined: index, ...more }, version: wanted };
   }

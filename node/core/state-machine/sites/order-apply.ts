@@ -1,9 +1,9 @@
 import { agentSpecOf, type CodeSpec } from '../../model/agent-spec.ts';
 import { rolloutDefaults } from '../../model/rollout.ts';
-import { limits } from '../../model/settings.ts';
 import type { Order, OrderOf } from '../../model/sites/intent.ts';
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
 import type { Applied } from '../applied.ts';
+import { typesMaxOf } from '../cluster-limits.ts';
 import { isOnlyOfHome, notAllowed, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
 import { moveOrderAppliers } from './move-orders.ts';
 import type { OrderScope } from './order-scope.ts';
@@ -34,7 +34,7 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
     if (!state.groups.has(group) && state.home.groups.size >= agentsMax)
       return notAllowed(`more than ${agentsMax} groups`, '--agents');
     // Home may not evict a type of the owner to make room for its own.
-    if (isNew && state.types.size >= limits.typesMax) return 'the site has reached its limit of agent types';
+    if (isNew && state.types.size >= typesMaxOf(state)) return 'the site has reached its limit of agent types';
     const applied = run({
       kind: 'groupSet',
       ...agentSpecOf(order),
