@@ -55,6 +55,7 @@ import { SoundInstances } from './anytime/placement/sound-instances.ts';
 import { BranchQuota } from './anytime/quotas/branch-quota.ts';
 import { KeptBranchQuota } from './anytime/quotas/kept-branches.ts';
 import { KvQuota } from './anytime/quotas/kv-quota.ts';
+import { TypeQuota } from './anytime/quotas/type-quota.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { AsRegistered } from './anytime/registrants/as-registered.ts';
 import { Leased } from './anytime/registrants/leased.ts';
@@ -206,10 +207,11 @@ const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
 ];
 
 function quotaCheckers(world: World, { settings: { quotas = limits } = {}, fillers }: Plan): Checker[] {
-  const { branchesKeptMax: keptMax = limits.branchesKeptMax } = quotas;
+  const { branchesKeptMax: keptMax = limits.branchesKeptMax, typesMax = limits.typesMax } = quotas;
   const hasFewBranches = quotas.branchesMax < limits.branchesMax;
   return [
     ...(fillers?.keys ? [new KvQuota(quotas)] : []),
+    ...(typesMax < limits.typesMax ? [new TypeQuota(typesMax)] : []),
     ...(hasFewBranches ? [new BranchQuota(quotas.branchesMax)] : []),
     ...(keptMax < limits.branchesKeptMax ? [new KeptBranchQuota(keptMax, () => world.nowMs)] : []),
   ];

@@ -432,7 +432,7 @@ function withQuotas(random: Random, { faults: chosen, guests }: Wishes, plan: Pl
 
 /** The limits that the rest of a plan allows to lower. */
 function allowedQuotas(plan: Plan): Allowed {
-  const { settings = {}, tallies, disaster } = plan;
+  const { settings = {}, tallies, disaster, registrants } = plan;
   const { statePartBytes = 0, stateChunkBytes = 0, stateFetchBytesMax = 0 } = settings;
   // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
   const canBranch = !disaster && !new LoweredLimits(settings).isLowered('messagesMax') && !tallies?.isSplitAtEnd;
@@ -456,6 +456,10 @@ function allowedQuotas(plan: Plan): Allowed {
     states: !disaster && tallies !== undefined && copiesFast && plan.agentsMax >= 100 && !plan.picky,
     tallies: canBranch && tallies !== undefined && !hasOthers ? tallies.merging + tallies.plain : 0,
     membersMax: membersMaxFor(plan),
+    // Picky agents and extensions have many types. A restore would raise the log beyond what an older program reads.
+    types: disaster || plan.picky || plan.extensions ? undefined : plan.upgrades ? 'groups' : 'restores',
+    reaching:
+      disaster || !registrants?.remoteAgents ? 0 : Math.ceil(plan.nodes / (registrants.reach === 'all' ? 1 : 2)),
   };
 }
 

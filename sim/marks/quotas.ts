@@ -1,5 +1,8 @@
+import { entryKinds } from '../../consensus/entry.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
+import { decodeCommand } from '../../node/core/state-machine/command.ts';
 import { mailerName } from '../agents/mailer.ts';
+import { type LogWrite, logWritesIn } from '../oracle/written.ts';
 import type { Observations } from './observations.ts';
 import { MarkTable } from './table.ts';
 
@@ -12,6 +15,12 @@ const reportedWith =
   (text: RegExp) =>
   ({ report }: Observations['effect report']) =>
     text.test(report.text);
+
+/** The log has no report of that command. */
+const forgetsTypes = (write: LogWrite): boolean =>
+  write.type === 'entry' &&
+  write.entry.kind === entryKinds.command &&
+  decodeCommand(write.entry.data).kind === 'typesForget';
 
 export const quotaMarks = new MarkTable()
   .mark('kv-keys-full', 'A write was refused because the key-value space had its most keys.')
@@ -36,6 +45,12 @@ export const quotaMarks = new MarkTable()
   .on('effect report', reportedWith(/no longer waits for that answer/))
   .mark('members-full', 'A node was not admitted because the cluster had its most members.')
   .on('effect report', reportedWith(/its limit of \d+ members/))
+  .mark('types-full', 'A deployment or a restore was refused because the cluster had its most types.')
+  .on('answered', refusedWith(/limit of agent types/))
+  .mark('type-forgotten-for-restore', 'A leader proposed to forget an unused type, to make room for a restore.')
+  .on('durable', (writes) => logWritesIn(writes).some(forgetsTypes))
+  .mark('via-node-replaced', "A node that could host remote agents replaced another in a registrant's full via.")
+  .on('effect report', reportedWith(/replaces it, to host agents/))
   .mark('holder-full', 'A holder refused a state because the states that it keeps were too large.')
   .on('holderFull')
   .mark('keeper-full', 'A branch could not run because its host kept too many branches and forks.')

@@ -195,6 +195,15 @@ const simpler: readonly Candidate[] = [
   ({ extensions, ...plan }) =>
     extensions?.allEnginesChance ? { ...plan, extensions: { ...extensions, allEnginesChance: 0 } } : undefined,
   (plan) => plan.fillers && withoutQuotas(plan),
+  // The lowered limit stays, as the other clients may reach it, too.
+  ...(['types', 'via'] as const).map(
+    (filler): Candidate =>
+      (plan) => {
+        if (plan.fillers?.[filler] === undefined) return undefined;
+        const { [filler]: _, ...fillers } = plan.fillers;
+        return { ...plan, fillers };
+      },
+  ),
   ({ lateCommands, ...plan }) => lateCommands && plan,
   ({ namesakes, ...plan }) => namesakes && plan,
   ({ noteBursts, ...plan }) => (noteBursts === undefined ? undefined : plan),

@@ -49,6 +49,7 @@ import { eligibilityOf, pickyTypes } from '../clients/placement/picky-sets.ts';
 import { fillMembers } from '../clients/quotas/member-filler.ts';
 import { fillersOf } from '../clients/quotas/quotas.ts';
 import { StateFiller } from '../clients/quotas/state-filler.ts';
+import { ViaDrainer } from '../clients/quotas/via-drainer.ts';
 import { RareOperations } from '../clients/rare-operations.ts';
 import { Register } from '../clients/register.ts';
 import { Hub } from '../clients/registrants/hub.ts';
@@ -207,7 +208,7 @@ export class Simulation {
     this.desks = plan.desks && new Desks(world, plan.desks, this);
     this.flows = plan.flows && new Flows(world, plan.flows, flowsCode, this.acknowledgements);
     this.blobs = plan.flows?.blobs && new BlobUsers(this, plan.flows.blobs, flowsCode);
-    this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants);
+    this.registrants = plan.registrants && new RegistrantPrograms(world, plan.registrants, limits.quotas.viaMax);
     this.#participants = this.#createParticipants();
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
@@ -232,6 +233,7 @@ export class Simulation {
       plan.inspector?.deploys && plan.agentsMax >= 100 ? new LateOperator(world, ledger, this.eligibility) : undefined,
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
       ...fillersOf(world, ledger, plan.fillers, limits.quotas),
+      plan.fillers?.via && new ViaDrainer(world, this.registrants?.programs ?? []),
       plan.register && new Register(world, plan.register),
       this.blobs,
       plan.registrants?.hub &&
@@ -747,27 +749,42 @@ export class Simulation {
     };
   }
 
-  /**
-   * Drains one node of the healthy cluster. After a while, the node must have no agents that others can take, and
-   * must not be the leader. Then its drain must end.
-   */
   #drainOne(): void {
-    const { world, ledger, plan } = this;
+    const { world } = this;
     const random = world.random.fork('drained at the end');
-    if (world.nodes.length < 2 || !random.chance(drainChance)) return;
-    const node = random.pick(world.nodes);
-    world.act('phase', 'world', `${node} is drained`);
-    const isDraining = (): boolean => ledger.members.get(node)?.draining === true;
-    this.#askUntil(() => (isDraining() ? [] : [{ type: 'drain', node }]), `the drain of ${node}`);
-    const others = new Set(world.nodes.filter((other) => other !== node));
-    const stuck = (): boolean =>
-      [...ledger.agents].some(([agent, { placement }]) => placement?.host === node && this.isEligible(agent, others));
-    const hasGone = (): boolean =>
-      !stuck() && (others.size < 2 || plan.nodes < 3 || this.leaders.leader?.node !== node);
-    world.runUntil(hasGone, settleWithinMs, `that ${node} has no agent and does not lead`, 'eventually-drained');
+    if (world.nodes.length >= 2 && random.chance(drainChance)) this.#drain([random.pick(world.nodes)]);
+  }
+
+  /** Drains all nodes in the `via` of a program, if possible of one with agents. Other nodes have to take their places. */
+  #drainVia(): void {
+    this.registrants?.awaitActive(settleWithinMs);
+    const views = this.registrants?.programs.flatMap(({ view }) => view ?? []) ?? [];
+    const view = views.find(({ agents }) => agents.length > 0) ?? views[0];
+    if (view !== undefined && view.via.length < this.world.nodes.length) this.#drain(view.via);
+  }
+
+  /**
+   * Drains nodes of the healthy cluster. After a while, they must have no agents that others can take, and none of them
+   * may be the leader. Then their drains must end.
+   */
+  #drain(nodes: readonly NodeId[]): void {
+    const { world, ledger, plan } = this;
+    const names = nodes.join(' and ');
+    world.act('phase', 'world', `${names} ${nodes.length > 1 ? 'are' : 'is'} drained`);
+    const open = (): NodeId[] => nodes.filter((node) => ledger.members.get(node)?.draining !== true);
+    this.#askUntil(() => open().map((node) => ({ type: 'drain', node })), `the drain of ${names}`);
+    const others = new Set(world.nodes.filter((other) => !nodes.includes(other)));
+    for (const node of nodes) {
+      const stuck = (): boolean =>
+        [...ledger.agents].some(([agent, { placement }]) => placement?.host === node && this.isEligible(agent, others));
+      const hasGone = (): boolean =>
+        !stuck() && (others.size < 2 || plan.nodes < 3 || this.leaders.leader?.node !== node);
+      world.runUntil(hasGone, settleWithinMs, `that ${node} has no agent and does not lead`, 'eventually-drained');
+    }
     this.#settleAll();
     const isLost = (agent: string): boolean => this.#isLost(agent);
-    expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs);
+    for (const node of nodes)
+      expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs);
     this.#undoDrains();
     this.#settleAll();
   }
@@ -789,6 +806,7 @@ export class Simulation {
   judge(): void {
     const { world, workload, tallies, desks } = this;
     this.#drainOne();
+    if (this.plan.fillers?.via) this.#drainVia();
     this.remoteCounters?.finish(settleWithinMs);
     this.registrants?.judge(settleWithinMs);
     for (const [i, agent] of workload.agents.entries()) workload.poke([agent], world.nodes[i % world.nodes.length]);

@@ -7,6 +7,7 @@ import { KeyFiller } from './key-filler.ts';
 import { MessageFiller, type MessageFillerSettings, messageLimits } from './message-filler.ts';
 import { RequestFiller } from './request-filler.ts';
 import { queueLimits, TaskFiller, type TaskFillerSettings, timerLimits } from './task-filler.ts';
+import { TypeFiller, typeFillings } from './type-filler.ts';
 
 export interface FillerSettings {
   /** Whether a client fills the key-value space. */
@@ -21,6 +22,10 @@ export interface FillerSettings {
   forks?: true;
   /** Whether large states fill some nodes in the end. */
   states?: true;
+  /** How a client fills the table of types: by groups alone, or by restores as well. */
+  types?: (typeof typeFillings)[number];
+  /** Whether an operator drains the nodes in the `via` of a registrant. */
+  via?: true;
 }
 
 /** The low value of each limit. The other clients leave much of it free, so they get on once the fillers have stopped. */
@@ -45,6 +50,10 @@ export interface Allowed
   tallies: number;
   /** A limit that the plan's faults cannot exceed; undefined if none is known. */
   membersMax: number | undefined;
+  /** How the table of types may be filled; undefined if it needs the real limit. */
+  types: FillerSettings['types'] | undefined;
+  /** Number of nodes that reach the registrants of remote agents; 0 if `via` needs the real limit. */
+  reaching: number;
 }
 
 /** Limits with their low values, and the clients that fill them. */
@@ -58,7 +67,10 @@ export function drawQuotas(random: Random, allowed: Allowed): { quotas: Quotas; 
   const queues = random.fork('quotas');
   const kept = random.fork('kept quotas');
   const drawn =
-    drawCombined(queues, allowed) ?? drawAlone(queues.fork('single quota'), allowed) ?? drawKept(kept, allowed);
+    drawCombined(queues, allowed) ??
+    drawAlone(queues.fork('single quota'), allowed) ??
+    drawKept(kept, allowed) ??
+    drawTables(random.fork('table quotas'), allowed);
   if (drawn === undefined) return undefined;
   const forks = allowed.forks && drawn.lowered.branchesMax !== undefined && kept.fork('forks').chance(0.6);
   return { quotas: { ...real, ...drawn.lowered }, fillers: { ...drawn.fillers, ...(forks && { forks }) } };
@@ -111,11 +123,25 @@ function drawKept(random: Random, allowed: Allowed): Lowering | undefined {
   return { lowered: { branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
 }
 
+/** Draws the limits at which an entry of a table is evicted for a new one: that on types, and that on a `via`. */
+function drawTables(random: Random, allowed: Allowed): Lowering | undefined {
+  const types = random.fork('types').chance(0.4) ? allowed.types : undefined;
+  const viaMax = random.fork('via size').pick([1, 1, 2]);
+  const via = allowed.reaching > viaMax && random.fork('via').chance(0.7);
+  if (!types && !via) return undefined;
+  return {
+    // The filler uses up to 5 types at a time, and the other clients up to 13. So none of them may be refused.
+    lowered: { ...(types && { typesMax: 20 }), ...(via && { viaMax }) },
+    fillers: { ...(types && { types }), ...(via && { via }) },
+  };
+}
+
 /** Checks the fillers and their limits in a replay file. */
 export function areFillers(fillers: FillerSettings | null, quotas: Quotas | undefined): boolean {
   const { limit = 'timersMax', holders = 1 } = fillers?.tasks ?? {};
   const { requests, messages, members } = fillers ?? {};
-  if ((fillers?.forks ?? true) !== true) return false;
+  if ((fillers?.forks ?? true) !== true || (fillers?.via ?? true) !== true) return false;
+  if (!typeFillings.includes(fillers?.types ?? 'groups')) return false;
   if (messages !== undefined && !messageLimits.includes(messages?.limit)) return false;
   const filled = [
     ...names,
@@ -123,7 +149,9 @@ export function areFillers(fillers: FillerSettings | null, quotas: Quotas | unde
     ...(messages ? [messages.limit] : []),
     ...(members ? ['membersMax' as const] : []),
     ...(fillers?.states ? ['heldBytesMax' as const] : []),
-    ...(quotas?.branchesKeptMax === undefined ? [] : ['branchesKeptMax' as const]),
+    ...(fillers?.types ? ['typesMax' as const] : []),
+    ...(fillers?.via ? ['viaMax' as const] : []),
+    ...(['branchesKeptMax', 'typesMax', 'viaMax'] as const).filter((name) => quotas?.[name] !== undefined),
   ];
   const counts = [holders, messages ? messages.holders : 1, ...filled.map((name) => quotas?.[name] ?? 0)];
   const areCounts = counts.every((n) => Number.isInteger(n) && n > 0);
@@ -140,4 +168,5 @@ export const fillersOf = (
   ...(fillers?.tasks ? [new TaskFiller(world, ledger, fillers.tasks, quotas)] : []),
   ...(fillers?.requests ? [new RequestFiller(world, ledger, quotas)] : []),
   ...(fillers?.messages ? [new MessageFiller(world, fillers.messages, quotas)] : []),
+  ...(fillers?.types ? [new TypeFiller(world, ledger, fillers.types, quotas)] : []),
 ];

@@ -70,9 +70,11 @@ export class RegistrantPrograms {
   readonly #settings: RegistrantSettings;
   readonly #random: Random;
   readonly #rival: RegistrantProgram | undefined;
+  readonly #viaMax: number;
   #haveEnded = false;
 
-  constructor(world: World, settings: RegistrantSettings) {
+  constructor(world: World, settings: RegistrantSettings, viaMax: number = registrantLimits.viaMax) {
+    this.#viaMax = viaMax;
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('registrants');
@@ -188,7 +190,7 @@ export class RegistrantPrograms {
   #isServed({ id, view }: RegistrantProgram): boolean {
     const reaching = this.#world.running.filter((node) => this.reaches(node));
     if (view === undefined || view.id !== id || !view.via.every((node) => reaching.includes(node))) return false;
-    return view.state === 'active' && view.via.length === Math.min(reaching.length, registrantLimits.viaMax);
+    return view.state === 'active' && view.via.length === Math.min(reaching.length, this.#viaMax);
   }
 
   awaitActive(withinMs: number): void {

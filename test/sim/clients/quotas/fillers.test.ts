@@ -40,6 +40,20 @@ test.each([
   expect(run(fillers, limit, value)).toEqual([mark]);
 });
 
+test('a filler reaches typesMax, at which restores make room', () => {
+  expect(run({ types: 'restores' }, 'typesMax', 8)).toEqual(['type-forgotten-for-restore', 'types-full']);
+});
+
+test('all nodes of a full via are drained, and others replace them', () => {
+  const registrants = { programs: 1, leaseMs: 2_000, reach: 'all', areFickle: false, remoteAgents: 1 } as const;
+  const parts = { nodes: 3, workload: { agents: 1, clients: 1 }, registrants, fillers: { via: true } } as const;
+  const simulation = new Simulation(calmPlan('via', { ...parts, settings: { quotas: { ...limits, viaMax: 1 } } }));
+  const marks = new Marks(simulation.world, quotaMarks);
+  simulation.world.watch(marks);
+  simulation.run();
+  expect([...marks.hit.keys()]).toEqual(['via-node-replaced']);
+});
+
 test('a filler reaches awaitedMax, which is reported with a seed that does not move its agent', () => {
   expect(run(messages('awaitedMax'), 'awaitedMax', 1, 1, 'late answer')).toEqual(['late-answer-not-awaited']);
 });
@@ -59,6 +73,7 @@ test.each([
   ['awaitedMax', 1, 2, /may await only/, messages('awaitedMax')],
   ['membersMax', 4, 5, /has 5 members, at most 4/, { members: true }],
   ['membersMax', 4, 3, /that the cluster is full/, { members: true }],
+  ['typesMax', 8, 7, /has no room for the type/, { types: 'groups' }],
   ['heldBytesMax', 1_000_000, 2_000_000, /though that exceeds heldBytesMax/, { states: true }],
 ] as const)('%s of %d is violated by nodes that have room for %d', (limit, planned, actual, what, fillers) => {
   expect(() => run(fillers, limit, planned, actual)).toThrow(what);
@@ -75,6 +90,7 @@ test('plans draw every limit, and keep those of the state machine in runs with a
     'membersMax',
     'branchesKeptMax',
     'heldBytesMax',
+    'typesMax',
   ] as const) {
     const lowered = plans.filter(({ settings }) => (settings?.quotas?.[limit] ?? limits[limit]) < limits[limit]);
     expect(lowered.length).toBeGreaterThan(0);
@@ -83,6 +99,7 @@ test('plans draw every limit, and keep those of the state machine in runs with a
   expect(new Set(plans.flatMap(({ fillers }) => fillers?.messages?.limit ?? []))).toEqual(new Set(messageLimits));
   expect(plans.some(({ fillers }) => fillers?.requests)).toBe(true);
   expect(plans.some(({ fillers }) => fillers?.forks)).toBe(true);
+  expect(plans.some(({ fillers }) => fillers?.via)).toBe(true);
   for (const plan of plans) {
     expect(areFillers(plan.fillers ?? null, plan.settings?.quotas)).toBe(true);
     expect(JSON.stringify(withoutQuotas(plan))).not.toMatch(/"quotas"|"fillers"/);
