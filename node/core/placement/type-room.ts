@@ -1,7 +1,8 @@
 import type { Decisions } from '../log/decisions.ts';
+import type { TypeRoom } from '../model/backup/restore.ts';
 import { typesMaxOf } from '../state-machine/cluster-limits.ts';
 import type { Draft } from '../state-machine/command.ts';
-import { unusedTypes } from '../state-machine/type-version.ts';
+import { spareTypes } from '../state-machine/type-version.ts';
 
 type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
 
@@ -21,39 +22,15 @@ export function codeIn(draft: Draft): Brought | undefined {
   return { type: command.code.type, source: command.code.source, isDeployed: false };
 }
 
-/** The types that the cluster has once the proposed commands are applied, and the unused ones among them, oldest first. */
-export function expectedTypes(log: Log): { types: Set<string>; unused: Set<string> } {
-  const types = new Set(log.state.types.keys());
-  const unused = new Set(unusedTypes(log.state));
-  const forget = (type: string): void => {
-    if (unused.delete(type)) types.delete(type);
-  };
-  for (const draft of log.proposedDrafts()) {
-    if (draft.kind === 'typesForget') draft.types.forEach(forget);
-    const code = codeIn(draft);
-    if (code === undefined) continue;
-    // At the limit, a deployment of this cluster replaces the oldest unused type, and other commands are refused.
-    const replaces = code.isDeployed && draft.kind !== 'homeIntent' && !types.has(code.type);
-    const [oldest] = unused;
-    if (replaces && types.size >= typesMaxOf(log.state) && oldest !== undefined) forget(oldest);
-    if (types.size < typesMaxOf(log.state)) types.add(code.type);
-    unused.delete(code.type);
-  }
-  return { types, unused };
+/** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
+export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
+  const proposed = [...log.proposedDrafts()].flatMap((draft) => codeIn(draft)?.type ?? []);
+  return new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state);
 }
 
 /**
- * The oldest unused types that have to be forgotten so that the cluster can have all `wanted` ones. Empty if there is room,
- * and if too few may go: the command that brings the types is then refused.
+ * Whether a command that makes room is worth its entry, and the version of the log that it needs. Which types go is
+ * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
  */
-export function typesToForget(
-  log: Log,
-  wanted: readonly string[],
-  mayGo: (type: string) => boolean = () => true,
-): string[] {
-  const { types, unused } = expectedTypes(log);
-  const surplus = new Set([...types, ...wanted]).size - typesMaxOf(log.state);
-  if (surplus <= 0) return [];
-  const spare = [...unused].filter((type) => !wanted.includes(type) && mayGo(type));
-  return spare.length < surplus ? [] : spare.slice(0, surplus);
-}
+export const needsRoom = (log: Log, room: TypeRoom): boolean =>
+  mayLackRoom(log, room.wanted) && spareTypes(log.state, room).length > 0;

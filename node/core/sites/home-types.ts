@@ -1,10 +1,10 @@
 import type { Decisions } from '../log/decisions.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
+import type { TypeRoom } from '../model/backup/restore.ts';
 import { hasCode } from '../model/type-capability.ts';
-import { codeIn, expectedTypes, typesToForget } from '../placement/type-room.ts';
+import { codeIn, mayLackRoom, needsRoom } from '../placement/type-room.ts';
 import { refuse } from '../state-machine/applied.ts';
 import { whyNotGroup } from '../state-machine/appliers/group-apply.ts';
-import { typesMaxOf } from '../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { applyOrder } from '../state-machine/sites/order-apply.ts';
@@ -17,9 +17,7 @@ type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;
  */
 export function waitsForEarlierIntents(log: Decisions, draft: IntentDraft): boolean {
   const type = codeIn(draft)?.type;
-  if (type === undefined || log.countProposed('homeIntent') === 0) return false;
-  const { types } = expectedTypes(log);
-  return types.size >= typesMaxOf(log.state) && !types.has(type);
+  return type !== undefined && log.countProposed('homeIntent') > 0 && mayLackRoom(log, [type]);
 }
 
 /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
@@ -28,11 +26,11 @@ export function makeRoomForType(
   logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
   draft: IntentDraft,
 ): void {
-  const wanted = codeIn(draft)?.type;
-  if (wanted === undefined) return;
-  const types = typesToForget(log, [wanted], (type) => log.state.home.types.has(type));
-  if (types.length === 0 || !lacksOnlyRoom(log.state, draft)) return;
-  if (logUpgrade.raiseUnasked('typesForgotten') === undefined) log.propose({ kind: 'typesForget', types });
+  const type = codeIn(draft)?.type;
+  if (type === undefined) return;
+  const room: TypeRoom = { wanted: [type], isOfHome: true };
+  if (!needsRoom(log, room) || !lacksOnlyRoom(log.state, draft)) return;
+  if (logUpgrade.raiseUnasked('typesForgotten') === undefined) log.propose({ kind: 'typesForget', ...room });
 }
 
 /** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */

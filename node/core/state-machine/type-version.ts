@@ -1,3 +1,4 @@
+import type { TypeRoom } from '../model/backup/restore.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
@@ -130,10 +131,14 @@ export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0)
 export const oldestUnused = (state: ClusterState): string | undefined => unusedTypes(state)[0];
 
 /** The types that no agent, group or rollout uses, in the order in which they were defined. */
-export function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
+function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
   const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
   const isUsed = (type: string): boolean =>
     agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
 }
+
+/** The unused types that may give way to the wanted ones, oldest first. */
+export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
+  unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));

@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
+import type { TypeRoom } from '../../../node/core/model/backup/restore.ts';
 import { limits } from '../../../node/core/model/settings.ts';
-import { typesToForget } from '../../../node/core/placement/type-room.ts';
+import { needsRoom } from '../../../node/core/placement/type-room.ts';
+import { restoreAppliers } from '../../../node/core/state-machine/backup/restore-apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { createAgent } from '../create-agent.ts';
@@ -13,19 +15,37 @@ const restoreOf = (type: string): Draft => ({
   agents: [],
 });
 const deployOf = (agentType: string): Draft => createAgent('a', { agentType });
-const forget: Draft = { kind: 'typesForget', types: ['t0'] };
 
-test.each<[string, number, Draft[], string, string[]]>([
-  ['a restore that takes the last place', 1, [restoreOf('a')], 'b', ['t0']],
-  ['a restore of the oldest type', 0, [restoreOf('t0')], 'b', ['t1']],
-  ['a restore that has made room', 0, [forget, restoreOf('a')], 'b', ['t1']],
-  ['a restore of the same type', 0, [forget, restoreOf('b')], 'b', []],
-  ['a restore that replaces the wanted type', 0, [forget, restoreOf('a')], 't0', ['t1']],
-  ['a restore that will be refused', 0, [restoreOf('a')], 'b', ['t0']],
-  ['a deployment that replaces the oldest type', 0, [deployOf('a')], 'b', ['t1']],
-])('room for a type is made behind %s', (_, free, drafts, wanted, forgotten) => {
+function stateWith(free: number): ClusterState {
   const state = new ClusterState();
   for (let at = 0; at < limits.typesMax - free; at++)
     state.types.set(`t${at}`, { type: `t${at}`, source: 's', defined: at });
-  expect(typesToForget({ state, proposedDrafts: () => drafts.values() }, [wanted])).toEqual(forgotten);
+  return state;
+}
+
+test.each<[string, number, Draft[], string, boolean]>([
+  ['nothing, with a free place', 1, [], 'b', false],
+  ['nothing, for a known type', 0, [], 't0', false],
+  ['a restore that may take the last place', 1, [restoreOf('a')], 'b', true],
+  ['a restore of the same type into the last place', 1, [restoreOf('b')], 'b', false],
+  ['a restore of the same type, which may be refused', 0, [restoreOf('b')], 'b', true],
+  ['a deployment that may replace the wanted type', 0, [deployOf('a')], 't0', true],
+])('the leader decides whether to make room behind %s', (_, free, drafts, type, isNeeded) => {
+  expect(needsRoom({ state: stateWith(free), proposedDrafts: () => drafts.values() }, { wanted: [type] })).toBe(
+    isNeeded,
+  );
+});
+
+test.each<[number, TypeRoom, string[]]>([
+  [1, { wanted: ['a'] }, []],
+  [1, { wanted: ['a', 'b', 'c'] }, ['t0', 't1']],
+  [0, { wanted: ['t0', 'a'] }, ['t1']],
+  [0, { wanted: ['a'], isOfHome: true }, ['t7']],
+  [0, { wanted: ['a', 'b'], isOfHome: true }, []],
+])('with %i free places, room for %j costs the types %j', (free, room, forgotten) => {
+  const state = stateWith(free);
+  state.home.types.add('t7');
+  const before = [...state.types.keys()];
+  restoreAppliers.typesForget(state, { kind: 'typesForget', ...room, atMs: 0 });
+  expect(before.filter((type) => !state.types.has(type))).toEqual(forgotten);
 });

@@ -128,11 +128,18 @@ export interface AgentsRestoration {
   replaces?: number | undefined;
 }
 
+/** The room that the next command needs in the table of types. */
+export interface TypeRoom {
+  wanted: string[];
+  /** At a site, only types of home give way to those of home. */
+  isOfHome?: true;
+}
+
 export type RestoreCommand =
   /** The next entry has an index above this one. */
   | { kind: 'indexRaise'; above: number }
-  /** Makes room for other types. A type that has come into use since the proposal stays. */
-  | { kind: 'typesForget'; types: string[] }
+  /** Forgets the oldest unused types until the wanted ones fit; none if too few may go. */
+  | ({ kind: 'typesForget' } & TypeRoom)
   | ({ kind: 'agentsRestore' } & AgentsRestoration)
   /** A majority of these holders has the checkpoint of the agent that was created at that index. */
   | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }

@@ -9,7 +9,7 @@ import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/res
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
-import { typesToForget } from '../../placement/type-room.ts';
+import { needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
@@ -122,11 +122,10 @@ export class Restores {
   }
 
   /** Proposes to forget unused types if the wanted ones would exceed the limit. Returns false after a refusal. */
-  #makeRoom(wanted: readonly string[], by: Serial | undefined, done: Done<never>): boolean {
-    const types = typesToForget(this.#decisions, wanted);
-    if (types.length === 0) return true;
+  #makeRoom(wanted: string[], by: Serial | undefined, done: Done<never>): boolean {
+    if (!needsRoom(this.#decisions, { wanted })) return true;
     if (!this.#prepare(undefined, by, done, 'typesForgotten')) return false;
-    this.#decisions.propose({ kind: 'typesForget', types });
+    this.#decisions.propose({ kind: 'typesForget', wanted });
     return true;
   }
 

@@ -4,12 +4,12 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { firstVersion } from '../../model/mailbox.ts';
 import { remoteSpecOf } from '../../model/registrants/remote-spec.ts';
 import { type Applied, accepted, refuse, unreported } from '../applied.ts';
-import { limitsOf, roomForAgents } from '../cluster-limits.ts';
+import { limitsOf, roomForAgents, typesMaxOf } from '../cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { nameOf } from '../member-name.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
-import { unusedTypes } from '../type-version.ts';
+import { spareTypes } from '../type-version.ts';
 import { typeWithCode } from './restored-code.ts';
 
 /** Kind of the event about new records of restored agents. */
@@ -111,8 +111,11 @@ export const restoreAppliers = {
     return accepted('indexRaised', `log indexes and epochs continue above ${above}`, { above, skipped: state.skipped });
   },
 
-  typesForget(state: ClusterState, { types }: CommandOf<'typesForget'>): Applied {
-    for (const type of unusedTypes(state).filter((unused) => types.includes(unused))) {
+  typesForget(state: ClusterState, room: CommandOf<'typesForget'>): Applied {
+    const surplus = new Set([...state.types.keys(), ...room.wanted]).size - typesMaxOf(state);
+    const spare = spareTypes(state, room);
+    if (surplus <= 0 || spare.length < surplus) return unreported;
+    for (const type of spare.slice(0, surplus)) {
       state.types.delete(type);
       state.home.types.delete(type);
     }
