@@ -125,7 +125,7 @@ export class Addressing {
     if (site === undefined) return home.record === undefined ? name : agent;
     const named = sites.ofAgent(agent);
     if (named?.site === site) return agent;
-    return named?.agent.group !== undefined || groupMembersIn(site.status).has(agent) ? name : agent;
+    return [site, named?.site].some((each) => groupMembersIn(each?.status).has(agent)) ? name : agent;
   }
 
   #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {

@@ -173,7 +173,7 @@ test.each([
 ])('the receiver of %s is %s if the agent %s', (name, receiver) => {
   const { state, to } = addressing({ 'user:7': ['t', 'n1'], arriving: ['t', 'n1'], left: ['t', 'n1'] }, {});
   const member = { id: 'w-1', type: 't', group: 'w' };
-  state.sites.set({ name: 'eu', id: '1', named: [member], status: { agents: [member] } } as never);
+  state.sites.set({ name: 'eu', id: '1', named: [{ id: 'w-1', type: 't' }], status: { agents: [member] } } as never);
   state.sites.set({ name: 'us', id: '2', status: { agents: [member, { id: 'arriving', type: 't' }] } } as never);
   state.sites.set({ name: 'asia', id: '3' } as never);
   expect(to.receiverOf(name)).toBe(receiver);
