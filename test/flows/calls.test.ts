@@ -224,3 +224,27 @@ test('a message that is never delivered adds little to the journal, and arrives 
   await cluster.pass(130_000);
   expect((await cluster.detail(run)).status).toBe('succeeded');
 });
+
+test.for([
+  ['many small', 60, 1],
+  ['a few large', 4, 60_000],
+] as const)('%s answers to an agent without a majority hold up no other call', async ([, count, length]) => {
+  const cluster = new SmallCluster();
+  const child = flow('child', (run, ms: number) => run.sleep(ms).then(() => 'x'.repeat(length)));
+  const caller = (name: string, calls: number, ms: number) =>
+    flow(name, async (run) => (await Promise.all(Array.from({ length: calls }, () => run.call('child', ms)))).length);
+  cluster.deploy('child', [child]);
+  cluster.deploy('stalled', [caller('stalled', count, 5_000)]);
+  cluster.deploy('healthy', [caller('healthy', 3, 1)]);
+  const stalled = await cluster.start('stalled');
+  await cluster.pass(1_000);
+  cluster.stalled.add('stalled-1');
+  await cluster.pass(10_000);
+  // The next instance knows the messages under way from its journal.
+  cluster.crash('child-1');
+  const healthy = await cluster.start('healthy');
+  await cluster.pass(1_000);
+  expect(await cluster.detail(healthy)).toMatchObject({ status: 'succeeded' });
+  cluster.stalled.clear();
+  expect(await cluster.end(stalled)).toBe(count);
+});

@@ -48,6 +48,8 @@ export class SmallCluster {
   isDiskStalled = false;
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
   loses: (what: 'message' | 'answer') => boolean = () => false;
+  /** Agents without a majority: a message to one is given up after ten minutes. */
+  readonly stalled = new Set<string>();
   /** The time that the answer to a message takes. */
   answerDelayMs = 0;
   /** For the agents that start from now on. */
@@ -264,6 +266,7 @@ export class SmallCluster {
       else this.later(this.answerDelayMs, arrive);
     };
     const givenUp = { ok: false, error: { code: 'deadlineExceeded' } };
+    if (this.stalled.has(to as string)) return void this.later(600_000, () => answer(givenUp));
     if (this.loses('message')) return answer(givenUp);
     this.#task(to as string, id, toBytes(JSON.stringify(task)), (outcome) => {
       if (!outcome.ok) answer(outcome);

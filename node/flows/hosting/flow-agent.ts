@@ -12,13 +12,12 @@ import {
   type Envelope,
   isEnvelope,
   onReply,
-  peerOf,
   pingLostCalls,
   type Reply,
   receive,
   takeMessages,
 } from '../journal/links.ts';
-import type { Run } from '../journal/run.ts';
+import { peerOf, type Run } from '../journal/run.ts';
 import { Schedules } from '../journal/schedules.ts';
 import { Views } from '../journal/views.ts';
 import type { Manifest } from '../model/manifest.ts';

@@ -3,6 +3,7 @@ import { flowLimits } from '../model/limits.ts';
 import { RecordLog, type RecordLogLimits } from './record-log.ts';
 import type { CursorRecord, JournalRecord, RunRecord, RunStart } from './records.ts';
 import { type Link, type Operation, Run } from './run.ts';
+import { SendWindow, type SendWindowLimits } from './send-window.ts';
 
 /** The limits that tests and the simulator lower. */
 export type JournalLimits = Record<
@@ -17,7 +18,7 @@ export interface JournalInit {
   nowMs(): number;
   /** Begins a trace for a run that has none. */
   newTrace?: ((run: string) => string) | undefined;
-  limits?: Partial<RecordLogLimits & JournalLimits> | undefined;
+  limits?: Partial<RecordLogLimits & JournalLimits & SendWindowLimits> | undefined;
 }
 
 /** The time of an operation, or the end of a link's pause. It names the run, so that it keeps none in memory. */
@@ -44,10 +45,7 @@ export class Journal {
   /** The codes of the approvals that were asked since the host last took them. */
   readonly asked: string[] = [];
   readonly cursors = new Map<string, CursorRecord & { serial: number; bytes: number }>();
-  /** The links that have notes and no message under way. */
-  readonly sendable = new Set<Link>();
-  /** The messages under way. */
-  readonly inFlight = { count: 0, bytes: 0 };
+  readonly window: SendWindow;
   /** The number of calls without an answer, by the agent that works on them. */
   readonly callsAt = new Map<string, number>();
   /** The called runs that this instance has failed for lack of room, and whose callers may not know that yet. */
@@ -75,6 +73,7 @@ export class Journal {
     this.type = type;
     this.nowMs = nowMs;
     this.log = new RecordLog(limits);
+    this.window = new SendWindow(limits);
     this.limits = { ...flowLimits, ...limits };
   }
 
@@ -146,7 +145,7 @@ export class Journal {
   }
 
   #apply(run: Run, record: RunRecord, bytes: number): void {
-    if (record.t === 'delivered') this.#countInFlight(run.link(record.link), -1);
+    if (record.t === 'delivered') this.window.count(run.link(record.link), -1);
     this.#countBytes(run, -1);
     run.apply(record);
     run.bytes += bytes;
@@ -180,8 +179,8 @@ export class Journal {
         for (const operation of run.open()) this.#plan(run, operation);
         return;
       case 'sent':
-        this.sendable.delete(run.link(record.link));
-        return this.#countInFlight(run.link(record.link), 1);
+        this.window.withdraw(run.link(record.link));
+        return this.window.count(run.link(record.link), 1);
       case 'noted':
       case 'delivered':
         return this.#offer(run.link(record.link));
@@ -189,18 +188,13 @@ export class Journal {
   }
 
   #offer(link: Link): void {
-    if (link.inFlight === undefined && link.notes.length > 0) this.sendable.add(link);
-    else this.sendable.delete(link);
+    if (link.inFlight === undefined && link.notes.length > 0) this.window.offer(link);
+    else this.window.withdraw(link);
   }
 
   #countBytes(run: Run, sign: 1 | -1): void {
     if (run.end === undefined) this.#unfinishedBytes += sign * run.bytes;
     else this.#finishedBytes += sign * run.bytes;
-  }
-
-  #countInFlight({ inFlight }: Link, sign: 1 | -1): void {
-    this.inFlight.count += sign;
-    this.inFlight.bytes += sign * (inFlight?.bytes ?? 0);
   }
 
   #countCall({ child }: Operation, sign: 1 | -1): void {
@@ -218,7 +212,7 @@ export class Journal {
 
   /** Keeps a link from sending for a while. A restore ends the pause. */
   pause(link: Link, forMs: number): void {
-    this.sendable.delete(link);
+    this.window.withdraw(link);
     this.#push({ atMs: this.nowMs() + forMs, run: link.run.id, key: link.name, isLink: true });
   }
 

@@ -13,7 +13,7 @@ import {
   reviewBudget,
 } from './lifecycle.ts';
 import { type Note, toParent } from './records.ts';
-import type { Link, Run } from './run.ts';
+import { type Link, peerOf, type Run } from './run.ts';
 
 /**
  * Notes between a run and one that it called travel as messages between their agents. A message is given up after ten
@@ -34,9 +34,6 @@ export type Reply = { reply: { run: string; link: string } } & (
   | { ok: false; error: { code: string } }
 );
 
-/** All messages under way fit into the half of an agent's mailbox that the tasks of clients may fill. */
-const inFlightMax = 48;
-const inFlightBytesMax = 192 * 1024;
 const messageBytesMax = 48 * 1024;
 /**
  * Each try writes two records, so the pause after a fruitless one grows: it is about a fifth of the time that the link has
@@ -46,22 +43,11 @@ const pause = { msMin: 1_000, growth: 1.2, msMax: 86_400_000 };
 
 export const isEnvelope = (task: unknown): task is Envelope => isObject(task) && 'conclave.notes' in task;
 
-/** The other end of a link. */
-export function peerOf({ run, name }: Link): { agent: string; run: string; link: string } | undefined {
-  const { parent } = run.start;
-  if (name === toParent) return parent && { agent: parent.agent, run: parent.run, link: parent.key };
-  const child = run.operations.get(name)?.child;
-  return child && { agent: child.agent, run: child.run, link: toParent };
-}
-
 /** The messages for the agent's next step. */
 export function takeMessages(journal: Journal): Sending[] {
   const messages: Sending[] = [];
-  for (const link of journal.sendable) {
+  for (const [link, { notes, bytes }] of journal.window.sendable(nextNotes)) {
     const peer = peerOf(link);
-    const { notes, bytes } = nextNotes(link);
-    const { inFlight } = journal;
-    if (inFlight.count >= inFlightMax || (inFlight.count > 0 && inFlight.bytes + bytes > inFlightBytesMax)) break;
     if (peer === undefined) continue;
     const { run, name, delivered: first } = link;
     journal.write(run, { t: 'sent', link: name, count: notes.length, bytes });

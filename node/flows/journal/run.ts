@@ -3,7 +3,15 @@ import { approvalIdOf } from '../model/requests.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { RunEvent } from '../model/views.ts';
-import type { Note, Opening, PermitState, RunEnd, RunRecord, RunStart } from './records.ts';
+import {
+  type Note,
+  type Opening,
+  type PermitState,
+  type RunEnd,
+  type RunRecord,
+  type RunStart,
+  toParent,
+} from './records.ts';
 
 type RecordOf<T extends RunRecord['t']> = Extract<RunRecord, { t: T }>;
 
@@ -40,6 +48,14 @@ export interface Link {
   heard: number;
   /** The messages in a row that delivered nothing. No record has this, so a restore begins at 0. */
   fruitless: number;
+}
+
+/** The other end of a link. */
+export function peerOf({ run, name }: Link): { agent: string; run: string; link: string } | undefined {
+  const { parent } = run.start;
+  if (name === toParent) return parent && { agent: parent.agent, run: parent.run, link: parent.key };
+  const child = run.operations.get(name)?.child;
+  return child && { agent: child.agent, run: child.run, link: toParent };
 }
 
 export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
