@@ -116,6 +116,8 @@ export interface FlowSettings {
   finishedBytesMax: number;
   /** Limits of a journal that the users' runs reach; those of production when omitted. */
   limits?: Omit<JournalLimits, 'finishedBytesMax'>;
+  /** Messages that an agent has under way; as many as in production when omitted. */
+  inFlightMax?: number;
   /** Size of the parts in which a journal is cleaned. */
   segmentBytes: number;
   /** Time for which a function that waits stays in its executor, ms. */

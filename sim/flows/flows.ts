@@ -37,6 +37,9 @@ const type = 'flow';
 const askedAgain = new Set([...retried, 'agentUnplaceable', 'commandInvalid'] as const);
 /** Longer than a function that waits stays in its executor, ms. */
 const restingMs = 1_500;
+/** Longer than a run with a call takes in a healthy cluster, ms. */
+const callAgainMs = 5_000;
+const fanOutMs = 1_500;
 
 /** A run that waits through all faults: its event comes at the end. */
 const parked: Script = {
@@ -155,12 +158,25 @@ export class Flows {
     // Sleeps and the pauses between tries follow the wall clock, and that of a new host may be an hour behind.
     const hasStayed = (agent: string): boolean => this.#hosts.get(agent) === hosts.get(agent);
     const calls = this.agents.every(canRun);
-    return this.agents.map((agent) => {
+    const ending = this.agents.map((agent) => {
       const attempt: Attempt = (done) => this.#userOf(this.#scripts.probe(calls), () => done(true), agent).start();
       const involved = calls ? this.agents : [agent];
       const isOwed = (): boolean => this.isDeployed && involved.every((each) => canRun(each) && hasStayed(each));
       return demandOf(`a new run of ${agent} ends`, attempt, isOwed);
     });
+    if (calls || this.#parts.settings.inFlightMax === undefined) return ending;
+    const isOwed = (agent: string): boolean => this.isDeployed && canRun(agent) && hasStayed(agent);
+    return [...ending, ...this.agents.map((agent) => this.#callDemand(agent, () => isOwed(agent)))];
+  }
+
+  /** Messages to agents that cannot run must leave room for others. A call may go to such an agent, so one of many has to end. */
+  #callDemand(agent: string, isOwed: () => boolean): Demand {
+    let isMet = false;
+    const attempt: Attempt = (done) => {
+      this.#userOf(this.#scripts.probe(true), () => done((isMet = true)), agent).start();
+      this.#world.timeline.after(callAgainMs, () => done(isMet));
+    };
+    return { ...demandOf(`a new run of ${agent} with a call ends`, attempt, isOwed), isOnce: true };
   }
 
   #next(random: Random): void {
@@ -200,6 +216,7 @@ export class Flows {
     const world = this.#world;
     const { crashEveryMs, upgradeEveryMs, newNodes } = this.#parts.settings;
     if (newNodes !== undefined) this.#backups.takeUntil(untilMs);
+    this.#fanOutBefore(untilMs);
     const repeat = (name: string, everyMs: number | undefined, strike: (random: Random) => void): void => {
       const random = this.#random.fork(name);
       if (everyMs === undefined || everyMs < 1) return;
@@ -213,6 +230,17 @@ export class Flows {
       world.act('fault', 'world', `an operator rolls out version ${++version} of the flows`);
       const rules = { source: sourceOfVersion(version), settleMs: random.pick([20, 500]) };
       world.request(random.pick(world.running), { type: 'upgrade', agentType: type, ...rules });
+    });
+  }
+
+  /** The answers to these calls are due when a minority has failed for good, and are enough to fill the lowered window. */
+  #fanOutBefore(untilMs: number): void {
+    const { inFlightMax, agents } = this.#parts.settings;
+    if (inFlightMax === undefined) return;
+    this.#world.timeline.at(Math.max(this.#world.nowMs, untilMs - fanOutMs), () => {
+      if (!this.isDeployed) return;
+      for (const agent of this.agents)
+        this.#userOf(this.#scripts.fanOut(inFlightMax * agents, fanOutMs), () => {}, agent).start();
     });
   }
 

@@ -49,8 +49,9 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
   const restore = random.fork('restore');
   const limits = random.fork('limits');
   const blobs = random.fork('blobs');
+  const agents = random.pick([1, 2, 3, 3]);
   return {
-    agents: random.pick([1, 2, 3, 3]),
+    agents,
     holders: random.pick([1, 2, 3, 3, 3]),
     users: random.pick([3, 5, 8]),
     finishedBytesMax: random.pick([3_000, 12_000, 1_000_000]),
@@ -65,6 +66,8 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
     ...(limits.chance(1 / 4) && { limits: drawLimits(limits) }),
+    // One message for each receiver is the least that lets calls go on beside agents without a majority.
+    ...(agents > 1 && random.fork('window').chance(1 / 2) && { inFlightMax: agents }),
     ...(blobs.chance(1 / 5) && { blobs: drawBlobs(blobs) }),
   };
 }

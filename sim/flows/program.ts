@@ -75,13 +75,19 @@ class FlowInstance implements Running {
     this.#context = context;
     this.#host = host;
     this.#epoch = context.epoch;
-    const { finishedBytesMax, limits, segmentBytes, lingerMs } = parts.settings;
+    const { finishedBytesMax, limits, inFlightMax, segmentBytes, lingerMs } = parts.settings;
     this.#code = new FlowAgent({
       agent: context.agent,
       type: context.type,
       manifest,
       ports: this.#ports(),
-      limits: { ...limits, finishedBytesMax, segmentBytes, garbageBytesMin: segmentBytes },
+      limits: {
+        ...limits,
+        finishedBytesMax,
+        segmentBytes,
+        garbageBytesMin: segmentBytes,
+        ...(inFlightMax && { inFlightMax }),
+      },
       times: { lingerMs, executorIdleMs: 2 * lingerMs },
     });
     // A live node restores a state in parts, which end in the middle of a line.

@@ -90,6 +90,17 @@ export class Scripts {
     return this.add({ id, flow: 'plain', actions });
   }
 
+  /** A run with `count` calls at a time, each of which answers after `ms`. */
+  fanOut(count: number, ms: number): Script {
+    const branches = Array.from({ length: count }, (): Action[] => {
+      const id = `call-${++this.#count}`;
+      const actions: Action[] = [{ kind: 'sleep', id: `sleep-of-${id}`, ms }];
+      return [{ kind: 'call', id, script: { id: `run-of-${id}`, flow: 'plain', actions } }];
+    });
+    const id = `run-${++this.#count}`;
+    return this.add({ id, flow: 'plain', actions: [{ kind: 'all', id: `all-of-${id}`, branches }] });
+  }
+
   #drawActions(random: Random, length: number, frame: Frame): Action[] {
     return Array.from({ length }, () => this.#drawAction(random, frame));
   }
