@@ -228,6 +228,24 @@ test('a run that keeps crashing its executor fails, and the runs beside it go on
   expect(await cluster.end(innocent)).toBe('fine');
 });
 
+test('a new run begins while many suspects of a crash wait for executors of their own', async () => {
+  const cluster = new SmallCluster();
+  const work = flow('work', (run, ms: number) =>
+    run.step('wait', () => cluster.pause(ms).then(() => ms), { timeout: '6 hours' }),
+  );
+  cluster.deploy('work', [work]);
+  for (let id = 0; id < 30; id++) await cluster.start('work', 3_600_000, `slow${id}`);
+  for (let crash = 0; crash < flowLimits.crashesBeforeAlone; crash++) {
+    await cluster.pass(1_000);
+    for (const executor of [...cluster.executors]) executor.broken('out of memory');
+  }
+  await cluster.pass(1_000);
+  const quick = await cluster.start('work', 1, 'quick');
+  await cluster.pass(1_000);
+  expect(await cluster.detail(quick)).toMatchObject({ status: 'succeeded' });
+  expect(await cluster.end({ agent: 'work-1', run: 'slow29' })).toBe(3_600_000);
+});
+
 test('crashes do not count for a run that waits for its holders before it gets to the executor', async () => {
   const cluster = new SmallCluster();
   let tries = 0;

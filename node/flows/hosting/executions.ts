@@ -22,6 +22,8 @@ interface ExecutionsInit extends ExecutionParts {
 
 interface OpenExecutor {
   key: string;
+  /** Whether the executor is for one suspect. */
+  isPrivate: boolean;
   executor: Executor;
   executions: Set<Execution>;
   cancelTimer: (() => void) | undefined;
@@ -37,9 +39,13 @@ interface Lane {
 
 /** One for each version of the code that has work, and for each run that is suspected of crashing its executor. */
 const executorsMax = 8;
+/** One crash makes suspects of all runs that worked, and their steps may take hours. Other runs get the rest. */
+const privateExecutorsMax = 6;
 /** How many queued runs are passed over because their executor has to wait. */
 const passedOverMax = 16;
 const restartMs = 200;
+
+const isSuspect = ({ crashes }: Run): boolean => crashes >= flowLimits.crashesBeforeAlone;
 
 /** Decides which runs are in executors: those that have something to do, as many of a flow as its `parallel` allows. */
 export class Executions {
@@ -92,6 +98,7 @@ export class Executions {
     for (const lane of this.#lanes.values()) {
       let passedOver = 0;
       for (const run of lane.queued) {
+        if (isSuspect(run) && !this.#hasRoomForSuspect()) continue;
         const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
         const [idle] = lane.idle.keys();
         if (isFull() && idle !== undefined) this.#suspend(idle);
@@ -105,6 +112,12 @@ export class Executions {
     this.#cancelPause?.();
     for (const execution of this.#byRun.values()) this.#drop(execution, reason);
     for (const open of this.#executors.values()) this.#close(open);
+  }
+
+  #hasRoomForSuspect(): boolean {
+    let count = 0;
+    for (const { isPrivate, executions } of this.#executors.values()) if (isPrivate && executions.size > 0) count += 1;
+    return count < privateExecutorsMax;
   }
 
   #laneOf({ start: { flow } }: Run): Lane {
@@ -128,9 +141,11 @@ export class Executions {
     return true;
   }
 
-  #executorFor({ id, crashes, start: { code } }: Run): OpenExecutor | undefined {
+  #executorFor(run: Run): OpenExecutor | undefined {
+    const { code } = run.start;
+    const isPrivate = isSuspect(run);
     const shared = `${code.blob} ${this.#init.ports.variablesVersion?.() ?? ''}`;
-    const key = crashes < flowLimits.crashesBeforeAlone ? shared : `${shared} ${id}`;
+    const key = isPrivate ? `${shared} ${run.id}` : shared;
     const known = this.#executors.get(key);
     if (known !== undefined) return known;
     if (this.#executors.size >= executorsMax) {
@@ -144,7 +159,7 @@ export class Executions {
         broken: (reason) => this.#onBroken(open, reason),
       }),
     );
-    const open: OpenExecutor = { key, executor, executions: new Set(), cancelTimer: undefined };
+    const open: OpenExecutor = { key, isPrivate, executor, executions: new Set(), cancelTimer: undefined };
     this.#executors.set(key, open);
     return open;
   }
