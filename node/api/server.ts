@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Server } from 'node:http';
+import { setTimeout as delay } from 'node:timers/promises';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { errors } from '../core/model/errors.ts';
 import { FlowService } from '../flows/service/flow-service.ts';
@@ -153,7 +154,12 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
     events,
     taskStreams,
     runStreams: new RunStreams({ ...runStreamLimits, ...init.runStreams }),
-    flows: new FlowService({ ask, blobs: init.blobs, unique: () => randomBytes(10).toString('hex') }),
+    flows: new FlowService({
+      ask,
+      blobs: init.blobs,
+      unique: () => randomBytes(10).toString('hex'),
+      pause: (ms) => delay(ms, undefined, { ref: false }),
+    }),
     tickets,
     discovery,
     siteTransport: init.siteTransport,

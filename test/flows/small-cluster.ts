@@ -60,6 +60,7 @@ export class SmallCluster {
     ask: (operation) => this.ask(operation),
     blobs: { put: () => Promise.reject(new Error('no blobs')), get: () => Promise.reject(new Error('no blobs')) },
     unique: () => `u${++this.#count}`,
+    pause: (ms) => this.pause(ms),
   });
   readonly #options: Pick<FlowAgentInit, 'limits'>;
   readonly #manifests = new Map<string, Manifest>();

@@ -23,7 +23,12 @@ async function entryNodeOf(cluster: SmallCluster, hasLeader = true) {
     return hasLeader ? cluster.ask(operation) : refusal(errors.agentNotReady({ agent: 'work-1' }));
   };
   let count = 0;
-  const service: FlowService = new FlowService({ ask, blobs: undefined as never, unique: () => `entry${++count}` });
+  const service: FlowService = new FlowService({
+    ask,
+    blobs: undefined as never,
+    unique: () => `entry${++count}`,
+    pause: cluster.pause,
+  });
   return node;
 }
 

@@ -1,4 +1,8 @@
 import { expect, test } from 'vitest';
+import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import { errors, refusal } from '../../node/core/model/errors.ts';
+import { limits } from '../../node/core/model/settings.ts';
+import type { RunDetail } from '../../node/flows/model/views.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
@@ -101,4 +105,25 @@ test('finished runs are forgotten and cleaned away, and no crash during that rev
   const first = { agent: 'work-1', run: 'r0' };
   await cluster.settle(cluster.service.signal(first, 'end', '"still here"'));
   expect(await cluster.end(first)).toBe('still here');
+});
+
+test('readers who wait for runs leave room for other requests at their node, and all get their answer', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', (run) => run.event('never'))]);
+  const run = await cluster.start('work');
+  let pending = 0;
+  const ask = async (operation: Operation): Promise<Outcome> => {
+    if (pending >= limits.forwardsPendingMax) return refusal(errors.backlogFull({ what: 'requests', max: pending }));
+    pending += 1;
+    return cluster.ask(operation).finally(() => (pending -= 1));
+  };
+  const service = () => cluster.service.forRequest(ask, undefined);
+  const readers: Promise<RunDetail>[] = [];
+  while (readers.length < limits.forwardsPendingMax) {
+    for (let more = 0; more < 512; more++) readers.push(service().detail(run, 10_000));
+    await cluster.pass(10);
+  }
+  await cluster.settle(service().cancel(run, 'test'));
+  const statuses = (await cluster.settle(Promise.all(readers))).map(({ status }) => status);
+  expect(new Set(statuses)).toEqual(new Set(['cancelled']));
 });

@@ -3,6 +3,7 @@ import type { Operation, OperationOf, OperationType, Outcome, Results } from '..
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
+import { limits } from '../../core/model/settings.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import {
   Directory,
@@ -35,6 +36,7 @@ export interface FlowServiceInit {
   blobs: Blobs;
   /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
+  pause(ms: number): Promise<void>;
   /** The only type that the user may see. */
   onlyType?: string | undefined;
 }
@@ -61,6 +63,8 @@ export type TypeFilter = (type: FlowType) => boolean;
 const ttlMs = 30_000;
 /** A list does not wait long for an agent that is being recovered. */
 const listTtlMs = 3_000;
+/** Queries that wait for news leave the rest of a node's room to other requests, such as the one that ends their run. */
+const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
 const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
 
@@ -76,15 +80,17 @@ function changedBy(result: CommandResult): Changed {
 export class FlowService {
   readonly #init: FlowServiceInit;
   readonly #directory: Directory;
+  readonly #longPolls: { count: number };
 
-  constructor(init: FlowServiceInit, directory = new Directory()) {
+  constructor(init: FlowServiceInit, directory = new Directory(), longPolls = { count: 0 }) {
     this.#init = init;
     this.#directory = directory;
+    this.#longPolls = longPolls;
   }
 
   /** The service for one request, which has a trace and a user of its own. It shares the manifests that were read. */
   forRequest(ask: FlowServiceInit['ask'], onlyType: string | undefined): FlowService {
-    return new FlowService({ ...this.#init, ask, onlyType }, this.#directory);
+    return new FlowService({ ...this.#init, ask, onlyType }, this.#directory, this.#longPolls);
   }
 
   /** The deployed types, as this node knows them or, with `consistency`, as the leader does. */
@@ -146,12 +152,29 @@ export class FlowService {
 
   /** With `waitMs`, the answer waits that long for the end of the run. */
   async detail({ agent, run }: RunAddress, waitMs = 0): Promise<RunDetail> {
-    return (await this.query(agent, { kind: 'run', run, waitMs })) ?? this.#gone(agent, run);
+    const ask = async (waitMs: number): Promise<RunDetail> =>
+      (await this.query(agent, { kind: 'run', run, waitMs })) ?? this.#gone(agent, run);
+    return this.#longPoll(ask, waitMs, ({ endedMs }) => endedMs !== undefined);
   }
 
   /** The events behind a position. The answer waits up to `waitMs` for one. */
   async events({ agent, run }: RunAddress, after: number, waitMs: number): Promise<EventPage> {
-    return (await this.query(agent, { kind: 'events', run, after, waitMs })) ?? this.#gone(agent, run);
+    const ask = async (waitMs: number): Promise<EventPage> =>
+      (await this.query(agent, { kind: 'events', run, after, waitMs })) ?? this.#gone(agent, run);
+    return this.#longPoll(ask, waitMs, ({ isOver, events }) => isOver || events.length > 0);
+  }
+
+  /** A reader who finds no room waits here and not at the agent, and gets news late. A refusal would make clients give up. */
+  async #longPoll<T>(ask: (waitMs: number) => Promise<T>, waitMs: number, isNews: (answer: T) => boolean): Promise<T> {
+    if (waitMs === 0) return ask(0);
+    if (this.#longPolls.count < longPollsMax) {
+      this.#longPolls.count += 1;
+      return ask(waitMs).finally(() => (this.#longPolls.count -= 1));
+    }
+    const answer = await ask(0);
+    if (isNews(answer)) return answer;
+    await this.#init.pause(Math.min(waitMs, flowLimits.queryWaitMsMax));
+    return ask(0);
   }
 
   /** The runs of all types that pass, from the newest. */
