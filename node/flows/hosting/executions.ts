@@ -32,6 +32,8 @@ interface OpenExecutor {
 /** The runs of one flow. */
 interface Lane {
   queued: Set<Run>;
+  /** The queued runs that need an executor of their own. There may be thousands, so they are not searched for others. */
+  suspects: Set<Run>;
   count: number;
   /** The executions that only wait, each with the timer of its suspension. */
   idle: Map<Execution, () => void>;
@@ -64,7 +66,9 @@ export class Executions {
 
   /** The number of runs that execute or wait for their turn. */
   get busy(): number {
-    return this.#lanes.values().reduce((sum, { queued, count, idle }) => sum + queued.size + count - idle.size, 0);
+    return this.#lanes
+      .values()
+      .reduce((sum, { queued, suspects, count, idle }) => sum + queued.size + suspects.size + count - idle.size, 0);
   }
 
   get(number: number): Execution | undefined {
@@ -88,23 +92,32 @@ export class Executions {
       execution.advance();
       return this.#noteIdle(execution);
     }
-    if (run.isRunnable) this.#laneOf(run).queued.add(run);
-    else this.#lanes.get(run.start.flow)?.queued.delete(run);
+    const lane = run.isRunnable ? this.#laneOf(run) : this.#lanes.get(run.start.flow);
+    const queue = isSuspect(run) ? lane?.suspects : lane?.queued;
+    for (const each of [lane?.suspects, lane?.queued]) {
+      if (run.isRunnable && each === queue) each?.add(run);
+      else each?.delete(run);
+    }
   }
 
   /** Begins the queued runs that have room. A run that only waits gives its place up. */
   beginQueued(): void {
     if (this.#cancelPause !== undefined) return;
     for (const lane of this.#lanes.values()) {
-      let passedOver = 0;
-      for (const run of lane.queued) {
-        if (isSuspect(run) && !this.#hasRoomForSuspect()) continue;
-        const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
-        const [idle] = lane.idle.keys();
-        if (isFull() && idle !== undefined) this.#suspend(idle);
-        if (isFull()) break;
-        if (!this.#begin(run, lane) && ++passedOver >= passedOverMax) break;
-      }
+      this.#beginOf(lane, lane.suspects, () => this.#hasRoomForSuspect());
+      this.#beginOf(lane, lane.queued);
+    }
+  }
+
+  #beginOf(lane: Lane, queue: Set<Run>, hasRoom = (): boolean => true): void {
+    let passedOver = 0;
+    for (const run of queue) {
+      if (!hasRoom()) return;
+      const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
+      const [idle] = lane.idle.keys();
+      if (isFull() && idle !== undefined) this.#suspend(idle);
+      if (isFull()) return;
+      if (!this.#begin(run, lane) && ++passedOver >= passedOverMax) return;
     }
   }
 
@@ -121,7 +134,12 @@ export class Executions {
   }
 
   #laneOf({ start: { flow } }: Run): Lane {
-    const lane = this.#lanes.get(flow) ?? { queued: new Set<Run>(), count: 0, idle: new Map() };
+    const lane = this.#lanes.get(flow) ?? {
+      queued: new Set<Run>(),
+      suspects: new Set<Run>(),
+      count: 0,
+      idle: new Map(),
+    };
     this.#lanes.set(flow, lane);
     return lane;
   }
@@ -134,6 +152,7 @@ export class Executions {
     const execution = new Execution(++this.#count, run, open.executor, this.#init);
     open.executions.add(execution);
     lane.queued.delete(run);
+    lane.suspects.delete(run);
     lane.count += 1;
     this.#byRun.set(run, execution);
     this.#byNumber.set(execution.number, { execution, open });
