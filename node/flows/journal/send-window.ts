@@ -9,6 +9,8 @@ export interface SendWindowLimits {
 /** All messages under way fit into the half of an agent's mailbox that the tasks of clients may fill. */
 const inFlightMaxDefault = 48;
 const inFlightBytesMax = 192 * 1024;
+/** A whole window of such messages leaves room for the largest one. */
+const smallBytesMax = 2 * 1024;
 
 const receiverOf = (link: Link): string => peerOf(link)?.agent ?? '';
 
@@ -51,13 +53,14 @@ export class SendWindow {
 
   /** Yields the links whose next message has room. The caller writes the record `sent` before it takes the next one. */
   *sendable<Message extends { bytes: number }>(nextOf: (link: Link) => Message): Generator<[Link, Message]> {
-    // While a receiver finds no room for even one message, those behind it take only one, so that it gets its turn.
+    // While a receiver finds no room for even one message, those behind it take only one small one, so that it gets its turn.
     let isCrowded = false;
     for (const [receiver, links] of [...this.#waiting]) {
       for (const link of links) {
         const message = nextOf(link);
         const isFirst = this.#countShares.of(receiver) === 0;
-        const hasRoom = isFirst ? this.#hasRoom(message.bytes) : !isCrowded && this.#hasShare(receiver, message.bytes);
+        if (isCrowded && !(isFirst && message.bytes <= smallBytesMax)) break;
+        const hasRoom = isFirst ? this.#hasRoom(message.bytes) : this.#hasShare(receiver, message.bytes);
         if (isFirst && !hasRoom) isCrowded = true;
         if (!hasRoom) break;
         yield [link, message];
