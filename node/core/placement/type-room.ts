@@ -32,5 +32,10 @@ export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
  * Whether a command that makes room is worth its entry, and the version of the log that it needs. Which types go is
  * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
  */
-export const needsRoom = (log: Log, room: TypeRoom): boolean =>
-  mayLackRoom(log, room.wanted) && spareTypes(log.state, room).length > 0;
+export function needsRoom(log: Log, room: TypeRoom): boolean {
+  const { state } = log;
+  if (!mayLackRoom(log, room.wanted) || spareTypes(state, room).length === 0) return false;
+  // A proposed deployment may replace a wanted type only if that is unused.
+  const unused = spareTypes(state, { wanted: [] });
+  return room.wanted.some((type) => !state.types.has(type) || unused.includes(type));
+}

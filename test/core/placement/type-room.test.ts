@@ -36,6 +36,12 @@ test.each<[string, number, Draft[], string, boolean]>([
   );
 });
 
+test('no room is made for a type that is in use', () => {
+  const state = stateWith(0);
+  state.groups.set('g', { agentType: 't0' } as never);
+  expect(needsRoom({ state, proposedDrafts: () => [deployOf('a')].values() }, { wanted: ['t0'] })).toBe(false);
+});
+
 test.each<[number, TypeRoom, string[]]>([
   [1, { wanted: ['a'] }, []],
   [1, { wanted: ['a', 'b', 'c'] }, ['t0', 't1']],
