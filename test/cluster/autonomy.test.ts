@@ -99,10 +99,11 @@ async function story(testbed: Testbed, cut: Cut): Promise<void> {
   const [host = '', other = ''] = minority;
   const [majority = ''] = nodes.map(({ name }) => name).filter((name) => !minority.includes(name));
   await cut.begin(testbed, minority);
-  await testbed.until('the branch runs', async () => {
+  // A task that reaches an agent before its branch is a step that the majority never has, and may lead to a fork.
+  await testbed.until('the branches run', async () => {
     const got = await testbed.call(adminOf(testbed, other), '/status').catch(() => undefined);
     const { autonomy } = (got?.body as StatusJson | undefined) ?? {};
-    return autonomy?.agents.some(({ branch }) => branch !== null) === true;
+    return autonomy?.agents.filter(({ branch }) => branch !== null).length === agents.length;
   });
   const alone = await answerOf(testbed, other, 'alone');
   expect(alone).toMatchObject({ result: 2, provisional: true });
