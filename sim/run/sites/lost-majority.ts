@@ -1,6 +1,5 @@
-import type { Results } from '../../../node/core/interface/operation.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
-import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { stateAfter } from '../../../node/recover/survivor.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
@@ -40,14 +39,24 @@ export class LostMajority {
     return new LostMajority(all, cluster, random.pick(candidates), random);
   }
 
-  /** Lets the survivor apply all that is committed now. Then it may fall behind, while the cluster goes on. */
-  goOn(forMs: number): void {
+  /**
+   * Lets the survivor apply all that is committed now. Then it may fall behind, while the cluster goes on. Returns whether
+   * it still holds all the agents in its log; if not, its links heal.
+   */
+  goOn(forMs: number): boolean {
     const { world, ledger, patienceMs } = this.#cluster;
     const { index } = ledger;
     const hasApplied = (): boolean => world.reports.get(this.#survivor)?.some((each) => each.index >= index) === true;
     world.runUntil(hasApplied, patienceMs, `that ${this.#survivor} applies entry ${index}`, 'eventually-progress');
     letLag(world, ledger, [this.#survivor], this.#random, forMs);
     world.runFor(forMs);
+    const { log, holders } = restore(world.host(this.#survivor).disk.load());
+    const isHeld = ({ id, active, created }: AgentRecord): boolean =>
+      active === undefined ||
+      (active.holders.includes(this.#survivor) && (holders.get(id)?.record.epoch ?? 0) >= created);
+    const holdsAll = stateAfter(log).agents.values().every(isHeld);
+    if (!holdsAll) world.heal();
+    return holdsAll;
   }
 
   /** Returns the state that the survivor's log leads to. Only the observers that outlast a cluster go on. */
@@ -79,13 +88,5 @@ export class LostMajority {
     const { world } = this.#cluster;
     const heir = world.addNode(0, addressIndexOf(world.host(node).profile), 0);
     world.host(heir).join.push(...world.host(this.#survivor).profile.addresses);
-  }
-
-  /** Deletes the agents that were created so late that the survivor has no state of them. */
-  deleteLostAgents(): void {
-    const cluster = this.#cluster;
-    const views = this.#all.carryOut(cluster, { type: 'agents', consistency: 'leader' }) as Results['agents'];
-    for (const { id: agent, stuck } of views)
-      if (stuck !== undefined) this.#all.outcomeOf(cluster, { type: 'delete', agent });
   }
 }

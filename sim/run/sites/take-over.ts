@@ -92,7 +92,8 @@ export class TakeOver {
     this.#world.act('phase', 'world', `intents, moves and tasks begin again, before ${lost.name} is lost`);
     this.#beginWork();
     const ended = new Set(moves.latest.filter((move) => !moves.open.includes(move)));
-    const majority = settings.isRecovered && LostMajority.choose(this.#all, lost, this.#random.fork('lost majority'));
+    const chosen = settings.isRecovered && LostMajority.choose(this.#all, lost, this.#random.fork('lost majority'));
+    const majority = chosen?.goOn(settings.goesOnMs) && chosen;
     const state = majority ? this.#recover(lost, majority) : this.#backUpAndRestore(lost);
     this.#expectLinks(lost.name);
     const crossing = moves.latest.filter((move) => !ended.has(move) && isCutBy(lost.name, move.site));
@@ -101,7 +102,6 @@ export class TakeOver {
       const fate = this.#fateOf(agent, lost.name, crossing);
       this.#agents.set(agent, majority && fate === 'restored' ? 'recovered' : fate);
     }
-    majority?.deleteLostAgents();
     this.#awaitAgreed(inDoubt);
     this.#expectIntents(state);
     // The owner of a recovered site has gone on with the requests that had no answer.
@@ -202,8 +202,7 @@ export class TakeOver {
 
   /** Returns the state in the survivor's log. */
   #recover(lost: NamedSimulation, majority: LostMajority): ClusterState {
-    const { settings, operators } = this.#init;
-    majority.goOn(settings.goesOnMs);
+    const { operators } = this.#init;
     this.#isLost = true;
     operators.stop();
     const state = majority.loseAndRecover();
