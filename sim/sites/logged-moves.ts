@@ -1,4 +1,5 @@
 import type { Report } from '../../node/core/interface/effect.ts';
+import type { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 
 /** What home's log says of a move. */
 export interface MoveEvent {
@@ -21,6 +22,12 @@ export class LoggedMoves {
     const event = { index, phase, site, agent, direction, text };
     if (phase !== undefined && index > (this.#moves.get(move)?.index ?? 0)) this.#moves.set(move, event);
     if (kind === 'siteMoveCommitted' && index > (this.#commits.get(agent)?.index ?? 0)) this.#commits.set(agent, event);
+  }
+
+  /** Notes the open moves of a survivor's log. Their events may be in its snapshot, and are then never reported. */
+  continueFrom({ siteMoves, index }: ClusterState): void {
+    for (const { id, phase, site, agent, direction } of siteMoves.open)
+      this.#moves.set(id, { index, phase, site, agent, direction, text: `the move of ${agent} is ${phase}` });
   }
 
   /** The last event of each move, in the order in which the moves began. */

@@ -207,8 +207,11 @@ export class TakeOver {
     operators.stop();
     const state = majority.loseAndRecover();
     this.#beginHistory(lost, state);
-    // A link that replaces one in the survivor's log is no event. The orders will show that it works.
-    if (lost.name === 'home') for (const { name } of this.#sites) this.#linked.add(name);
+    if (lost.name === 'home') {
+      this.#moves.continueFrom(state);
+      // A link that replaces one in the survivor's log is no event. The orders will show that it works.
+      for (const { name } of this.#sites) this.#linked.add(name);
+    }
     this.#await('an answer to every operator', () => operators.isIdle());
     return state;
   }
