@@ -404,6 +404,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * audit of requests. `flows`: also blobs, secrets, model providers and their usage. `keptVersions`: deployed code
  * that its type still keeps has its old number. `typesForgotten`: unused types make room for those of a restore or of home.
  * `restoredProviderKeys`: a restore marks the secrets that the cluster has under the name of a provider's key.
+ * `takenOverMembers`: a site's take-over gives home the agents that its groups have got since the restore.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -420,6 +421,7 @@ export const logVersionFor = {
   keptVersions: 7,
   typesForgotten: 8,
   restoredProviderKeys: 8,
+  takenOverMembers: 8,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

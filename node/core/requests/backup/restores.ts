@@ -20,7 +20,7 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
+import { hasNewMembers, whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import type { CodeProposals } from '../code-proposals.ts';
@@ -111,6 +111,9 @@ export class Restores {
     if (reason !== undefined)
       return conclude(this.#decisions, errors.restoreRefused({ reason }), by, this.#withStatus(done));
     const left = ties.map((tie) => withoutOwners(this.#decisions.state, tie));
+    // Beside an older node the take-over goes on, and those agents stay the owner's.
+    if (left.some((tie) => hasNewMembers(this.#decisions.state, tie)))
+      this.#manager.logUpgrade.raiseUnasked('takenOverMembers');
     if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreTies', id, ties: left, by }, done);
   }
 
