@@ -86,7 +86,7 @@ export class RegistrantProbes {
     if (this.#hasPlace(registrant) || !isBetterHost(state, self)(registrant.via)) return false;
     const node = nodeToReplace(state, self, registrant);
     if (node === undefined) return false;
-    const failure = { reason: `${nameOf(state, self)} replaces it, to host agents that it cannot take` };
+    const failure = { reason: `${nameOf(state, self)} replaces it, to host agents that the replaced node cannot take` };
     this.#ask({ type: 'reportReach', registrant: registrant.id, node, failure }, () => {});
     return true;
   }

@@ -1,6 +1,6 @@
 import type { NodeId } from '../wire/message.ts';
 
-/** Nodes that are gone are never heard again, so the oldest entry gives way. */
+/** A dead node never answers, so its entry stays. Beyond this limit the oldest entry is evicted. */
 const nodesMax = 256;
 
 /**

@@ -139,6 +139,6 @@ function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
   return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
 }
 
-/** The unused types that may give way to the wanted ones, oldest first. */
+/** The unused types that may be evicted for the wanted ones, oldest first. */
 export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
   unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));

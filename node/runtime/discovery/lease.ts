@@ -9,7 +9,7 @@ import {
 
 const ownership = { owner: 'discovery', asAdmin: true };
 /** Renewals after which a record that is not active is registered again. Only that shows who has its address. */
-const renewalsInVainMax = 5;
+const unconfirmedRenewalsMax = 5;
 
 /** The registration that a node keeps for a program that it has found. Several nodes may keep the same one. */
 export class Lease {
@@ -19,7 +19,7 @@ export class Lease {
   /** The last registration as JSON: a program that can do something else is registered again. */
   #registered = '';
   #refusal: string | undefined;
-  #renewalsInVain = 0;
+  #unconfirmedRenewals = 0;
 
   constructor(ask: (operation: Operation) => Promise<Outcome>) {
     this.#ask = ask;
@@ -38,15 +38,15 @@ export class Lease {
 
   /**
    * Whether the record at the address is not this lease's: the program has registered by itself, or was found under
-   * another name. The heartbeats of others then decide, and this node only looks on.
+   * another name. The heartbeats of others then decide, and this node only reads the record.
    */
-  get #looksOn(): boolean {
+  get #isObserver(): boolean {
     return this.#view !== undefined && (this.#view.source === 'registered' || this.#view.name !== this.#found?.name);
   }
 
   /** Whether the record was made for another container, or by a scan, which knows no labels and no secret. */
   get #isOfAnother(): boolean {
-    return this.#looksOn && this.#found?.source === 'discovered' && this.#view?.source !== 'registered';
+    return this.#isObserver && this.#found?.source === 'discovered' && this.#view?.source !== 'registered';
   }
 
   async renew(found: Omit<Registration, 'leaseMs'>, load: RegistrantLoad): Promise<void> {
@@ -57,10 +57,10 @@ export class Lease {
     if (wrong !== undefined) return;
     if (this.#view !== undefined) await this.#refresh(this.#view.id, load);
     const isActive = this.#view?.state === 'active';
-    this.#renewalsInVain = isActive ? 0 : this.#renewalsInVain + 1;
-    const isOverdue = this.#renewalsInVain > renewalsInVainMax;
-    const isCurrent = this.#looksOn ? isActive : this.#registered === JSON.stringify(found) && !isOverdue;
-    if (this.#view !== undefined && isCurrent && this.#scanInTheWay === undefined) return;
+    this.#unconfirmedRenewals = isActive ? 0 : this.#unconfirmedRenewals + 1;
+    const isOverdue = this.#unconfirmedRenewals > unconfirmedRenewalsMax;
+    const isCurrent = this.#isObserver ? isActive : this.#registered === JSON.stringify(found) && !isOverdue;
+    if (this.#view !== undefined && isCurrent && this.#conflictingScan === undefined) return;
     await this.#register(registration);
     if (this.#view === undefined || this.#refusal !== undefined) return;
     this.#registered = JSON.stringify(found);
@@ -68,21 +68,21 @@ export class Lease {
   }
 
   /** The record of a scan would never expire, as the program answers the scanning node, too. */
-  get #scanInTheWay(): string | undefined {
+  get #conflictingScan(): string | undefined {
     return this.#isOfAnother && this.#view?.source === 'scanned' ? this.#view.id : undefined;
   }
 
   async #register(registration: Registration): Promise<void> {
-    this.#renewalsInVain = 0;
+    this.#unconfirmedRenewals = 0;
     await this.#take({ type: 'register', registration, ...ownership });
-    const registrant = this.#scanInTheWay;
+    const registrant = this.#conflictingScan;
     if (registrant === undefined || this.#refusal !== undefined) return;
     await this.#ask({ type: 'deregister', registrant, ...ownership });
     await this.#take({ type: 'register', registration, ...ownership });
   }
 
   #refresh(registrant: string, load: RegistrantLoad): Promise<void> {
-    if (this.#looksOn) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
+    if (this.#isObserver) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
     return this.#take({ type: 'heartbeat', registrant, ...load, ...ownership });
   }
 
@@ -95,7 +95,7 @@ export class Lease {
 
   /** If the cluster cannot be asked, the lease expires by itself. */
   async end(): Promise<void> {
-    if (this.#view === undefined || this.#looksOn) return;
+    if (this.#view === undefined || this.#isObserver) return;
     await this.#ask({ type: 'deregister', registrant: this.#view.id, ...ownership });
   }
 }

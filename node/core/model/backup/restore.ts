@@ -131,7 +131,7 @@ export interface AgentsRestoration {
 /** The room that the next command needs in the table of types. */
 export interface TypeRoom {
   wanted: string[];
-  /** At a site, only types of home give way to those of home. */
+  /** At a site, a type of home may evict only other types of home. */
   isOfHome?: true;
 }
 
