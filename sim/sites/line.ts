@@ -8,6 +8,8 @@ import { type Direction, type End, Link } from './link.ts';
 
 /** Time after which a dial without any answer fails, ms. */
 const dialTimeoutMs = 5_000;
+/** Time after which a dial tries the next address beside those that have not answered, ms. */
+const headStartMs = 100;
 /** Time that a frame takes on a healthy line, ms. */
 const latencyMs = { min: 4, max: 30 };
 /** Trips over the line until home has authenticated a link. */
@@ -18,6 +20,14 @@ export const keysOf = (site: string) => ({ homeKey: `home-key-of-${site}`, publi
 
 /** Ends one fault, and leaves the others as they are. */
 export type Mend = () => void;
+
+/** The part of a dial that goes to one address. */
+interface Attempt {
+  end: End;
+  siteId: string;
+  address: string;
+  miss(reason: string): void;
+}
 
 interface Trouble {
   cuts?: readonly Direction[];
@@ -39,6 +49,7 @@ export class Line implements LinkTransport {
   #links: Link[] = [];
   /** The ends whose dial has no result yet. */
   readonly #dials = new Set<End>();
+  #dialCount = 0;
   readonly #troubles = new Set<Trouble>();
   /** For each link that home has accepted, the node of the site that dialled. */
   readonly #dialers: NodeId[] = [];
@@ -146,23 +157,39 @@ export class Line implements LinkTransport {
     return this.#dialers.filter((node) => nodes.includes(node)).length;
   }
 
-  dial(node: NodeId, { link, attempt, siteId, addresses }: EffectOf<'dialHome'>): void {
+  /**
+   * Tries home's addresses as the real transport does: the next one as soon as the last has failed or used its head
+   * start. Each dial begins at another address, so that links end at all nodes of home.
+   */
+  dial(node: NodeId, { link, siteId, addresses }: EffectOf<'dialHome'>): void {
     const end: End = { world: this.#site, node, link, isOpen: true };
+    const { timeline } = this.#site;
+    const first = this.#dialCount++;
+    let missed = 0;
+    let started = 0;
+    const miss = (reason: string): void => (++missed === addresses.length ? this.#fail(end, reason) : start(started));
+    const start = (at: number): void => {
+      if (at !== started || at === addresses.length || !this.#dials.has(end)) return;
+      started += 1;
+      const address = addresses[(first + at) % addresses.length] ?? '';
+      timeline.after(handshakeTrips * this.latencyMs(), () => this.#arrive({ end, siteId, address, miss }));
+      timeline.after(headStartMs, () => start(at + 1));
+    };
     this.#dials.add(end);
-    const address = addresses[attempt % addresses.length] ?? '';
-    this.#site.timeline.after(handshakeTrips * this.latencyMs(), () => this.#arrive(end, siteId, address));
+    start(0);
   }
 
-  #arrive(end: End, siteId: string, address: string, hasKeys = !this.readsKeys): void {
+  #arrive(attempt: Attempt, hasKeys = !this.readsKeys): void {
+    const { end, siteId, address, miss } = attempt;
     if (!this.#dials.has(end)) return;
     const world = this.#home;
     const node = world.nodes.find((each) => this.#addressesOf(each).includes(address));
     const state = node && world.host(node).state;
     if (this.isCut('up') || this.isCut('down') || state === 'paused')
-      return world.timeline.after(dialTimeoutMs, () => this.#fail(end, 'the connection timed out'));
+      return world.timeline.after(dialTimeoutMs, () => miss('the connection timed out'));
     if (node === undefined || state === 'off' || this.#troubles.values().some(({ refuses }) => refuses))
-      return this.#fail(end, 'the connection was refused');
-    if (!hasKeys) return this.#readKeys(end, node, siteId, () => this.#arrive(end, siteId, address, true));
+      return miss('the connection was refused');
+    if (!hasKeys) return this.#readKeys(attempt, node);
     this.#dials.delete(end);
     this.#dialers.push(end.node);
     const home: End = { world, node, link: `${this.name}/${this.#dialers.length}`, isOpen: true };
@@ -172,12 +199,13 @@ export class Line implements LinkTransport {
   }
 
   /** A removed site needs its keys as well: without a link it would never learn of its removal. */
-  #readKeys(end: End, node: NodeId, id: string, onProved: () => void): void {
+  #readKeys(attempt: Attempt, node: NodeId): void {
     const { homeKey, publicKey } = keysOf(this.name);
-    this.#home.request(node, { type: 'siteKey', id, consistency: 'leader' }, ({ outcome }) => {
+    this.#home.request(node, { type: 'siteKey', id: attempt.siteId, consistency: 'leader' }, ({ outcome }) => {
       const found = outcome?.ok ? (outcome.result as SiteKey) : undefined;
       const isProved = found?.homeKey === homeKey && found.publicKey === publicKey;
-      this.#home.timeline.after(this.latencyMs(), isProved ? onProved : () => this.#fail(end, 'the handshake failed'));
+      const proceed = (): void => (isProved ? this.#arrive(attempt, true) : attempt.miss('the handshake failed'));
+      this.#home.timeline.after(this.latencyMs(), proceed);
     });
   }
 

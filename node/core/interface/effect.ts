@@ -127,11 +127,8 @@ export type Effect =
    * `members`. The host feeds `keysKept` when the ring is on disk.
    */
   | { type: 'keepKeys'; ring: KeyRing; members: NodeId[] }
-  /**
-   * Opens a link from this site to its home. The host feeds `linkOpened` or `linkClosed`. `attempt` counts the dials of
-   * this process, so that the host can take turns among the addresses.
-   */
-  | { type: 'dialHome'; link: string; attempt: number; siteId: string; credentials: string; addresses: string[] }
+  /** Opens a link from this site to any of the addresses of its home. The host feeds `linkOpened` or `linkClosed`. */
+  | { type: 'dialHome'; link: string; siteId: string; credentials: string; addresses: string[] }
   /** Sends a frame of at most `frameBytesMax` over a link between home and a site. It tells only what is committed. */
   | { type: 'sendFrame'; link: string; bytes: Uint8Array }
   /** Closes a link behind the frames that were sent, or cancels its dial. No event need follow. */

@@ -120,7 +120,7 @@ export class HomeLink {
     const link = `${start}-home-${this.#dials}`;
     const told = { serial: 0, atMs: Number.NEGATIVE_INFINITY, cursor: 0, index: -1, status: '' };
     this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0 };
-    out.push({ type: 'dialHome', link, attempt: this.#dials, siteId, credentials, addresses });
+    out.push({ type: 'dialHome', link, siteId, credentials, addresses });
     this.#dials += 1;
   }
 

@@ -230,7 +230,6 @@ describe('a relay', () => {
     site.links.run({
       type: 'dialHome',
       link: 'l1',
-      attempt: 0,
       siteId: 'i1',
       credentials,
       addresses: [`ws://${host}`],

@@ -96,7 +96,7 @@ export function startSite(proxyVariables: LinkNode['proxyVariables'] = {}) {
   const join = async (invitation: SiteInvitation) => {
     const redeemed = await site.links.redeem(invitation, newSeed());
     if ('kind' in redeemed) throw new Error(redeemed.reason);
-    return { type: 'dialHome', link: 'l1', attempt: 0, siteId: invitation.id, ...redeemed } as const;
+    return { type: 'dialHome', link: 'l1', siteId: invitation.id, ...redeemed } as const;
   };
   return { site, kept, join };
 }

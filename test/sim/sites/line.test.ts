@@ -48,6 +48,20 @@ describe('the simulated line between a site and its home', () => {
     expect(during(5_000)).toEqual(['eu-1 linkClosed']);
   });
 
+  test('a dial does not wait for a node of home that is paused', () => {
+    const sites = new Sites('paused', { sites: 1, nodes: 3 }).begin();
+    const line = sites.line();
+    const { world } = sites.home;
+    const paused = world.nodes.find((node) => node !== sites.home.leader) ?? '';
+    world.pause(paused);
+    // Three dials begin at all three addresses.
+    for (let dial = 0; dial < 3; dial++) {
+      line.reset();
+      sites.runFor(1_000);
+      expect(line.homeNode).toBeDefined();
+    }
+  });
+
   test('a killed process closes its link, and a machine without power does not', () => {
     const { sites, during } = watched('ends');
     sites.home.world.crash('h1');
