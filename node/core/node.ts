@@ -227,7 +227,8 @@ export class Node {
     // The agents that run on this node, and the replicas that it holds.
     const { state } = decisions;
     this.#addressing = new Addressing(context, state, loads, (agent) => this.#waitingFor(agent));
-    const holder = new Holder(context, restored, (agent, epoch) => state.isOver(agent, epoch));
+    const isLost = (node: NodeId): boolean => !state.isAlive(node);
+    const holder = new Holder(context, restored, (agent, epoch) => state.isOver(agent, epoch), isLost);
     this.#holder = holder;
     const events = this.#hostingEvents;
     const hosting = new Hosting(context, state, holder, events);

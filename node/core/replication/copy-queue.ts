@@ -75,6 +75,10 @@ export class CopyQueue {
     return true;
   }
 
+  get size(): number {
+    return this.#waiting.size;
+  }
+
   has(agent: string): boolean {
     return this.#waiting.has(agent);
   }

@@ -59,15 +59,24 @@ export class HolderCopies {
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
+  /** Whether the log says that a node is not alive. */
+  readonly #isLost: (node: NodeId) => boolean;
   /** Agents whose state was refused for lack of room. */
   readonly #turnedAway = new Set<string>();
 
-  constructor(context: Context, window: FetchWindow, sweep: Sweep, heldBytes: () => number) {
+  constructor(
+    context: Context,
+    window: FetchWindow,
+    sweep: Sweep,
+    heldBytes: () => number,
+    isLost: (node: NodeId) => boolean,
+  ) {
     this.#context = context;
     this.#window = window;
     this.#sweep = sweep;
     this.#queue = new CopyQueue(context, this.#incomingCopies);
     this.#heldBytes = heldBytes;
+    this.#isLost = isLost;
   }
 
   /**
@@ -278,13 +287,22 @@ export class HolderCopies {
     }
   }
 
+  /**
+   * Whether the copy from a dead node keeps another one waiting. Otherwise its parts stay for the agent's next copy. A
+   * silent node that lives does not count: two slow ones would evict each other's copies for ever.
+   */
+  #wastesRoom({ copy }: Incoming): boolean {
+    const isRoomWanted = this.#queue.size + this.#turnedAway.size > 0;
+    return isRoomWanted && copy.isStalled && copy.sources.every(this.#isLost);
+  }
+
   tick(): void {
     const { nowMs, settings } = this.#context;
     this.#runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
       // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.
       if (incoming.isWriting) continue;
-      if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs) this.#give(incoming);
+      if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs || this.#wastesRoom(incoming)) this.#give(incoming);
       else if (!incoming.copy.isComplete) incoming.copy.tick();
     }
   }

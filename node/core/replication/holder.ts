@@ -55,11 +55,17 @@ export class Holder {
   readonly #copies: HolderCopies;
   readonly #sweep = new Sweep();
 
-  constructor(context: Context, restored: Restored, isOver: (agent: string, epoch: number) => boolean) {
+  /** `isLost`: whether the log says that a node is not alive. */
+  constructor(
+    context: Context,
+    restored: Restored,
+    isOver: (agent: string, epoch: number) => boolean,
+    isLost: (node: NodeId) => boolean = () => false,
+  ) {
     this.#context = context;
     this.#isOver = isOver;
     this.window = new FetchWindow(context.settings.stateFetchBytesMax);
-    this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes());
+    this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
     if (restored.strays.length > 0) {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));
     }
