@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { inspect, recover } from '../../../sim/run/disaster/command.ts';
 import type { Place } from '../sites.ts';
 import { Roaming, roamer, said, task } from './roaming.ts';
@@ -45,7 +46,8 @@ describe('a cluster that is recovered after the loss of its majority', () => {
     const roaming = new Roaming('lost commit');
     const { home, sites } = roaming;
     recoverFromLaggard(roaming, home, 'copying');
-    sites.runUntil(() => sidesOf(roaming).length === 2);
+    // If the survivor knows of the order to the site, only the move's time limit ends it.
+    sites.runUntil(() => sidesOf(roaming).length === 2, 2 * defaultSettings.migrationTimeoutMs);
     // The order is refused until home has ended the move that it takes for aborted.
     const order = { kind: 'delete', name: roamer, isAgent: true } as const;
     sites.poll(() => home.ask({ type: 'siteOrder', site: 'eu-1', order }).ok);
