@@ -39,6 +39,8 @@ export interface NetworkSettings {
   silenceMsMax: number;
   /** Duration of a dial beyond its round trips. */
   handshakeMs: number;
+  /** Bandwidth of each direction of a connection; unlimited when omitted. */
+  bytesPerMs?: number;
 }
 
 export const defaultNetwork: NetworkSettings = {
@@ -64,6 +66,8 @@ const dialTriesMs = [0, 1_000, 3_000, 7_000] as const;
 const dialTimeoutMs = 10_000;
 /** Longest time for a handshake after the network has connected both ends, ms, as in the production transport. */
 const handshakeMsMax = 3_000;
+/** Limit of the bytes that wait for bandwidth in one direction, as in the production transport; the rest is dropped. */
+const queueBytesMax = 16 * 1024 * 1024;
 /** Limit of messages that a connection holds back during a partition, per direction; the rest is dropped. */
 const heldMax = 10_000;
 /** Longest time for which messages wait for a connection, ms, and their limit for each pair of nodes. */
@@ -84,6 +88,8 @@ class End {
   isOpen = true;
   /** Latest scheduled arrival at this end: a stream keeps its order. */
   arrivesMs = 0;
+  /** When the last byte that is queued for this end leaves its sender. */
+  drainsMs = 0;
   /** Messages for this end that are held until the partition heals, as TCP would retransmit them. */
   readonly held: Uint8Array[] = [];
 
@@ -441,13 +447,15 @@ export class Network {
   #carry(end: End, bytes: Uint8Array): void {
     const to = end.node;
     const from = end.other.node;
+    const leavesMs = this.#enqueue(end, bytes);
+    if (leavesMs === undefined) return;
     this.#count(bytes);
     const { strayChance, strayMsMax, reorderChance } = this.#settings;
     const arrive = (): void => {
       if (end.isOpen) this.#ports.get(to)?.frame(from, bytes);
     };
     const late = this.#random.chance(reorderChance) ? this.#random.between(0, strayMsMax) : undefined;
-    let atMs = this.#timeline.nowMs + this.#latencyMs(from, to) + (late ?? 0);
+    let atMs = leavesMs + this.#latencyMs(from, to) + (late ?? 0);
     if (late === undefined) {
       atMs = Math.max(atMs, end.arrivesMs);
       end.arrivesMs = atMs;
@@ -457,6 +465,17 @@ export class Network {
     this.#timeline.at(atMs + this.#random.between(0, strayMsMax), () => {
       if (end.isOpen) this.#ports.get(to)?.frame(from, bytes.slice());
     });
+  }
+
+  /** Returns when a message has left its sender, behind the earlier ones; undefined if the sender's queue is full. */
+  #enqueue(end: End, { byteLength }: Uint8Array): number | undefined {
+    const { nowMs } = this.#timeline;
+    const { bytesPerMs } = this.#settings;
+    if (bytesPerMs === undefined) return nowMs;
+    const waitsMs = Math.max(0, end.drainsMs - nowMs);
+    if (waitsMs * bytesPerMs + byteLength > queueBytesMax) return undefined;
+    end.drainsMs = nowMs + waitsMs + byteLength / bytesPerMs;
+    return end.drainsMs;
   }
 
   /** Closes each end of a blocked connection after a time of silence, unless the partition heals before. */
