@@ -27,6 +27,10 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     // Most states are then fetched in many messages, of which only a few are in flight at the same time.
     stateChunkBytes: random.pick([40, 200, 262_144]),
     stateFetchBytesMax: random.pick([64, 500, 1_048_576]),
+    // Every step then needs room, and only some are in flight to a holder.
+    stepWindowBytes: random
+      .fork('step window')
+      .pick([1_000, defaultSettings.stepWindowBytes, defaultSettings.stepWindowBytes]),
     resultsChunk: random.fork('results').pick([16, 256]),
     copyIdleMs: random.pick([1_500, 10_000]),
     // Messages to an agent that is away for a moment are then sent again, with others behind them.

@@ -719,6 +719,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'ended') return [];
     this.#phase = 'ended';
     this.recovery?.end();
+    this.replication.leaveWindows();
     this.runner.stop();
     this.#epoch.reads.end();
     this.#mail.clear();

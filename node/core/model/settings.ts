@@ -163,6 +163,8 @@ export interface Settings extends TaskLimits {
    * nodes.
    */
   stateFetchBytesMax: number;
+  /** Bytes of unanswered steps to one holder, for all agents together, from which further steps wait. */
+  stepWindowBytes: number;
   /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
   copyingBytesMax: number;
   /** A copy without progress for this long is abandoned. */
@@ -339,6 +341,7 @@ export const defaultSettings: Settings = {
   stateChunkBytes: 128 * 1024,
   resultsChunk: 256,
   stateFetchBytesMax: 128 * 1024,
+  stepWindowBytes: 512 * 1024,
   copyingBytesMax: 128 * 1024 * 1024,
   copyIdleMs: 10_000,
   migrationTimeoutMs: 60_000,

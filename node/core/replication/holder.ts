@@ -11,6 +11,7 @@ import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
 import { StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
 import { encodeManifest } from './state-manifest.ts';
+import { StepWindows } from './step-windows.ts';
 import { type ResultsAhead, StoredResults } from './stored-results.ts';
 import { StoredState } from './stored-state.ts';
 import { Sweep } from './sweep.ts';
@@ -52,6 +53,8 @@ export class Holder {
   readonly #replicas = new Map<string, StoredReplica>();
   /** The limit on requested bytes, shared by all states that this node fetches, as a holder or to run an agent. */
   readonly window: FetchWindow;
+  /** The limit on the steps that this node's agents have sent to other holders. */
+  readonly stepWindows: StepWindows;
   readonly #copies: HolderCopies;
   readonly #sweep = new Sweep();
 
@@ -65,6 +68,7 @@ export class Holder {
     this.#context = context;
     this.#isOver = isOver;
     this.window = new FetchWindow(context.settings.stateFetchBytesMax);
+    this.stepWindows = new StepWindows(context);
     this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
     if (restored.strays.length > 0) {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));
@@ -302,6 +306,7 @@ export class Holder {
 
   tick(): void {
     this.#copies.tick();
+    this.stepWindows.tick();
     const swept = this.#sweep.tick();
     if (swept.length > 0) this.#context.out.persist(swept);
   }

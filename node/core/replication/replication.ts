@@ -130,7 +130,13 @@ export class Replication {
 
   /** Stops replication when another epoch begins: late answers are ignored, and nothing more is sent. */
   end(): void {
+    this.leaveWindows();
     this.#progress.clear();
+  }
+
+  /** Withdraws the steps that wait for room. */
+  leaveWindows(): void {
+    for (const [node, progress] of this.#progress) this.#holder.stepWindows.leave(node, progress);
   }
 
   /** Copies the state to one more node, which does not count for durability; undefined ends such a copy. */
@@ -195,7 +201,7 @@ export class Replication {
       if (progress.acked >= sequence) continue;
       const { inFlight } = progress;
       if (inFlight !== undefined && nowMs - inFlight.sentMs < settings.holderRetryMs) continue;
-      this.#send(node, progress);
+      if (!this.#holder.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
     }
   }
 
@@ -211,6 +217,11 @@ export class Replication {
       delete inFlight.offered;
     if (inFlight?.offered !== undefined) return this.#offer(node, progress);
     if (step === undefined && isLarge) return this.#offerLater(node, progress, state.parts.length);
+    const { nowMs, self } = this.#context;
+    // A step that waits for room is on its way, too.
+    progress.inFlight = { sequence, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
+    const results = step?.results ?? this.#source.all();
+    if (node !== self && !this.#takeRoom(node, progress, bytesOf(step?.changes ?? state, results))) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -220,16 +231,20 @@ export class Replication {
       full: step === undefined,
       state: step === undefined ? state.bytes() : noBytes,
       changes: step?.changes ?? [],
-      results: step?.results ?? this.#source.all(),
+      results,
       resultsFrom: this.#source.resultsFrom(),
       checksum: state.checksum,
     };
     const isFirst = body.full || body.previousEpoch !== this.#epoch;
     if (isFirst && this.#created !== undefined) body.created = this.#created;
-    const { nowMs } = this.#context;
-    progress.inFlight = { sequence, sentMs: nowMs, sinceMs: progress.inFlight?.sinceMs ?? nowMs };
-    if (node === this.#context.self) this.#holder.replicate(body, (answer) => this.onReplicated(node, answer));
+    if (node === self) this.#holder.replicate(body, (answer) => this.onReplicated(node, answer));
     else this.#context.out.sendUrgent(node, { type: 'replicate', body });
+  }
+
+  #takeRoom(node: NodeId, progress: Progress, bytes: number): boolean {
+    return this.#holder.stepWindows.take(node, progress, bytes, () => {
+      if (this.#progress.get(node) === progress) this.#send(node, progress);
+    });
   }
 
   /** Makes the offer to each holder in a later turn, so that many offers at once do not hold up other work. */
@@ -304,9 +319,21 @@ export class Replication {
     }
     // An answer about an earlier step does not end the copy of a later one.
     if (offered === undefined || progress.acked >= offered.sequence) progress.inFlight = undefined;
+    // Other agents have waited longer than this one's next step.
+    this.#holder.stepWindows.leave(from, progress);
+    this.#holder.stepWindows.serve(from);
     this.#onProgress();
     this.pump();
   }
+}
+
+/** The size of a message with these changes or this full state, without its small fields. */
+function bytesOf(content: readonly StateChange[] | StateBytes, results: readonly TaskResult[]): number {
+  let bytes = 0;
+  if ('parts' in content) bytes += content.length;
+  else for (const { inserted } of content) bytes += inserted.byteLength;
+  for (const { task, value } of results) bytes += task.length + value.byteLength;
+  return bytes;
 }
 
 /**

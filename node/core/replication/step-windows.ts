@@ -1,0 +1,77 @@
+import type { Context } from '../interface/context.ts';
+import type { NodeId } from '../wire/message.ts';
+
+/** Steps up to this part of the window are sent at once: hundreds of them together are no burden for a line. */
+const smallShare = 1 / 512;
+
+interface Window {
+  bytes: number;
+  /** The unanswered step of each sender. */
+  sent: Map<object, { bytes: number; atMs: number }>;
+  /** The senders that found no room, the one that has waited longest first, each with the function that sends. */
+  waiting: Map<object, () => void>;
+}
+
+/**
+ * Limits the bytes of unanswered steps that this node has sent to each holder, for all its agents together. Heartbeats
+ * share the connection with the steps. Behind a burst of steps and their repetitions they would come too late, and a
+ * healthy cluster would lose its leader.
+ */
+export class StepWindows {
+  readonly #context: Context;
+  readonly #windows = new Map<NodeId, Window>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Whether a step may be sent now. If not, `send` is called when there is room. A sender has one step at a time. */
+  take(node: NodeId, sender: object, bytes: number, send: () => void): boolean {
+    const { nowMs, settings } = this.#context;
+    this.leave(node, sender);
+    if (bytes <= smallShare * settings.stepWindowBytes) return true;
+    let window = this.#windows.get(node);
+    if (window === undefined) this.#windows.set(node, (window = { bytes: 0, sent: new Map(), waiting: new Map() }));
+    if (window.bytes >= settings.stepWindowBytes) {
+      window.waiting.set(sender, send);
+      return false;
+    }
+    window.sent.set(sender, { bytes, atMs: nowMs });
+    window.bytes += bytes;
+    return true;
+  }
+
+  isWaiting(node: NodeId, sender: object): boolean {
+    return this.#windows.get(node)?.waiting.has(sender) === true;
+  }
+
+  /** Removes a sender's step from the window, or the sender from the queue. */
+  leave(node: NodeId, sender: object): void {
+    const window = this.#windows.get(node);
+    if (window === undefined) return;
+    window.bytes -= window.sent.get(sender)?.bytes ?? 0;
+    window.sent.delete(sender);
+    window.waiting.delete(sender);
+  }
+
+  /** Gives free room to the waiting senders in their order. */
+  serve(node: NodeId): void {
+    const window = this.#windows.get(node);
+    if (window === undefined) return;
+    for (const [sender, send] of window.waiting) {
+      if (window.bytes >= this.#context.settings.stepWindowBytes) return;
+      window.waiting.delete(sender);
+      send();
+    }
+  }
+
+  /** A step without an answer counts as lost after the retry time. Its repetition queues behind the other senders. */
+  tick(): void {
+    const { nowMs, settings } = this.#context;
+    for (const [node, { sent, waiting }] of this.#windows) {
+      for (const [sender, { atMs }] of sent) if (nowMs - atMs >= settings.holderRetryMs) this.leave(node, sender);
+      this.serve(node);
+      if (sent.size + waiting.size === 0) this.#windows.delete(node);
+    }
+  }
+}

@@ -1,0 +1,47 @@
+import { expect, test } from 'vitest';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { StepWindows } from '../../../node/core/replication/step-windows.ts';
+import { nodeContext } from '../node-context.ts';
+
+const { stepWindowBytes, holderRetryMs } = defaultSettings;
+
+/** Windows with senders by name. `sent` lists the steps in the order in which they got room. */
+function stage() {
+  const context = nodeContext({ self: 'n1', settings: defaultSettings });
+  const windows = new StepWindows(context);
+  const senders = { a: {}, b: {}, c: {} };
+  const sent: string[] = [];
+  const send = (name: keyof typeof senders, bytes = stepWindowBytes, node = 'n2'): void => {
+    if (windows.take(node, senders[name], bytes, () => send(name, bytes, node))) sent.push(name);
+  };
+  return { context, windows, senders, sent, send };
+}
+
+test('a full window holds up neither a small step nor a step to another holder', () => {
+  const { sent, send } = stage();
+  send('a');
+  send('b', 100);
+  send('c', stepWindowBytes, 'n3');
+  expect(sent).toEqual(['a', 'b', 'c']);
+});
+
+test('an answer gives the room to the sender that has waited longest, unless that one has left', () => {
+  const { windows, senders, sent, send } = stage();
+  for (const name of ['a', 'b', 'c'] as const) send(name);
+  expect(sent).toEqual(['a']);
+  windows.leave('n2', senders.b);
+  windows.leave('n2', senders.a);
+  windows.serve('n2');
+  expect(sent).toEqual(['a', 'c']);
+});
+
+test('a step without an answer loses its room, and its repetition waits behind the others', () => {
+  const { context, windows, sent, send } = stage();
+  for (const name of ['a', 'b', 'c'] as const) send(name);
+  for (let round = 0; round < 3; round++) {
+    context.nowMs += holderRetryMs;
+    windows.tick();
+    if (round === 0) send('a');
+  }
+  expect(sent).toEqual(['a', 'b', 'c', 'a']);
+});
