@@ -31,6 +31,21 @@ export class RunFailed extends Error {
   }
 }
 
+const noEffect = /(Nothing was changed|No run was started|No request was sent)\./;
+
+export const safeToRepeat = (id: string | undefined): string =>
+  id === undefined ? 'it is safe to repeat' : `it is safe to repeat with the id "${id}"`;
+
+/** A refusal speaks of one try. As the error of a call, it has the call's id and admits the effect of earlier tries. */
+export function errorOfCall(error: ConclaveError, id: string | undefined, isUnsure: boolean): ConclaveError {
+  if (id !== undefined) error.details['id'] ??= id;
+  if (!isUnsure) return error;
+  const { code, status, details } = error;
+  const message = error.message.replace(noEffect, () => `An earlier try may have taken effect; ${safeToRepeat(id)}.`);
+  const more = { status, details: { ...details, may_have_happened: true } };
+  return new ConclaveError(code, message, 'cause' in error ? { ...more, cause: error.cause } : more);
+}
+
 /** Reads the error in an answer of a node. */
 export function refusalOf(status: number, text: string, node: string): ConclaveError {
   try {

@@ -1,5 +1,5 @@
 import { Connection, type Fetch, pause } from './connection.ts';
-import { ConclaveError, refusalOf } from './errors.ts';
+import { ConclaveError, errorOfCall, refusalOf, safeToRepeat } from './errors.ts';
 
 export interface ConnectOptions {
   /** Addresses of nodes, or of a load balancer: a list, or one text with commas. */
@@ -37,6 +37,18 @@ const finalCodes = ['flowsNotReady', 'siteUnreachable'];
 
 export const isRetried = ({ status, code }: ConclaveError): boolean =>
   retriedStatuses.includes(status) && !finalCodes.includes(code);
+
+/** The code of the system, which `fetch` keeps in the cause of its error. */
+const systemCodeOf = (error: unknown): string | undefined => {
+  const { code, cause } = (error ?? {}) as { code?: string; cause?: { code?: string } };
+  return cause?.code ?? code;
+};
+
+/** Whether a try that is repeated may have been carried out. A proxy may fail after it has passed the request on. */
+const mayHaveHappened = (error: unknown): boolean =>
+  error instanceof ConclaveError
+    ? error.status === 504 || error.code === 'auditMissing' || (error.code === 'notANode' && error.status >= 500)
+    : systemCodeOf(error) !== 'ECONNREFUSED';
 
 /** Grows with the failures. The random part keeps clients that lost the same node from coming back together. */
 export const backoffMs = (failures: number): number =>
@@ -116,8 +128,12 @@ export class Nodes {
     let patienceMs = this.silenceMs;
     let mayRenew = typeof this.#token === 'function';
     let refusal: ConclaveError | undefined;
+    let isUnsure = false;
+    const fail = (error: unknown): never => {
+      throw error instanceof ConclaveError ? errorOfCall(error, call.id, isUnsure) : error;
+    };
     for (let failures = 0, node = this.#next(notBeforeMs); ; failures++) {
-      const init = await this.#initOf(call);
+      const init = await this.#initOf(call).catch(fail);
       const connection = new Connection(node, call.signal);
       const withinMs = (call.waitMs ?? 0) + patienceMs;
       const tried = await this.#try(connection, call.path, init, withinMs, use);
@@ -128,9 +144,10 @@ export class Nodes {
       if (error instanceof ConclaveError) {
         const hasOthers = error.code === 'untrusted' && untrusted.add(node).size < this.addresses.length;
         if (error.status === 401 && mayRenew) mayRenew = false;
-        else if (!isRetried(error) && !hasOthers) throw error;
+        else if (!isRetried(error) && !hasOthers) fail(error);
         refusal = error;
       }
+      isUnsure ||= call.method !== 'GET' && mayHaveHappened(error);
       // A large body on a slow line gets through in the end.
       if (connection.isSilent && init.body !== undefined) patienceMs *= 2;
       // A full queue is that of an agent, behind every node.
@@ -139,7 +156,7 @@ export class Nodes {
       if (!isForAll) this.leave(node);
       node = this.#next(notBeforeMs);
       const nextMs = Math.max(notBeforeMs.get(node) ?? 0, performance.now());
-      if (nextMs > endMs) throw refusal ?? this.unreachable(call, error);
+      if (nextMs > endMs) fail(refusal ?? this.unreachable(call, error));
       await pause(Math.max(0, nextMs - performance.now()), call.signal);
     }
   }
@@ -191,8 +208,7 @@ export class Nodes {
 
   unreachable({ method, id }: Pick<Call, 'method' | 'id'>, cause: unknown): ConclaveError {
     const { message, cause: inner } = cause as { message: string; cause?: { code?: string } };
-    const again = id === undefined ? 'it is safe to repeat' : `it is safe to repeat with the id "${id}"`;
-    const effect = method === 'GET' ? 'Nothing was changed' : `The request may have taken effect; ${again}`;
+    const effect = method === 'GET' ? 'Nothing was changed' : `The request may have taken effect; ${safeToRepeat(id)}`;
     const text = `No node answers at ${this.addresses.join(', ')} (${inner?.code ?? message}). ${effect}.`;
     return new ConclaveError('unreachable', text, { details: { ...(id !== undefined && { id }) }, cause });
   }

@@ -136,6 +136,21 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(await run(program, await twoNodes())).toEqual([`deadlineExceeded ${JSON.parse(asked[0]?.body ?? '').id}`]);
   });
 
+  test('no error says that nothing was changed after a try that may have taken effect', async () => {
+    const unchanged = (status: number) =>
+      json({ error: { code: 'refused', message: 'No. Nothing was changed.' } }, status);
+    answers = [refusal(504, 'outcomeUnknown'), unchanged(401), cut, ...Array(9).fill(unchanged(503))];
+    const program = `
+      for timeout in [60, 0.4]:
+          try: conclave.connect(timeout=timeout).run("a", "r").send("go", id="e")
+          except conclave.ConclaveError as error: print(error.code, sorted(error.details.items()), error)`;
+    const said = await run(program, await twoNodes());
+    expect(said.join()).not.toContain('Nothing was changed');
+    expect(said.map((line) => line.split(' No')[0])).toEqual(
+      ['refused', 'unreachable'].map((code) => `${code} [('id', 'e'), ('may_have_happened', True)]`),
+    );
+  });
+
   test('errors say what has happened', async () => {
     const forgotten = { status: 404, error: { code: 'runUnknown', message: 'The run is forgotten.' } };
     answers = [

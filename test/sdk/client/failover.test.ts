@@ -55,6 +55,21 @@ describe('calls', () => {
     await expect(outcomeOf(gone)).rejects.toMatchObject({ code: 'unreachable', details: { id: 'q-1' } });
   });
 
+  it.each([
+    ['a lost answer', () => lost, 503, true],
+    ['a 504', () => refusal(504, 'outcomeUnknown'), 401, true],
+    ['a refused connection', () => Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }), 503, undefined],
+  ])('a refusal after %s has the id, and says whether something may have changed', async (_, first, status, may) => {
+    const error = { code: 'refused', message: 'No. Nothing was changed.' };
+    const { client } = scripted(({ node }) => (node === 'a' ? first() : Response.json({ error }, { status })));
+    await expect(outcomeOf(client.start('f', 1, { id: 'q-1' }))).rejects.toMatchObject({
+      code: 'refused',
+      status,
+      message: may ? expect.stringMatching(/^No\. An earlier try may have taken effect.*"q-1"\.$/) : error.message,
+      details: { id: 'q-1', ...(may && { may_have_happened: true }) },
+    });
+  });
+
   it('a function gives a token for each try, and one more after a 401', async () => {
     let count = 0;
     const { client, sent } = scripted(() => refusal(401, 'tokenInvalid'), { token: async () => `t${++count}` });

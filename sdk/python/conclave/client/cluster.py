@@ -8,11 +8,10 @@ from pathlib import Path
 from typing import Any, Iterator, Sequence, cast, overload
 
 from ..durations import Duration, ms_of
-from ..errors import ConclaveError
 from ..flows import Flow, Input, Output
 from ..values import json_of
 from .home import Home, read_address, read_token
-from .nodes import Nodes, path_of
+from .nodes import Nodes, naming, path_of
 from .run_handle import RunHandle
 from .trust import Trust
 
@@ -96,13 +95,9 @@ class Client:
         return cast("dict[str, Any]", self._nodes.call("PUT", path_of("flows", path.name), body, _DEPLOY_WORK_S))
 
     def _post_once(self, path: str, id: str | None, fields: dict[str, Any], work_s: float = 0) -> Any:
-        """An error has the id in its `details`, so that the caller can repeat the request without a second effect."""
         id = str(uuid.uuid4()) if id is None else id
-        try:
+        with naming(id):
             return self._nodes.call("POST", path, json_of({"id": id, **fields}, "The request"), work_s)
-        except ConclaveError as error:
-            error.details.setdefault("id", id)
-            raise
 
     def _answer(self, approval: str, approved: bool, comment: str | None) -> dict[str, Any]:
         body = json_of({"approved": approved, **({} if comment is None else {"comment": comment})}, "The answer")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 import threading
@@ -26,6 +27,7 @@ _ANSWER_GRACE_S = 5.0
 """Beyond the time after which a node gives up by itself."""
 _SILENCE_S_MAX = 60.0
 """A stream has keep-alive comments more often."""
+_NO_EFFECT = re.compile(r"(Nothing was changed|No run was started)\.")
 
 
 class _NeverSent(OSError):
@@ -51,6 +53,24 @@ def _refusal_of(status: int, text: str, address: str) -> ConclaveError:
 def _is_final(failure: Exception) -> bool:
     # A cut line to a site is the same on every node.
     return isinstance(failure, ConclaveError) and (failure.status not in _RETRIED or failure.code == "siteUnreachable")
+
+
+def _may_have_happened(failure: Exception) -> bool:
+    """Whether a try may have been carried out. A proxy may fail after it has passed the request on."""
+    if not isinstance(failure, ConclaveError):
+        return not isinstance(failure, _NeverSent)
+    is_of_proxy = failure.code == "notANode" and failure.status >= 500
+    return failure.status == 504 or failure.code == "auditMissing" or is_of_proxy
+
+
+@contextmanager
+def naming(id: str) -> Iterator[None]:
+    """An error gets the id in its `details`, so that the caller can repeat the request without a second effect."""
+    try:
+        yield
+    except ConclaveError as error:
+        error.details.setdefault("id", id)
+        raise
 
 
 class Nodes:
@@ -82,10 +102,14 @@ class Nodes:
                 except ValueError:
                     raise _refusal_of(answer.status, "", self.addresses[at]) from None
             except (OSError, HTTPException, ConclaveError) as failure:
+                is_unsure |= method != "GET" and _may_have_happened(failure)
+                if is_unsure and isinstance(failure, ConclaveError):
+                    # A refusal speaks only of its own try.
+                    failure.args = (_NO_EFFECT.sub("An earlier try may have taken effect.", str(failure)),)
+                    failure.details["may_have_happened"] = True
                 # A task that has used its time does not get that time again.
                 if isinstance(failure, ConclaveError) and failure.status == 504 and path.startswith("/cluster/agents/"):
                     raise
-                is_unsure |= method != "GET" and not isinstance(failure, (_NeverSent, ConclaveError))
                 self._pass_over(at, failure, deadline, is_unsure)
 
     def follow(self, path: Callable[[], str]) -> Iterator[ServerEvent]:
@@ -111,7 +135,8 @@ class Nodes:
     def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool) -> None:
         """Turns to the next node after a pause, or raises the error that ends the call."""
         left_s = deadline - time.monotonic()
-        if _is_final(failure) or (left_s <= 0 and isinstance(failure, ConclaveError) and not is_unsure):
+        is_telling = isinstance(failure, ConclaveError) and (not is_unsure or _may_have_happened(failure))
+        if _is_final(failure) or (left_s <= 0 and is_telling):
             raise failure
         is_untrusted = isinstance(failure.__cause__, ssl.SSLCertVerificationError)
         if left_s <= 0 or (is_untrusted and len(self.addresses) == 1):
@@ -121,7 +146,8 @@ class Nodes:
             )
             where = ", ".join(self.addresses)
             message = f"No node answers at {where} ({failure}). {effect}. {advice}."
-            raise ClusterUnreachable(message, "untrusted" if is_untrusted else "unreachable") from failure
+            details = {"may_have_happened": True} if is_unsure else {}
+            raise ClusterUnreachable(message, "untrusted" if is_untrusted else "unreachable", 0, details) from failure
         self._current = (at + 1) % len(self.addresses)
         asked_ms = failure.details.get("retry_after_ms") if isinstance(failure, ConclaveError) else None
         time.sleep(min(left_s, asked_ms / 1_000 if isinstance(asked_ms, (int, float)) else _PAUSE_S))

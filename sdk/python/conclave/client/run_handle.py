@@ -11,7 +11,7 @@ from ..durations import Duration, ms_of
 from ..errors import RunFailed
 from ..flows import Output
 from ..values import from_json, json_of
-from .nodes import Nodes, path_of
+from .nodes import Nodes, naming, path_of
 
 _WAIT_MS_MAX = 25_000
 
@@ -123,8 +123,10 @@ class RunHandle(Generic[Output]):
 
     def send(self, name: str, value: Any = None, *, id: str | None = None) -> dict[str, Any]:
         """Sends the event that `run.event(name)` waits for. Of several with the same `id`, the first counts."""
-        body = json_of({"id": id or str(uuid.uuid4()), "value": value}, f'The event "{name}"')
-        return self._call("POST", self._path("events", name), body)
+        id = id or str(uuid.uuid4())
+        body = json_of({"id": id, "value": value}, f'The event "{name}"')
+        with naming(id):
+            return self._call("POST", self._path("events", name), body)
 
     def cancel(self) -> dict[str, Any]:
         return self._call("POST", self._path("cancel"), "{}")
