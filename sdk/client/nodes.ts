@@ -150,11 +150,14 @@ export class Nodes {
       isUnsure ||= call.method !== 'GET' && mayHaveHappened(error);
       // A large body on a slow line gets through in the end.
       if (connection.isSilent && init.body !== undefined) patienceMs *= 2;
-      // A full queue is that of an agent, behind every node.
-      const isForAll = error instanceof ConclaveError && error.status === 429;
+      // A write finds the queue of its agent full behind every node, but each node has its own room for readers.
+      const isFull = error instanceof ConclaveError && error.status === 429;
+      const isForAll = isFull && !(call.method === 'GET' && error.code === 'backlogFull');
       for (const each of isForAll ? this.addresses : [node]) notBeforeMs.set(each, performance.now() + afterMs);
-      if (!isForAll) this.leave(node);
+      if (!isFull) this.leave(node);
       node = this.#next(notBeforeMs);
+      // Other calls stay at a node that is only full, since it keeps the tasks of one key in order.
+      if (!isFull) this.#current = this.addresses.indexOf(node);
       const nextMs = Math.max(notBeforeMs.get(node) ?? 0, performance.now());
       if (nextMs > endMs) fail(refusal ?? this.unreachable(call, error));
       await pause(Math.max(0, nextMs - performance.now()), call.signal);
@@ -184,9 +187,7 @@ export class Nodes {
     const nowMs = performance.now();
     const readyMs = (node: string): number => Math.max(nowMs, notBeforeMs.get(node) ?? 0);
     const inTurn = [...this.addresses.slice(this.#current), ...this.addresses.slice(0, this.#current)];
-    const node = inTurn.reduce((best, each) => (readyMs(each) < readyMs(best) ? each : best));
-    this.#current = this.addresses.indexOf(node);
-    return node;
+    return inTurn.reduce((best, each) => (readyMs(each) < readyMs(best) ? each : best));
   }
 
   async #initOf({ method, body: given, id }: Call): Promise<Parameters<Connection['open']>[2]> {

@@ -115,6 +115,14 @@ describe('events', () => {
     expect(sent.map(({ node, request }) => node + request.split('after=')[1])).toEqual(['a0', 'b1', 'c2', 'a2', 'b3']);
   });
 
+  it('a reader leaves a node that is full, and writes stay there', async () => {
+    const full = () => refusal(429, 'backlogFull', { 'retry-after': '1' });
+    const { client, sent } = scripted([full(), over, full(), run()]);
+    await outcomeOf(all(client.run('f', 'r').events()));
+    await outcomeOf(client.start('f'));
+    expect(sent.map(({ node }) => node).join('')).toBe('abaa');
+  });
+
   it('a forgotten run ends the stream with its error', async () => {
     const { client } = scripted([`event: error\ndata: {"status":404,"error":{"code":"runUnknown","message":""}}\n\n`]);
     await expect(all(client.run('f', 'r').events())).rejects.toMatchObject({ code: 'runUnknown' });
