@@ -1,5 +1,6 @@
 import { Connection, type Fetch, pause } from './connection.ts';
 import { ConclaveError, errorOfCall, refusalOf, safeToRepeat } from './errors.ts';
+import { HealthChecks } from './health.ts';
 
 export interface ConnectOptions {
   /** Addresses of nodes, or of a load balancer: a list, or one text with commas. */
@@ -23,12 +24,13 @@ export interface Call {
   id?: string | undefined;
   /** How long the node may be silent on purpose. */
   waitMs?: number | undefined;
-  /** How long the call is tried, in place of the client's `timeoutMs`. */
+  /** How long the call is tried, in place of the client's `timeoutMs`. Its node gets health checks meanwhile. */
   withinMs?: number | undefined;
   signal?: AbortSignal | undefined;
 }
 
 const nodesMax = 100;
+const healthCheckMsMin = 1_500;
 const pauseMs = { min: 50, max: 2_000 };
 /** Every call of the client may be repeated, so this includes the answers whose outcome is unknown. */
 const retriedStatuses = [408, 429, 502, 503, 504];
@@ -85,6 +87,7 @@ export class Nodes {
   readonly silenceMs: number;
   readonly #token: ConnectOptions['token'];
   readonly #fetch: Fetch;
+  readonly #health: HealthChecks;
   #current = 0;
 
   constructor({ nodes, token, timeoutMs = 60_000, silenceMs = 15_000, fetch: own }: ConnectOptions) {
@@ -93,6 +96,7 @@ export class Nodes {
     this.silenceMs = silenceMs;
     this.#token = token;
     this.#fetch = own ?? ((url, init) => fetch(url, init));
+    this.#health = new HealthChecks(this.#fetch);
   }
 
   /** Resolves with the JSON of the answer. */
@@ -125,6 +129,7 @@ export class Nodes {
     const endMs = performance.now() + (call.withinMs ?? this.timeoutMs + (call.waitMs ?? 0));
     const notBeforeMs = new Map<string, number>();
     const untrusted = new Set<string>();
+    const asked = new Set<string>();
     let patienceMs = this.silenceMs;
     let mayRenew = typeof this.#token === 'function';
     let refusal: ConclaveError | undefined;
@@ -136,6 +141,9 @@ export class Nodes {
       const init = await this.#initOf(call).catch(fail);
       const connection = new Connection(node, call.signal);
       const withinMs = (call.waitMs ?? 0) + patienceMs;
+      // The time for a check grows with the patience, since a slow line or a busy browser delays checks too.
+      if (call.withinMs !== undefined) void this.#health.watch(connection, Math.max(healthCheckMsMin, patienceMs / 10));
+      asked.add(node);
       const tried = await this.#try(connection, call.path, init, withinMs, use);
       if ('value' in tried) return tried.value;
       connection.close();
@@ -159,7 +167,7 @@ export class Nodes {
       // Other calls stay at a node that is only full, since it keeps the tasks of one key in order.
       if (!isFull) this.#current = this.addresses.indexOf(node);
       const nextMs = Math.max(notBeforeMs.get(node) ?? 0, performance.now());
-      if (nextMs > endMs) fail(refusal ?? this.unreachable(call, error));
+      if (nextMs > endMs) fail(refusal ?? this.unreachable(call, error, [...asked]));
       await pause(Math.max(0, nextMs - performance.now()), call.signal);
     }
   }
@@ -207,10 +215,10 @@ export class Nodes {
     };
   }
 
-  unreachable({ method, id }: Pick<Call, 'method' | 'id'>, cause: unknown): ConclaveError {
+  unreachable({ method, id }: Pick<Call, 'method' | 'id'>, cause: unknown, asked = this.addresses): ConclaveError {
     const { message, cause: inner } = cause as { message: string; cause?: { code?: string } };
     const effect = method === 'GET' ? 'Nothing was changed' : `The request may have taken effect; ${safeToRepeat(id)}`;
-    const text = `No node answers at ${this.addresses.join(', ')} (${inner?.code ?? message}). ${effect}.`;
+    const text = `No node answers at ${asked.join(', ')} (${inner?.code ?? message}). ${effect}.`;
     return new ConclaveError('unreachable', text, { details: { ...(id !== undefined && { id }) }, cause });
   }
 }

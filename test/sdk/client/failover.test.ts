@@ -86,6 +86,14 @@ describe('calls', () => {
     ]);
   });
 
+  it('a short task leaves a frozen node, waits at one that lives, and names the nodes that it asked', async () => {
+    const { client, sent, frozen } = scripted(() => 'silence');
+    frozen.add('a');
+    const task = client.task('counter', 1, { ttlMs: 5_000 });
+    await expect(outcomeOf(task)).rejects.toThrow('No node answers at http://a, http://b (');
+    expect(sent.map(({ node }) => node).join('')).toBe('ab');
+  });
+
   it('a result that comes late is fetched once, and a signal ends the wait', async () => {
     const { client, sent } = scripted([
       run(),
