@@ -136,6 +136,15 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(await run(program, await twoNodes())).toEqual([`deadlineExceeded ${JSON.parse(asked[0]?.body ?? '').id}`]);
   });
 
+  test('a task is repeated with the time that is left, and not beyond it', async () => {
+    answers = Array(20).fill(refusal(503, 'agentNotReady'));
+    const said = await run(`fails(lambda: conclave.connect().task("desk", 1, ttl=0.5))`, await twoNodes());
+    expect(said).toEqual(['ConclaveError agentNotReady.']);
+    const ttls = asked.map(({ body }) => JSON.parse(body).ttl_ms);
+    expect(ttls[0]).toBe(500);
+    expect(ttls).toEqual([...new Set(ttls)].sort((a, b) => b - a));
+  });
+
   test('no error says that nothing was changed after a try that may have taken effect', async () => {
     const unchanged = (status: number) =>
       json({ error: { code: 'refused', message: 'No. Nothing was changed.' } }, status);

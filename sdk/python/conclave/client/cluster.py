@@ -37,7 +37,10 @@ class Client:
     def start(self, flow: str, input: Any = None, *, id: str | None = None) -> RunHandle[Any]: ...
     def start(self, flow: Any, input: Any = None, *, id: str | None = None) -> RunHandle[Any]:
         """Starts a run, unless the flow has one with this id and input. Returns when the start is durable."""
-        started = self._post_once(path_of("flows", _name_of(flow), "runs"), id, {"input": input})
+        id = str(uuid.uuid4()) if id is None else id
+        body = json_of({"id": id, "input": input}, "The request")
+        with naming(id):
+            started = self._nodes.call("POST", path_of("flows", _name_of(flow), "runs"), body)
         # The type finds the run even after a version that has no such flow.
         return RunHandle(self._nodes, started["type"], started["id"])
 
@@ -80,8 +83,14 @@ class Client:
 
     def task(self, agent: str, payload: Any, *, id: str | None = None, ttl: Duration = 30, **more: Any) -> Any:
         """Gives an ordinary agent a task, and returns its result. `more` takes `priority` and `key`."""
-        fields = {"payload": payload, "ttl_ms": ms_of(ttl), **more}
-        return self._post_once(path_of("cluster", "agents", agent, "tasks"), id, fields, ms_of(ttl) / 1_000)["result"]
+        id = str(uuid.uuid4()) if id is None else id
+        path = path_of("cluster", "agents", agent, "tasks")
+
+        def body_of(left_s: float) -> str:
+            return json_of({"id": id, "payload": payload, "ttl_ms": round(left_s * 1_000), **more}, "The request")
+
+        with naming(id):
+            return self._nodes.call_within(ms_of(ttl) / 1_000, "POST", path, body_of)["result"]
 
     def deploy(self, folder: str | os.PathLike[str], **placement: Any) -> dict[str, Any]:
         """Deploys or upgrades a folder of Python flows as the type of its name. `placement`: such as `replicas=5`."""
@@ -93,11 +102,6 @@ class Client:
         blob = self._nodes.call("POST", "/blobs", program.encode(), _DEPLOY_WORK_S)["blob"]
         body = json_of({**placement, "code": {"blob": blob, "runtime": "python3"}, "flows": flows}, "The deployment")
         return cast("dict[str, Any]", self._nodes.call("PUT", path_of("flows", path.name), body, _DEPLOY_WORK_S))
-
-    def _post_once(self, path: str, id: str | None, fields: dict[str, Any], work_s: float = 0) -> Any:
-        id = str(uuid.uuid4()) if id is None else id
-        with naming(id):
-            return self._nodes.call("POST", path, json_of({"id": id, **fields}, "The request"), work_s)
 
     def _answer(self, approval: str, approved: bool, comment: str | None) -> dict[str, Any]:
         body = json_of({"approved": approved, **({} if comment is None else {"comment": comment})}, "The answer")

@@ -11,6 +11,7 @@ import uuid
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from http.client import HTTPException, HTTPResponse
+from itertools import count
 from typing import Any, Callable, Iterator
 from urllib.parse import quote, urlencode, urlsplit
 
@@ -85,17 +86,20 @@ class Nodes:
 
     def call(self, method: str, path: str, body: str | bytes | None = None, work_s: float = 0) -> Any:
         """Every try carries the same idempotency key. `body` is JSON or bytes; `work_s`, what the node may need."""
-        deadline = time.monotonic() + self._timeout_s + work_s
+        return self.call_within(self._timeout_s + work_s, method, path, lambda _: body)
+
+    def call_within(self, time_s: float, method: str, path: str, body_of: Callable[[float], str | bytes | None]) -> Any:
+        """Has its own time limit, in place of the client's. `body_of` gets the seconds that are left for each try."""
+        deadline, left_s = time.monotonic() + time_s, time_s
         headers = {"idempotency-key": str(uuid.uuid4())}
-        if body is not None:
-            headers["content-type"] = "application/json" if isinstance(body, str) else "application/octet-stream"
-        content = body.encode() if isinstance(body, str) else body
         is_unsure = False
-        while True:
-            at = self._current
-            within_s = max(0, deadline - time.monotonic()) + _ANSWER_GRACE_S
+        for tries in count(1):
+            at, body = self._current, body_of(left_s)
+            if body is not None:
+                headers["content-type"] = "application/json" if isinstance(body, str) else "application/octet-stream"
+            content = body.encode() if isinstance(body, str) else body
             try:
-                with self._open(at, method, path, headers, content, within_s) as answer:
+                with self._open(at, method, path, headers, content, left_s + _ANSWER_GRACE_S) as answer:
                     text = answer.read().decode(errors="replace")
                 try:
                     return from_json(text)
@@ -110,7 +114,10 @@ class Nodes:
                 # A task that has used its time does not get that time again.
                 if isinstance(failure, ConclaveError) and failure.status == 504 and path.startswith("/cluster/agents/"):
                     raise
-                self._pass_over(at, failure, deadline, is_unsure)
+                # A short time limit is not spent on pauses while there are nodes that were not asked.
+                is_at_once = tries < len(self.addresses) and not isinstance(failure, ConclaveError)
+                self._pass_over(at, failure, deadline, is_unsure, 0 if is_at_once else _PAUSE_S)
+                left_s = max(0.001, deadline - time.monotonic())
 
     def follow(self, path: Callable[[], str]) -> Iterator[ServerEvent]:
         """Yields the events of a stream for ever. When it breaks off, the next node gets the `path` of that moment."""
@@ -130,16 +137,21 @@ class Nodes:
             except (OSError, HTTPException, ConclaveError) as failure:
                 if has_served:
                     deadline = time.monotonic() + self._timeout_s
-                self._pass_over(at, failure, deadline, False)
+                self._pass_over(at, failure, deadline, False, _PAUSE_S)
 
-    def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool) -> None:
+    def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool, pause_s: float) -> None:
         """Turns to the next node after a pause, or raises the error that ends the call."""
-        left_s = deadline - time.monotonic()
-        is_telling = isinstance(failure, ConclaveError) and (not is_unsure or _may_have_happened(failure))
-        if _is_final(failure) or (left_s <= 0 and is_telling):
+        if _is_final(failure):
+            raise failure
+        # The next call begins at the next node as well.
+        self._current = (at + 1) % len(self.addresses)
+        asked_ms = failure.details.get("retry_after_ms") if isinstance(failure, ConclaveError) else None
+        pause_s = asked_ms / 1_000 if isinstance(asked_ms, (int, float)) else pause_s
+        is_over = time.monotonic() + pause_s >= deadline
+        if is_over and isinstance(failure, ConclaveError) and (not is_unsure or _may_have_happened(failure)):
             raise failure
         is_untrusted = isinstance(failure.__cause__, ssl.SSLCertVerificationError)
-        if left_s <= 0 or (is_untrusted and len(self.addresses) == 1):
+        if is_over or (is_untrusted and len(self.addresses) == 1):
             effect = "It is not known whether the request took effect" if is_unsure else "Nothing was changed"
             advice = (
                 "Give tls_fingerprint= or tls_ca=" if is_untrusted else "Check the addresses, and that the nodes run"
@@ -148,9 +160,7 @@ class Nodes:
             message = f"No node answers at {where} ({failure}). {effect}. {advice}."
             details = {"may_have_happened": True} if is_unsure else {}
             raise ClusterUnreachable(message, "untrusted" if is_untrusted else "unreachable", 0, details) from failure
-        self._current = (at + 1) % len(self.addresses)
-        asked_ms = failure.details.get("retry_after_ms") if isinstance(failure, ConclaveError) else None
-        time.sleep(min(left_s, asked_ms / 1_000 if isinstance(asked_ms, (int, float)) else _PAUSE_S))
+        time.sleep(pause_s)
 
     @contextmanager
     def _open(
