@@ -11,6 +11,7 @@ from ..durations import Duration, ms_of
 from ..flows import Flow, Input, Output
 from ..values import json_of
 from .home import Home, read_address, read_token
+from .lists import read_approvals, read_runs
 from .nodes import Nodes, naming, path_of
 from .run_handle import RunHandle
 from .trust import Trust
@@ -61,18 +62,11 @@ class Client:
         """The runs from the newest, a page at a time. `root` leaves out those that other runs called."""
         statuses = status if isinstance(status, str) else ",".join(status)
         query = {"flow": flow and _name_of(flow), "status": statuses or None, "root": "true" if root else None}
-        before = None
-        while True:
-            page = self._nodes.call("GET", path_of("runs", **query, before=before))
-            yield from page["runs"]
-            if (before := page["next"]) is None:
-                return
+        yield from read_runs(self._nodes, **query)
 
     def approvals(self, flow: Flow[Any, Any] | str | None = None, *, limit: int | None = None) -> list[dict[str, Any]]:
         """The questions that wait for a person, from the oldest."""
-        return list(
-            self._nodes.call("GET", path_of("approvals", flow=flow and _name_of(flow), limit=limit))["approvals"]
-        )
+        return read_approvals(self._nodes, limit, None, flow=flow and _name_of(flow))
 
     def approve(self, approval: str, comment: str | None = None) -> dict[str, Any]:
         """Answers the approval with this id, and returns its run."""

@@ -11,6 +11,7 @@ from ..durations import Duration, ms_of
 from ..errors import RunFailed
 from ..flows import Output
 from ..values import from_json, json_of
+from .lists import read_approvals
 from .nodes import Nodes, naming, path_of
 
 _WAIT_MS_MAX = 25_000
@@ -118,8 +119,7 @@ class RunHandle(Generic[Output]):
         """The questions that this run waits for."""
         # The parameter `flow` would take the name of a type for its main flow alone.
         run = self._call("GET", self._path(values="false"))
-        path = path_of("approvals", flow=f"{run['type']}:{run['flow']}", run=self.id)
-        return list(self._call("GET", path)["approvals"])
+        return read_approvals(self._nodes, None, run["agent"], flow=f"{run['type']}:{run['flow']}", run=self.id)
 
     def send(self, name: str, value: Any = None, *, id: str | None = None) -> dict[str, Any]:
         """Sends the event that `run.event(name)` waits for. Of several with the same `id`, the first counts."""
