@@ -165,6 +165,20 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     ]);
   });
 
+  test('a stream that has only heartbeats for long goes on at the next node', async () => {
+    const beat: Answer = (response) => {
+      const timer = setInterval(() => response.write(': still here\n\n'), 5);
+      response.on('close', () => clearInterval(timer));
+    };
+    answers = [stream(event(1, 'piece', 'one '), beat), stream(`${event(2, 'piece', 'two')}event: over\ndata: {}\n\n`)];
+    const program = `
+      import conclave.client.nodes
+      conclave.client.nodes._IDLE_S_MAX = 0.02
+      print("".join(conclave.connect().run("research", "r").text()))`;
+    expect(await run(program, await twoNodes())).toEqual(['one two']);
+    expect(asked.map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(['0 after=0', '1 after=1']);
+  });
+
   test('no error says that nothing was changed after a try that may have taken effect', async () => {
     const unchanged = (status: number) =>
       json({ error: { code: 'refused', message: 'No. Nothing was changed.' } }, status);

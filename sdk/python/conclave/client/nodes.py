@@ -9,7 +9,6 @@ import threading
 import time
 import uuid
 from contextlib import closing, contextmanager, suppress
-from functools import partial
 from http.client import HTTPException, HTTPResponse
 from itertools import count
 from typing import Any, Callable, Iterator
@@ -28,6 +27,8 @@ _ANSWER_GRACE_S = 5.0
 """Beyond the time after which a node gives up by itself."""
 _SILENCE_S_MAX = 60.0
 """A stream has keep-alive comments more often."""
+_IDLE_S_MAX = 60.0
+"""A node that cannot reach the agent still sends those comments. After so long without an event, another is asked."""
 _NO_EFFECT = re.compile(r"(Nothing was changed|No run was started)\.")
 
 
@@ -129,7 +130,7 @@ class Nodes:
                     if not answer.headers.get("content-type", "").startswith("text/event-stream"):
                         raise _refusal_of(answer.status, "", self.addresses[at])
                     has_served = True
-                    for event in read_events(iter(partial(answer.read1, 65_536), b"")):
+                    for event in read_events(self._chunks(answer)):
                         if event.event == "error":
                             raise _refusal_of(from_json(event.data)["status"], event.data, self.addresses[at])
                         yield event
@@ -142,6 +143,16 @@ class Nodes:
     def turn(self) -> None:
         """The next call goes to the next node."""
         self._current = (self._current + 1) % len(self.addresses)
+
+    def _chunks(self, stream: HTTPResponse) -> Iterator[bytes]:
+        """Ends early if the stream has had only comments for long, and there is another node."""
+        news_s = time.monotonic()
+        while chunk := stream.read1(65_536):
+            yield chunk
+            if not chunk.startswith(b":"):
+                news_s = time.monotonic()
+            elif len(self.addresses) > 1 and time.monotonic() - news_s > _IDLE_S_MAX:
+                return
 
     def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool, pause_s: float) -> None:
         """Turns to the next node after a pause, or raises the error that ends the call."""
