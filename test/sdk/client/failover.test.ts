@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { refusal, scripted } from './scripted.ts';
+import { refusal, type Sent, scripted } from './scripted.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
 afterEach(() => void vi.useRealTimers());
@@ -61,7 +61,8 @@ describe('calls', () => {
     ['a refused connection', () => Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }), 503, undefined],
   ])('a refusal after %s has the id, and says whether something may have changed', async (_, first, status, may) => {
     const error = { code: 'refused', message: 'No. Nothing was changed.' };
-    const { client } = scripted(({ node }) => (node === 'a' ? first() : Response.json({ error }, { status })));
+    const answer = ({ node }: Sent) => (node === 'a' ? first() : Response.json({ error }, { status }));
+    const { client } = scripted(answer, { timeoutMs: 500 });
     await expect(outcomeOf(client.start('f', 1, { id: 'q-1' }))).rejects.toMatchObject({
       code: 'refused',
       status,
