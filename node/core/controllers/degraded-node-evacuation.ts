@@ -1,7 +1,7 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../interface/context.ts';
 import type { Health } from '../placement/health.ts';
-import { instead } from '../placement/placement.ts';
+import { instead, isStranded } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -86,8 +86,11 @@ export class DegradedNodeEvacuation {
     return other && instead(decision, other.node, 'the others are on the overloaded machine');
   }
 
-  /** Whether the agent runs on its host, and no plan is about to move it. */
-  #isForUs({ id, gaveWay, crashLoop }: AgentRecord): boolean {
+  /** Whether the agent runs on its host or is on its way to another, and no plan is about to move it. */
+  #isForUs(agent: AgentRecord): boolean {
+    const { id, placement, gaveWay, crashLoop } = agent;
+    // An agent may wait for a node for ever. A restored one has its first holder as `active.host` meanwhile.
+    if (placement === undefined || isStranded(this.#state, agent)) return false;
     return gaveWay === undefined && crashLoop === undefined && !this.#state.plannedMoves.has(id);
   }
 }

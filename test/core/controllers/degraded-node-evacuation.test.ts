@@ -6,16 +6,21 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Health } from '../../../node/core/placement/health.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { createAgent } from '../create-agent.ts';
 import { noLoads as loads } from '../no-loads.ts';
 
 /**
  * The target of the only agent on the degraded node `n1`. The nodes are on these machines, and each further one is
- * fuller.
+ * fuller. `other`: how a second agent on `n1` differs from one that runs there.
  */
-function targetOf(machines: readonly string[], isStarved: boolean, full: readonly string[] = []): string | undefined {
+function targetOf(
+  machines: readonly string[],
+  isStarved: boolean,
+  full: readonly string[] = [],
+  other?: Partial<AgentRecord>,
+): string | undefined {
   const state = new ClusterState();
   const log = (draft: Draft): void => {
     state.index += 1;
@@ -33,6 +38,10 @@ function targetOf(machines: readonly string[], isStarved: boolean, full: readonl
     const profile = { name, addresses: [], site: 's', machine, capabilities: [], admin: '', agentsMax: 9 };
     log({ kind: 'memberJoin', node: name, boot: 1, start: name, profile });
     for (let count = 0; count < at; count += 1) place(`${name}-${count}`, name);
+  }
+  if (other !== undefined) {
+    place('other', 'n1');
+    state.changeAgent(state.agents.get('other') as AgentRecord, other);
   }
   place('moved', 'n1');
   const isFirst = (node: string): boolean => node === 'n1';
@@ -72,4 +81,15 @@ test('agents leave an overloaded node only for another machine, and a faulty nod
 test('agents leave a degraded node only for one with room for their state', () => {
   expect(targetOf(['', '', ''], false, ['n2'])).toBe('n3');
   expect(targetOf(['laptop', 'laptop', 'server'], true, ['n3'])).toBeUndefined();
+});
+
+const nowhere = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
+const placedOn = (host: string) => ({ host, boot: 1, epoch: 99, holders: [host] });
+
+test.each([
+  ['was restored and waits for a node', { placement: undefined, decision: nowhere }, 'n2'],
+  ['lost its new host and waits for a node', { placement: placedOn('gone'), decision: nowhere }, 'n2'],
+  ['is about to become active elsewhere', { placement: placedOn('n3') }, undefined],
+])('only a move holds up an evacuation: beside an agent that %s', (_what, other, target) => {
+  expect(targetOf(['', '', ''], false, [], other as Partial<AgentRecord>)).toBe(target);
 });
