@@ -63,6 +63,7 @@ export class GroupLog {
     const view = {
       isSilent: () => false,
       taskBefore: () => undefined,
+      onTargetFull: () => {},
       holdersOn: (_: unknown, host: string) => [host],
     };
     this.migrations = new MigrationController(context, decisions, placer, view);

@@ -20,7 +20,17 @@ export interface NodesSeen {
   keptBytes(node: NodeId): number;
 }
 
+/** A node refused the state of an agent that was to move there. */
+interface Refusal {
+  stateBytes: number;
+  /** What the node kept by its last load report, which was outdated. */
+  keptBytes: number;
+  untilMs: number;
+}
+
 const none: readonly NodeId[] = [];
+/** How long a refusal counts at most while the node reports no other size, ms. */
+const refusalMsMax = 60_000;
 
 /**
  * HolderBoard has what hosts reported to the leader about the holders of their agents. It is not persisted, since hosts
@@ -33,6 +43,8 @@ export class HolderBoard {
   readonly #reports = new Map<string, { holders: HoldersOfAgent; atMs: number }>();
   /** Agents with a holder that has no room for their state. */
   readonly #turnedAway = new Set<string>();
+  /** The last refusal of each node that was the target of a move. */
+  readonly #refusals = new Map<NodeId, Refusal>();
   readonly #knownSteps: KnownSteps;
   readonly #changes: AgentChanges;
   /** Agents that cannot be recovered, with the wall-clock time since when, ms. */
@@ -49,6 +61,7 @@ export class HolderBoard {
   reset(): void {
     this.#reports.clear();
     this.#turnedAway.clear();
+    this.#refusals.clear();
     this.#knownSteps.reset();
     this.#changes.forget();
     this.#stuckSinceMs.clear();
@@ -96,9 +109,16 @@ export class HolderBoard {
     return holders.filter(({ isFull }) => isFull).map(({ node }) => node);
   }
 
+  /** Notes that the target of a move has no room for the agent's state, which its load report may show only later. */
+  onTargetFull({ id }: AgentRecord, target: NodeId): void {
+    const { stateBytes = 0 } = this.#reports.get(id)?.holders ?? {};
+    const untilMs = this.#context.nowMs + refusalMsMax;
+    this.#refusals.set(target, { stateBytes, keptBytes: this.#nodes.keptBytes(target), untilMs });
+  }
+
   /**
    * All nodes without room for the agent's state. A node that is not a holder is judged by the size of the states that
-   * it keeps; a state of at most one chunk fits there.
+   * it keeps, and by its last refusal; a state of at most one chunk fits there.
    */
   withoutRoom(agent: AgentRecord): ReadonlySet<NodeId> {
     const full = new Set(this.turnedAwayBy(agent));
@@ -107,7 +127,11 @@ export class HolderBoard {
     const { holders = none } = agent.placement ?? {};
     const heldBytesMax = quotaOf(this.#context.settings, 'heldBytesMax');
     for (const { node } of this.#state.alive()) {
-      if (!holders.includes(node) && this.#nodes.keptBytes(node) + stateBytes > heldBytesMax) full.add(node);
+      if (holders.includes(node)) continue;
+      const keptBytes = this.#nodes.keptBytes(node);
+      const refusal = this.#refusals.get(node);
+      const wouldRefuse = refusal?.keptBytes === keptBytes && stateBytes >= refusal.stateBytes;
+      if (wouldRefuse || keptBytes + stateBytes > heldBytesMax) full.add(node);
     }
     return full;
   }
@@ -226,6 +250,7 @@ export class HolderBoard {
    */
   look(): void {
     this.#forgetDeleted();
+    for (const [node, { untilMs }] of this.#refusals) if (this.#context.nowMs >= untilMs) this.#refusals.delete(node);
     this.#knownSteps.look((node) => this.#nodes.isReachable(node));
     const { agents } = this.#state;
     const unsettled = agents.unsettled().flatMap(({ id, active }) => (active === undefined ? [] : [id]));

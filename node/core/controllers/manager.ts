@@ -227,6 +227,7 @@ export class Manager {
       isSilent: (node) => deadMembers.isSilent(node),
       taskBefore: (agent) => holders.movesAfter(agent),
       holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
+      onTargetFull: (agent, target) => holders.onTargetFull(agent, target),
     });
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],

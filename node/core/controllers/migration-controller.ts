@@ -4,7 +4,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
-import type { Migration } from '../model/migration.ts';
+import { type Migration, targetIsFull } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
 import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
@@ -50,6 +50,8 @@ interface MoveView {
   taskBefore: TaskBefore;
   /** The holders that the agent is to have on its target. */
   holdersOn(agent: AgentRecord, host: NodeId): NodeId[];
+  /** Hears that the target of a move has no room for the agent's state, so that the next move has another one. */
+  onTargetFull(agent: AgentRecord, target: NodeId): void;
 }
 
 interface FollowedMove {
@@ -190,6 +192,7 @@ export class MigrationController {
     const migration = agent?.migration;
     if (agent?.placement?.host !== from || migration?.since !== since || migration.epoch !== undefined) return;
     if (!this.#decisions.isReady() || this.isProposed(id)) return;
+    if (reason === targetIsFull) this.#view.onTargetFull(agent, migration.target);
     if (reason !== '') this.#fail(agent.id, migration, reason, true);
     else this.#switch(agent, migration, bytes);
   }

@@ -1,5 +1,5 @@
 import { type Context, reportLocally } from '../interface/context.ts';
-import type { Migration } from '../model/migration.ts';
+import { type Migration, targetIsFull } from '../model/migration.ts';
 import type { Replication } from '../replication/replication.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
@@ -9,7 +9,7 @@ import type { InstanceEvents } from './instance-events.ts';
 export interface HandoverInit {
   context: Context;
   agent: string;
-  replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'durableSequence'>;
+  replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence'>;
   history: Pick<AgentHistory, 'newest'>;
   tasks: Pick<AgentTasks, 'activity' | 'view' | 'pump'>;
   /** Hears that the target is prepared, or why it cannot be. */
@@ -110,10 +110,13 @@ export class Handover {
 
   /** Checks whether the handover can continue. Called after every event that may allow it. */
   look(): void {
-    if (this.#migration === undefined || !this.#isThere) return;
+    if (this.#migration === undefined) return;
     const { target, since } = this.#migration;
     const { context, replication } = this.#init;
     const { nowMs } = context;
+    // An agent that stays on this node waits for room: the failure of an upgrade would be blamed on the new version.
+    if (target !== context.self && replication.isRefusedBy(target)) return this.#reportIfDue(since, 0, targetIsFull);
+    if (!this.#isThere) return;
     const { sequence, state } = this.#init.history.newest();
     const acked = replication.ackedBy(target);
     if (acked < 0) return;
@@ -125,7 +128,7 @@ export class Handover {
     if (!this.#isIdle) return;
     this.#restsSinceMs ??= nowMs;
     if (acked < sequence || replication.durableSequence() < sequence) return;
-    if (nowMs - this.#reportedMs >= context.settings.retryIntervalMs) this.#report(since, state.length, '');
+    this.#reportIfDue(since, state.length, '');
   }
 
   /** Doubles the distance at which a pause may begin, once each time that the target has made progress. */
@@ -133,6 +136,11 @@ export class Handover {
     if (acked === this.#laggingStep) return;
     this.#laggingStep = acked;
     this.#behindMax = Math.min(2 * this.#behindMax, behindMax * 2 ** doublingsMax);
+  }
+
+  #reportIfDue(since: number, bytes: number, reason: string): void {
+    const { nowMs, settings } = this.#init.context;
+    if (nowMs - this.#reportedMs >= settings.retryIntervalMs) this.#report(since, bytes, reason);
   }
 
   #report(since: number, bytes: number, reason: string): void {

@@ -39,6 +39,9 @@ export interface Migration {
   readonly registrant?: string | undefined;
 }
 
+/** The reason with which a host reports that the target of a move refuses the agent's state. */
+export const targetIsFull = 'its target has no room for its state';
+
 /** Fields of an agent's record by which its host is checked. */
 export interface HostNeeds {
   readonly capabilities: string[];

@@ -150,6 +150,11 @@ export class Replication {
     return this.#progress.get(node)?.acked ?? -1;
   }
 
+  /** Whether a node has answered last that it has no room for the state. */
+  isRefusedBy(node: NodeId): boolean {
+    return this.#progress.get(node)?.isFull === true;
+  }
+
   /** The highest sequence that enough holders have on disk; -1 when there is none yet. */
   durableSequence(): number {
     this.#durable ??= this.#countDurable();

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { HolderBoard, KnownSteps } from '../../../node/core/controllers/holder-board.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { HolderStep } from '../../../node/core/wire/message.ts';
@@ -175,4 +176,32 @@ describe('the newest step that is known to have been acknowledged', () => {
     const state = { agents: new AgentTable(), members: new Map() } as unknown as ClusterState;
     expect(new KnownSteps(context, state).of('a', 7)).toBeUndefined();
   });
+});
+
+test('a target that refused a state counts as full for states as large, until it reports another size or for a minute', () => {
+  const placement = { epoch, host: 'n1', boot: 1, holders: ['n1'] };
+  const agents = new AgentTable();
+  const state = { agents, members: new Map(), alive: () => [{ node: 'n1' }, { node: 'n2' }], stands: () => true };
+  const context = { nowMs: 0, settings: defaultSettings } as Context;
+  let keptBytes = 0;
+  const nodes = { isReachable: () => true, hasStopped: () => false, keptBytes: () => keptBytes };
+  const board = new HolderBoard(context, state as unknown as ClusterState, nodes);
+  const all = [2, 3, 4].map((chunks) => {
+    const agent = { id: `a${chunks}`, placement, active: placement } as unknown as AgentRecord;
+    agents.set(agent.id, agent);
+    const stateBytes = chunks * defaultSettings.stateChunkBytes;
+    board.onReport('n1', { agents: [{ agent: agent.id, epoch, sequence, sealing: false, holders: [], stateBytes }] });
+    return agent;
+  });
+  const barred = (): string[] => all.filter((agent) => board.withoutRoom(agent).has('n2')).map(({ id }) => id);
+  board.onTargetFull(all[1] as AgentRecord, 'n2');
+  expect(barred()).toEqual(['a3', 'a4']);
+  keptBytes = 1;
+  expect(barred()).toEqual([]);
+  board.onTargetFull(all[2] as AgentRecord, 'n2');
+  board.look();
+  expect(barred()).toEqual(['a4']);
+  context.nowMs = 60_000;
+  board.look();
+  expect(barred()).toEqual([]);
 });

@@ -22,6 +22,8 @@ type Decided = { ok: true } | { ok: false; error: { message: string } };
 /** A leader with agent `a` on its way from n1 to n2. */
 class Scene {
   readonly proposed: Draft[] = [];
+  /** The targets that the leader has noted as full. */
+  readonly full: string[] = [];
   task: string | undefined;
   readonly #context = { settings: defaultSettings, nowMs: 0 } as unknown as Context;
   readonly #migrations: MigrationController;
@@ -47,7 +49,12 @@ class Scene {
         this.#done = done;
       }),
     };
-    const view = { isSilent: () => false, taskBefore: () => this.task, holdersOn: () => ['n2'] };
+    const view = {
+      isSilent: () => false,
+      taskBefore: () => this.task,
+      holdersOn: () => ['n2'],
+      onTargetFull: (_agent: AgentRecord, node: string) => void this.full.push(node),
+    };
     const decision = { strategy: 'least_loaded', node: 'n2', ranked: [], rejected: [] };
     const placer = { arrived: () => {}, preview: () => decision } as unknown as Placer;
     this.#migrations = new MigrationController(this.#context, decisions as unknown as Decisions, placer, view);
@@ -67,9 +74,9 @@ class Scene {
     this.#done({ ok: false, error: { message } });
   }
 
-  /** The host reports that the target is prepared. */
-  prepared(): void {
-    this.#migrations.onPrepared('n1', { agent: 'a', since: this.#since, bytes: 1, reason: '' });
+  /** The host reports that the target is prepared, or why not. */
+  prepared(reason = ''): void {
+    this.#migrations.onPrepared('n1', { agent: 'a', since: this.#since, bytes: 1, reason });
   }
 
   pass(ms: number): void {
@@ -119,6 +126,15 @@ describe('a planned move', () => {
     scene.prepared();
     const reason = 'n2 runs b, which it may not be beside';
     expect(scene.proposed).toMatchObject([{ kind: 'agentPlace' }, { kind: 'migrationFail', since: 7, reason }]);
+  });
+
+  test.each([
+    ['its target has no room for its state', ['n2']],
+    ['its code cannot be loaded', []],
+  ])('a move fails at once when its host reports that %s', (reason, full) => {
+    const scene = new Scene();
+    scene.prepared(reason);
+    expect([scene.proposed, scene.full]).toMatchObject([[{ kind: 'migrationFail', reason }], full]);
   });
 
   test('a move waits for a long task without losing time for its own steps', () => {

@@ -17,6 +17,7 @@ class Stage {
   acked = 5;
   isIdle = true;
   isDurable = true;
+  isFull = false;
   readonly said: string[] = [];
   wentOn = 0;
   readonly handover: Handover;
@@ -30,6 +31,7 @@ class Stage {
         pump() {},
         ackedBy: () => this.acked,
         copiedBy: () => 0,
+        isRefusedBy: () => this.isFull,
         durableSequence: () => (this.isDurable ? this.sequence : this.sequence - 1),
       },
       history: { newest: () => ({ sequence: this.sequence, state: StateBytes.of(new Uint8Array(1), 1_000) }) },
@@ -148,5 +150,23 @@ describe('an agent that pauses before a switch', () => {
     expect(stage.reasons()).toEqual([
       'a stays on its host, because the leader did not confirm the switch; the move is tried again',
     ]);
+  });
+});
+
+describe('a target without room for the state', () => {
+  test('the host reports the failure of the move, and repeats the report at intervals', () => {
+    const stage = Object.assign(new Stage(), { acked: -1, isFull: true });
+    stage.after(1);
+    stage.after(1);
+    expect(stage.said).toEqual(['its target has no room for its state']);
+    stage.after(defaultSettings.retryIntervalMs);
+    expect(stage.said).toHaveLength(2);
+  });
+
+  test('an upgrade does not fail for it, since the new version would get the blame', () => {
+    const stage = Object.assign(new Stage(), { acked: -1, isFull: true });
+    stage.handover.follow({ since: since + 1, target: 'n1', version: 2 } as Migration);
+    stage.after(1);
+    expect(stage.said).toEqual([]);
   });
 });

@@ -14,6 +14,13 @@ const programs = {
   small: jsonProgram(0, (state) => ({ state, value: 0 })),
 };
 
+function ask(world: World, operation: Operation): unknown {
+  const asked = world.request(world.running[0] ?? '', operation);
+  world.runUntil(() => asked.state !== 'waiting', 20_000, `an answer to ${operation.type}`);
+  if (asked.outcome?.ok !== true) throw world.failure(JSON.stringify(asked.outcome));
+  return asked.outcome.result;
+}
+
 /** An agent with a large state on three nodes of five; the other two have these agents as well. */
 class Stage {
   readonly world = new World({ seed: 'full holders', nodes: 5, programs });
@@ -29,11 +36,7 @@ class Stage {
   }
 
   ask(operation: Operation): unknown {
-    const { world } = this;
-    const asked = world.request(world.running[0] ?? '', operation);
-    world.runUntil(() => asked.state !== 'waiting', 20_000, `an answer to ${operation.type}`);
-    if (asked.outcome?.ok !== true) throw world.failure(JSON.stringify(asked.outcome));
-    return asked.outcome.result;
+    return ask(this.world, operation);
   }
 
   #deploy(agentType: string, name: string, count: number, holders: number, node?: string): void {
@@ -83,4 +86,27 @@ describe('a large state whose holder was lost', () => {
     expect(stage.view().holders).toContain(rest[free]);
     expect(stage.view().failures).toMatchObject({ caughtUp: 3 });
   });
+});
+
+test('a drain moves on from a target that fills up, without waiting for timeouts or asking it again', () => {
+  Object.assign(limits, { heldBytesMax: 1_000_000 });
+  const world = new World({ seed: 'full target', nodes: 3, programs });
+  awaitSettled(world, [], settleWithinMs);
+  const [drained = '', tight = '', roomy = ''] = world.nodes;
+  const deploy = (name: string, count: number): void => {
+    const constraints = { affinities: [{ kind: 'node', to: tight, weight: 100, required: false }] };
+    const what = { agentType: 'large', source: 'simulated', name, count, holders: 1, constraints };
+    ask(world, { type: 'deploy', strategy: 'affinity_based', capabilities: [], ...what } as Operation);
+    world.runFor(1_000);
+  };
+  for (const node of [tight, roomy]) ask(world, { type: 'drain', node });
+  deploy('moved', 4);
+  for (const node of [tight, roomy]) ask(world, { type: 'undrain', node });
+  // The node that all agents prefer has room for one more state.
+  deploy('ballast', 3);
+  world.runFor(5_000);
+  ask(world, { type: 'drain', node: drained });
+  world.runUntil(() => world.instances().every(({ node }) => node !== drained), 10_000, 'that the agents have left');
+  const failed = (world.reports.get(roomy) ?? []).filter(({ kind }) => kind === 'migrationFailed');
+  expect(failed.map(({ details }) => details.reason)).toEqual(Array(3).fill('its target has no room for its state'));
 });
