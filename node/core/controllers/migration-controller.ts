@@ -293,4 +293,5 @@ export class MigrationController {
   }
 }
 
-const tooLate = 'its target was not prepared in time';
+/** The reason of a move or an upgrade that timed out. */
+export const tooLate = 'its target was not prepared in time';

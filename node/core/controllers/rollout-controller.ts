@@ -10,7 +10,7 @@ import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-s
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
 import { isOnItsWayBack, versionThatGives } from '../state-machine/version-rollback.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
-import type { MigrationController } from './migration-controller.ts';
+import { type MigrationController, tooLate } from './migration-controller.ts';
 import { type AwayReasons, RolloutAbsences } from './rollout-absences.ts';
 
 /** A version in which an agent is to be placed at once, without a preparation. */
@@ -314,7 +314,9 @@ export class RolloutController {
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
     // A move may bring a sealed copy during the rollout. It runs no code, so it would settle on any version.
     const free = open.filter(({ sealedFor }) => sealedFor === undefined);
-    const next = tried ?? free.find((agent) => this.#isReady(agent)) ?? free.find((agent) => this.#isFailing(agent));
+    const firstOf = (agents: readonly AgentRecord[]): AgentRecord | undefined =>
+      agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
+    const next = tried ?? timedOutLast(free, firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#turnBack(type.type, rollout, next.id, lacking);
@@ -396,9 +398,9 @@ export class RolloutController {
       (versionOf(agent) !== rollout?.to && isAway(this.#decisions.state, agent));
     if (open.some(isUnderWay)) return;
     this.#direct.delete(type);
-    const next = open.find(
-      (agent) => agent.upgrade !== undefined && versionOf(agent) !== agent.upgrade.from && this.#mayGoBack(agent),
-    );
+    const isDue = (agent: AgentRecord): boolean =>
+      agent.upgrade !== undefined && versionOf(agent) !== agent.upgrade.from && this.#mayGoBack(agent);
+    const next = timedOutLast(open, (agents) => agents.find(isDue));
     const { upgrade, placement } = next ?? {};
     if (next === undefined || upgrade === undefined || placement === undefined) return;
     if (this.#whatHostLacks(next, upgrade.from) !== undefined) {
@@ -422,6 +424,20 @@ export class RolloutController {
   #propose(type: string, draft: Parameters<Decisions['propose']>[0]): void {
     this.#decisions.proposeOnce('rollout', type, draft);
   }
+}
+
+/**
+ * Chooses the next agent, and one whose last preparation timed out only if there is no other: it would hold the only
+ * slot again, each time for twice as long. Such agents take turns.
+ */
+function timedOutLast(
+  agents: readonly AgentRecord[],
+  firstOf: (agents: readonly AgentRecord[]) => AgentRecord | undefined,
+): AgentRecord | undefined {
+  const { late = [], others = [] } = Object.groupBy(agents, ({ migrationEnd }) =>
+    migrationEnd?.reason === tooLate ? 'late' : 'others',
+  );
+  return firstOf(others) ?? firstOf(late.sort((a, b) => (a.migrationEnd?.since ?? 0) - (b.migrationEnd?.since ?? 0)));
 }
 
 const staysOn = (version: number, stays: string): Override => ({

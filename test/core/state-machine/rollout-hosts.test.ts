@@ -14,7 +14,7 @@ const imageOf = (image: string) => ({ image, memoryMb: 64, cpus: 1, pids: 64 });
 
 /**
  * Two agents that were upgraded to `box:2`, moved to `lastHost`, and are rolled back. Node n1 has both images, n2 only
- * the newer one.
+ * the newer one. Without `goesBack` the rollout has only begun.
  */
 class Scene {
   readonly state = new ClusterState();
@@ -23,7 +23,7 @@ class Scene {
   /** The agents for which a change of version was begun. */
   readonly begun: string[] = [];
 
-  constructor({ lastHost = 'n2', beingRemoved = new Set<string>() } = {}) {
+  constructor({ lastHost = 'n2', beingRemoved = new Set<string>(), goesBack = true } = {}) {
     const { state } = this;
     const begin = ({ id }: AgentRecord): number => this.begun.push(id);
     const migrations = { isProposed: () => false, mayBegin: () => true, begin } as unknown as MigrationController;
@@ -46,6 +46,7 @@ class Scene {
     for (const name of ['a', 'b']) this.place(name, 'n1');
     const rules = { request: undefined, source: '', maxFailures: 1, settleMs: 10 };
     const since = this.#commit({ kind: 'rolloutBegin', type: 't', container: imageOf('box:2'), ...rules });
+    if (!goesBack) return;
     for (const agent of ['a', 'b']) {
       const epoch = this.place(agent, 'n1', 2);
       this.#commit({ kind: 'rolloutSettled', type: 't', since, agent, epoch });
@@ -60,6 +61,13 @@ class Scene {
     const applied = apply(this.state, { ...draft, atMs: 0 }, this.state.index);
     if (!applied.ok) throw new Error(applied.error.message);
     return this.state.index;
+  }
+
+  /** The agent is not prepared for a version in time. */
+  timeOut(agent: string, version: number): void {
+    const after = this.agent(agent).placement?.epoch ?? 0;
+    const since = this.#commit({ kind: 'migrationBegin', agent, after, target: 'n1', boot: 1, reason: 'why', version });
+    this.#commit({ kind: 'migrationFail', agent, since, reason: 'its target was not prepared in time' });
   }
 
   agent(id: string): AgentRecord {
@@ -136,4 +144,17 @@ test('no change of version begins on a host while its removal is under way', () 
   beingRemoved.clear();
   rollouts.tick();
   expect(begun).toEqual(['a']);
+});
+
+test.each([
+  ['forward', false, 2],
+  ['back', true, 1],
+])('agents whose change of version timed out come last, and take turns, going %s', (_way, goesBack, version) => {
+  const scene = new Scene({ lastHost: 'n1', goesBack });
+  const next = ['a', 'b', 'a'].map((agent) => {
+    scene.timeOut(agent, version);
+    scene.rollouts.tick();
+    return scene.begun.at(-1);
+  });
+  expect(next).toEqual(['b', 'a', 'b']);
 });
