@@ -104,6 +104,8 @@ interface Observers {
   isLastResort(node: NodeId): boolean;
   /** Whether too few holders are left to recover an agent. */
   isStuck(agent: AgentRecord): boolean;
+  /** Whether an agent's move waits for something that may take minutes. */
+  isHeldUp(agent: AgentRecord): boolean;
   /** The nodes without room for an agent's state. */
   withoutRoom(agent: AgentRecord): ReadonlySet<NodeId>;
 }
@@ -131,6 +133,7 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     isAvoided: (node) => health.isAvoided(node),
     isLastResort: (node) => health.isLastResort(node),
     isStuck: (agent) => holders.stuck(agent) !== undefined,
+    isHeldUp: (agent) => holders.isHeldUp(agent),
     withoutRoom: (agent) => holders.withoutRoom(agent),
   };
 }
@@ -230,11 +233,9 @@ export class Manager {
       onTargetFull: (agent, target) => holders.onTargetFull(agent, target),
     });
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
+      ...observers,
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
-      isAvoided,
       isOnTrial: (node) => health.isOnTrial(node),
-      isStuck,
-      withoutRoom,
       registrants: placer.registrants,
       queuedAgents: () => this.#queue.agents(),
     });

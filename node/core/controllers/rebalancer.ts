@@ -24,6 +24,8 @@ const movesMax = 256;
 /** Moves at the same time, and of those to the same node, so that new nodes fill up gradually. */
 const atOnceMax = 16;
 export const intoNodeMax = 4;
+/** Moves at the same time together with those that are held up, which do not count towards the two limits above. */
+const openMax = 4 * atOnceMax;
 /** After a rebalance was stopped, the next plan waits for this share of `rebalanceCalmMs`. */
 const againShare = 0.1;
 
@@ -31,7 +33,15 @@ interface Observations extends LeaderObservations {
   withoutRoom: WithoutRoom;
   /** Whether starts have failed on the node, so that it gets one agent at a time. */
   isOnTrial(node: NodeId): boolean;
+  /** Whether the agent's move waits for something that may take minutes. */
+  isHeldUp(agent: AgentRecord): boolean;
   registrants: Pick<RegistrantPlacer, 'isHealthy' | 'avoidedBy'>;
+}
+
+/** A move of a rebalance that has begun and not ended. */
+interface OpenMove {
+  to: string;
+  isHeldUp: boolean;
 }
 
 /** A plan that is being carried out. */
@@ -176,6 +186,9 @@ export class Rebalancer {
     if (this.#scales.isWithin(startAt)) return [];
     const isClosed = (node: NodeId): boolean => flapping.has(node) || this.#observations.isAvoided(node);
     const planner = plannerInputOf(state, this.#loads, isClosed);
+    // An agent that is being moved counts only at its target, or others would leave its host in its place.
+    for (const { id, placement, migration } of state.agents.unsettled())
+      if (migration !== undefined && migration.target !== placement?.host) planner.release(id);
     const { moves, stays } = planRebalance(planner, this.moveCosts(), { ...rebalanceRules, startAt, movesMax });
     if (moves.length === 0) {
       const [node] = flapping.keys();
@@ -203,31 +216,57 @@ export class Rebalancer {
     return moveCostsOf(this.#decisions.state, this.#stability, this.#migrations, rebalanceCoolDownMs);
   }
 
-  /** Begins as many of the planned moves as may be under way, and ends the rebalance after the last one. */
+  /**
+   * Begins as many of the planned moves as may be under way, and ends the rebalance after the last one. Moves that
+   * are held up go on without it, so that the next plan does not wait for them.
+   */
   #goOn(run: RunningPlan): void {
     const { agents } = this.#decisions.state;
     const ended = run.underWay.filter(({ agent }) => !this.#isMoving(agent));
     run.done += ended.filter(({ agent, to }) => placeOf(agents.get(agent)) === to).length;
     run.underWay = run.underWay.filter((move) => !ended.includes(move));
-    const most = Math.min(atOnceMax, this.#context.settings.drainMovesMax);
+    const open = this.#openMoves(run);
     run.waiting = run.waiting.filter((move) => {
-      const into = run.underWay.filter(({ to }) => to === move.to).length;
-      const intoMax = this.#observations.isOnTrial(move.to) ? 1 : intoNodeMax;
-      if (run.underWay.length >= most || into >= intoMax) return true;
+      if (!this.#hasSlot(move.to, open)) return true;
       this.#begin(move);
       run.underWay.push(move);
+      open.push({ to: move.to, isHeldUp: false });
       return false;
     });
-    if (run.underWay.length > 0) return;
-    const { done, all } = run;
+    if (run.waiting.length === 0 && open.every(({ isHeldUp }) => isHeldUp)) this.#end(run);
+  }
+
+  /** The open moves of this plan and of earlier ones. */
+  #openMoves({ underWay }: RunningPlan): OpenMove[] {
+    const { agents } = this.#decisions.state;
+    const targets = new Map(underWay.map(({ agent, to }) => [agent, to]));
+    for (const { id, migration } of agents.unsettled())
+      if (migration?.rebalances) targets.set(id, migration.registrant ?? migration.target);
+    return [...targets].map(([id, to]) => {
+      const agent = agents.get(id);
+      return { to, isHeldUp: agent !== undefined && this.#observations.isHeldUp(agent) };
+    });
+  }
+
+  /** Whether one more move to a node or a registrant may begin. */
+  #hasSlot(place: string, open: readonly OpenMove[]): boolean {
+    if (open.length >= openMax) return false;
+    const going = open.filter(({ isHeldUp }) => !isHeldUp);
+    if (going.length >= Math.min(atOnceMax, this.#context.settings.drainMovesMax)) return false;
+    if (this.#observations.isOnTrial(place)) return !open.some(({ to }) => to === place);
+    return going.filter(({ to }) => to === place).length < intoNodeMax;
+  }
+
+  #end({ done, all, underWay: { length: heldUp } }: RunningPlan): void {
     this.#run = undefined;
     // Another plan finds what is left, or other agents in place of those whose move failed. When no agent arrived,
     // further moves would fail as well.
     this.#isUnfinished = done > 0;
     if (done > 0) this.#dueMs = this.#context.nowMs;
     const fullness = this.#scales.evenness();
-    const text = `rebalancing ended with ${done} of ${movesText(all)}: ${this.#fullText(fullness)}`;
-    reportLocally(this.#context, 'rebalanceEnded', text, { done, failed: all - done, all, fullness });
+    const rest = heldUp === 0 ? '' : `, ${heldUp} still waiting`;
+    const text = `rebalancing ended with ${done} of ${movesText(all)}${rest}: ${this.#fullText(fullness)}`;
+    reportLocally(this.#context, 'rebalanceEnded', text, { done, failed: all - done - heldUp, all, fullness });
   }
 
   #isMoving(agent: string): boolean {

@@ -31,8 +31,11 @@ export function planRegistrantMoves(
   const preferring = new Set<string>();
   for (const registrant of healthy) {
     planner.setNode(registrantProfile(registrant));
-    for (const { id, type, remote } of state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds)) {
-      if (remote === undefined) continue;
+    for (const { id, type, remote, migration } of state.agents.named(
+      state.reservations.onRegistrant(registrant.id).agentIds,
+    )) {
+      // An agent that is being moved counts only in its next registrant.
+      if (remote === undefined || (migration?.registrant ?? registrant.id) !== registrant.id) continue;
       planner.reserve(id, registrant.id, registrantNeedOf(type, remote));
       if ([registrant.id, registrant.name].includes(remote.preferredContainer ?? '')) preferring.add(id);
     }

@@ -30,6 +30,8 @@ class Stage {
   /** Nodes without room for any state but the small ones. */
   readonly full = new Set<string>();
   readonly small = new Set<string>();
+  /** Agents at a long task, whose moves do not end. */
+  readonly busy = new Set<string>();
   readonly context = {
     self: 'n1',
     nowMs: 0,
@@ -76,6 +78,7 @@ class Stage {
         isAvoided: (node) => this.degraded.has(node),
         isOnTrial: (node) => this.onTrial.has(node),
         isStuck: () => false,
+        isHeldUp: ({ id, migration }) => migration !== undefined && this.busy.has(id),
         withoutRoom: ({ id }) => (this.small.has(id) ? new Set() : this.full),
         registrants: this.registrants,
         queuedAgents: () => this.state.agents.values(),
@@ -111,7 +114,7 @@ class Stage {
   /** All pending moves end. */
   arrive(): void {
     for (const { id, migration } of [...this.state.agents.values()]) {
-      if (migration !== undefined) this.place(id, migration.target, migration.since);
+      if (migration !== undefined && !this.busy.has(id)) this.place(id, migration.target, migration.since);
     }
   }
 
@@ -253,6 +256,55 @@ describe('a rebalance', () => {
   });
 });
 
+describe('a rebalance whose moves wait for long tasks', () => {
+  function withBusy(counts: readonly number[], busy: number): Stage {
+    const stage = new Stage(counts);
+    for (let n = 1; n <= busy; n++) stage.busy.add(`a1-${n}`);
+    return stage;
+  }
+
+  test('idle agents move meanwhile, and later plans count the waiting agents at their target', () => {
+    const stage = withBusy([16, 0], intoNodeMax);
+    stage.run(2 * calmMs);
+    expect(stage.counts).toEqual([12, 4]);
+    expect(stage.said.at(-1)).toMatch(/^rebalanceEnded: rebalancing ended with 4 of 8 moves, 4 still waiting: /);
+    stage.apply({ kind: 'rebalanceOrder', wish: 'now' });
+    stage.run(1_000);
+    stage.busy.clear();
+    stage.run(1_000);
+    expect([stage.counts, stage.begun.length]).toEqual([[8, 8], 8]);
+  });
+
+  test('a node that joins meanwhile gets agents', () => {
+    const stage = withBusy([16, 0], 1);
+    stage.run(2 * calmMs);
+    expect(stage.rebalancer.view().phase).toBe('idle');
+    stage.join('n3');
+    stage.run(2 * calmMs);
+    expect(stage.counts[2]).toBeGreaterThan(0);
+  });
+
+  test('the number of open moves is limited, also over several plans', () => {
+    const stage = new Stage([50, 50, 50, 50, 0, 0, 0, 0]);
+    for (const id of stage.state.agents.keys()) stage.busy.add(id);
+    stage.run(calmMs + 5_000);
+    expect(stage.begun).toHaveLength(64);
+    stage.rebalancer = stage.lead();
+    stage.run(calmMs + 5_000);
+    expect(stage.begun).toHaveLength(64);
+    stage.busy.clear();
+    stage.run(10_000);
+    expect(stage.begun.length).toBeGreaterThan(64);
+  });
+
+  test('a node on trial still gets one agent at a time', () => {
+    const stage = withBusy([16, 0], 16);
+    stage.onTrial.add('n2');
+    stage.run(2 * calmMs);
+    expect(stage.begun).toHaveLength(1);
+  });
+});
+
 describe('a rebalance of remote agents', () => {
   /** Twelve agents in one registrant, none in the other, and a rebalance that is about to begin. */
   function uneven() {
@@ -274,6 +326,14 @@ describe('a rebalance of remote agents', () => {
     expect(stage.rebalancer.view().containers?.moves).toHaveLength(count);
     stage.run(5_000);
     expect(stage.begun).toHaveLength(count);
+  });
+
+  test('an agent that is being moved counts in its next registrant', () => {
+    const { stage, empty } = uneven();
+    const after = stage.state.agents.get('r1')?.placement?.epoch ?? 0;
+    const move = { agent: 'r1', after, target: 'n1', boot: 1, registrant: empty, reason: 'why' };
+    expect(stage.apply({ kind: 'migrationBegin', ...move, rebalances: true }).ok).toBe(true);
+    expect(stage.rebalancer.view().containers?.moves).toHaveLength(5);
   });
 
   test('no move begins into a registrant whose score has fallen since the plan', () => {
