@@ -8,6 +8,7 @@ import { type BringUpOptions, exitedEarly, isHealthy, timeoutMsDefault } from '.
 import type { Home } from './home.ts';
 import { claimHome } from './home-claim.ts';
 import { findJoinAddress } from './join-settings.ts';
+import { ProcessRecords } from './process-record.ts';
 
 const readyPollMs = 25;
 const lookEveryMs = 200;
@@ -58,7 +59,8 @@ export async function joinCluster(options: JoinClusterOptions): Promise<JoinResu
     return result;
   } finally {
     const left = isOwn ? await fleet.list().catch(() => undefined) : undefined;
-    if (left?.length === 0) await home.forget();
+    if (left?.length === 0 && (await new ProcessRecords(home.directory).namesWithData()).length === 0)
+      await home.forget();
     else if (left !== undefined) {
       const engine = await fleet.place().catch(() => undefined);
       await home.writeNote({ kind: fleet.kind, name: fleet.name, founded, engine });

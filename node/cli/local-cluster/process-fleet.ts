@@ -199,7 +199,9 @@ class ProcessFleet implements Fleet {
     await checkSitePorts(this.#options.programs?.siteAddress, missing);
     const keptText = await this.#describeKept(missing.length, buildOf((await readProgram(distDirectory)).hash));
     const hadSecrets = (await home.secrets()) !== undefined;
-    if (!hadSecrets && present.length > 0) throw secretsLost(this.name, home.directory);
+    const withData = await this.#records.namesWithData();
+    const hadNodes = present.length > 0 || withData.length > 0;
+    if (!hadSecrets && hadNodes) throw secretsLost(this.name, home.directory);
     const made: ProcessRecord[] = [];
     const notices = new Set<string>();
     try {
@@ -237,7 +239,9 @@ class ProcessFleet implements Fleet {
     } catch (error) {
       if (signal?.aborted) throw error;
       // A new node that has run in an existing cluster may already be a voter or have replicas of states, so it stays.
-      const isLeft = ({ process }: ProcessRecord): boolean => present.length > 0 && process !== undefined;
+      // Data from before this command stays in any case.
+      const isLeft = ({ name, process }: ProcessRecord) =>
+        withData.includes(name) || (hadNodes && process !== undefined);
       for (const { name } of made.filter((record) => !isLeft(record))) {
         await this.kill(name).catch(() => {});
         await this.#records.remove(name);

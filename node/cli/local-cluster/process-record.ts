@@ -1,7 +1,9 @@
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { AgentPrograms } from '../../../docker/agent-programs.ts';
 import { FleetError, type HostSettings } from '../../../docker/fleet.ts';
+import { writePrivately } from './home.ts';
 import { accessHome } from './home-access.ts';
 import type { ProcessIdentity } from './process-identity.ts';
 
@@ -47,15 +49,24 @@ export class ProcessRecords {
     return join(this.#directory, name);
   }
 
-  async list(): Promise<ProcessRecord[]> {
+  async #names(): Promise<string[]> {
     const names = await accessHome(this.#home, () =>
       readdir(this.#directory).catch((error: NodeJS.ErrnoException): string[] => {
         if (error.code === 'ENOENT') return [];
         throw error;
       }),
     );
+    return names.filter((name) => /^node-\d+$/.test(name));
+  }
+
+  /** The nodes that have a data directory. Such a node lacks a record when the user has removed an unreadable one. */
+  async namesWithData(): Promise<string[]> {
+    return (await this.#names()).filter((name) => existsSync(join(this.directoryOf(name), 'data')));
+  }
+
+  async list(): Promise<ProcessRecord[]> {
     const records: ProcessRecord[] = [];
-    for (const name of names.filter((each) => /^node-\d+$/.test(each))) {
+    for (const name of await this.#names()) {
       const record = await this.#read(name);
       if (record !== undefined) records.push(record);
     }
@@ -82,8 +93,7 @@ export class ProcessRecords {
     const path = join(directory, 'process.json');
     await accessHome(this.#home, async () => {
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      await writeFile(`${path}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600 });
-      await rename(`${path}.new`, path);
+      await writePrivately(path, `${JSON.stringify(record)}\n`);
     });
   }
 

@@ -351,6 +351,30 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     server.close();
   });
 
+  /** Leaves a store without a record, as a user does who removes an unreadable one. Returns the store's path. */
+  async function storeWithoutRecord(node: string): Promise<string> {
+    const store = join(home.directory, 'nodes', node, 'data', 'store');
+    await mkdir(store, { recursive: true });
+    return store;
+  }
+  const failAtLastStep = ({ done }: { done?: boolean }): void => {
+    if (done) throw new Error('the last step failed');
+  };
+
+  it('a failed up keeps the data of a node whose record was removed', async () => {
+    await home.makeSecrets();
+    const store = await storeWithoutRecord('node-1');
+    await expect(openProcesses().up(1, failAtLastStep)).rejects.toThrow('the last step failed');
+    await stat(store);
+  });
+
+  it('up makes no new keys for the data of a node whose record was removed', async () => {
+    const store = await storeWithoutRecord('node-2');
+    const failure = await openProcesses().up(1, failAtLastStep).catch(String);
+    await stat(store);
+    expect(failure).toMatch(/The secrets .* are no longer in/);
+  });
+
   it('an interrupted up says what is left and how to remove it', async () => {
     let isHeard: boolean[] = [];
     // Like npm, which forwards the signal that the terminal has sent to both.

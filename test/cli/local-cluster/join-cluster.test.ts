@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -76,4 +76,13 @@ test('a host keeps its invitation and address when a start for another cluster f
   await expect(joinCluster({ ...host, invitation: theirs, joinAddress })).rejects.toThrow('interrupted');
   expect(String((await host.home.secrets())?.invitation).trim()).toBe(formatInvitation(first));
   expect(await host.home.hostSettings()).toEqual(settings);
+});
+
+test('a failed join keeps the data of a node whose record was removed', async () => {
+  const { fleet, home } = await joinedHost({}, () => Promise.reject(new Error('the port is taken')));
+  const store = join(home.directory, 'nodes', 'node-1', 'data', 'store');
+  await mkdir(store, { recursive: true });
+  const invitation = { ...first, expiresMs: Number.MAX_SAFE_INTEGER };
+  await expect(joinCluster({ fleet: { ...fleet, list: async () => [] }, home, invitation })).rejects.toThrow();
+  await stat(store);
 });
