@@ -12,7 +12,7 @@ import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
 export const labels = {
   cluster: 'conclave.cluster',
   node: 'conclave.node',
-  /** Number of founding members that the node was told to expect. */
+  /** Number of founding members, on a node that is or was one of them; else 0. */
   expect: 'conclave.expect',
   portFirst: 'conclave.port-first',
   /** Host under which the node's admin port is reached; 127.0.0.1 when the label is missing. */
@@ -53,6 +53,8 @@ export interface NodePlan {
   image: string;
   /** Number of founding members; 0 for a node that only joins. */
   expect: number;
+  /** Whether the node founded the cluster alone, and others have joined. With an empty disk it must not found a second one. */
+  isFormerFounder?: boolean;
   /** Number of nodes that the cluster has when all new ones have joined. */
   growsTo?: number | undefined;
   portFirst: number;
@@ -108,10 +110,14 @@ function announcedBy({ cluster, number, hostSettings: { joinAddress, nodeName } 
   return joinAddress === undefined ? inner : [...inner, announcedOf(joinAddress, number)];
 }
 
-/** The addresses that a node dials first. Of the nodes on other engines, these are the founders and the earlier ones. */
-function joinedBy({ cluster, number, join, share }: NodePlan): string[] {
+/**
+ * The addresses that a node dials first. Of the nodes on other engines, these are the founders and the earlier ones. A
+ * former founder has none of either, and dials the later ones.
+ */
+function joinedBy({ cluster, number, join, share, isFormerFounder }: NodePlan): string[] {
+  const last = isFormerFounder ? Number.POSITIVE_INFINITY : Math.max(share?.founders ?? 0, number);
   const near = join.filter((other) => share?.elsewhere.has(other) !== true).map((other) => addressOf(cluster, other));
-  const far = [...(share?.elsewhere ?? [])].filter(([other]) => other <= Math.max(share?.founders ?? 0, number));
+  const far = [...(share?.elsewhere ?? [])].filter(([other]) => other <= last);
   return [...near, ...far.map(([, address]) => address)];
 }
 
@@ -156,7 +162,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_NAME: nodeNameOf(number),
     CONCLAVE_ANNOUNCE: announcedBy(plan).join(','),
     CONCLAVE_JOIN: joinedBy(plan).join(','),
-    CONCLAVE_EXPECT: String(expect),
+    CONCLAVE_EXPECT: String(plan.isFormerFounder ? 0 : expect),
     ...growthVariables(expect, plan.growsTo),
     CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,

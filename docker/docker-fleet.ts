@@ -36,7 +36,6 @@ import {
   isRemoved,
   type NodeSecrets,
   type OnProgress,
-  type Replacer,
   type UpResult,
 } from './fleet.ts';
 import { checkPorts, isAnswered } from './host-port.ts';
@@ -133,6 +132,8 @@ interface CreatePlan {
   secrets: NodeSecrets;
   /** Number of founding members. */
   expect: number;
+  /** See `#hasGrown`. */
+  hasGrown: boolean;
   engine: NodeEngine | undefined;
   hostSettings: HostSettings;
   peerBind: string | undefined;
@@ -149,7 +150,7 @@ class ContainerFleet implements DockerFleet {
   readonly kind = 'docker';
   readonly name: string;
   readonly engine: Engine;
-  readonly replacer: Replacer;
+  readonly replacer: ContainerReplacer;
   readonly #options: DockerFleetOptions;
 
   constructor(options: DockerFleetOptions, engine: Engine) {
@@ -172,7 +173,7 @@ class ContainerFleet implements DockerFleet {
     isHealthy: HealthCheck = async () => true,
     findLeader?: FindLeader,
   ): Promise<UpResult> {
-    const { present, founders, portFirst, volumes, networks } = await this.#survey();
+    const { present, founders, hasGrown, portFirst, volumes, networks } = await this.#survey();
     checkCount(this.name, count, Math.max(founders, ...present.map((node) => node.number), 0));
     const hostSettings = await this.#options.home.hostSettings();
     const refused = present.filter((node) => needsNewContainer(node, hostSettings));
@@ -206,7 +207,7 @@ class ContainerFleet implements DockerFleet {
         const shared = { image, count, expect, portFirst, address, secrets, engine, hostSettings, peerBind };
         const timeouts = hasNodes ? {} : timeoutsForSize(wanted.length, turns.cores, notices);
         const settings = { ...timeouts, ...given(settingNames) };
-        const plan: CreatePlan = { ...shared, programs, settings, refused, known, volumes, notices };
+        const plan: CreatePlan = { ...shared, programs, settings, hasGrown, refused, known, volumes, notices };
         start = this.#creator({ ...plan, growsTo: count - kept.filter(isRemoved).length }, missing, undo, findLeader);
         onProgress({ phase: 'nodes', text: `starting ${missing.length} of ${count} nodes` });
       }
@@ -281,7 +282,15 @@ class ContainerFleet implements DockerFleet {
       );
     }
     const volumes = new Set(others.volumes.map(({ Name }) => Name));
-    return { present, founders, portFirst: used || portFirst || portFirstDefault, volumes, networks };
+    const hasGrown = await this.#hasGrown(present);
+    return { present, founders, hasGrown, portFirst: used || portFirst || portFirstDefault, volumes, networks };
+  }
+
+  /** Whether the cluster is founded, and has other nodes than the first one. */
+  async #hasGrown(present: readonly FleetNode[]): Promise<boolean> {
+    const { home, share } = this.#options;
+    const hasOthers = present.some((node) => node.number > 1 && !isRemoved(node)) || (share?.elsewhere.size ?? 0) > 0;
+    return hasOthers && (await home.note())?.founded === true;
   }
 
   /** See `describeKept`. A container keeps its program and its settings, also when it is restarted. */
@@ -300,7 +309,7 @@ class ContainerFleet implements DockerFleet {
   /** See `ContainerHost`. */
   async #planAgain(node: Remade): Promise<() => Promise<void>> {
     const { number, image, programs, settings, container } = node;
-    const { present, founders } = await this.#survey();
+    const { present, founders, hasGrown } = await this.#survey();
     const hostSettings = await this.#options.home.hostSettings();
     const address = await this.#adminAddress();
     const { apiCertificate, ...keys } = await this.#secrets(present, []);
@@ -312,9 +321,10 @@ class ContainerFleet implements DockerFleet {
       settings,
       count: Math.max(number, ...present.map((one) => one.number)),
       expect: Math.max(founders, container.expect),
+      hasGrown,
       portFirst: container.portFirst,
       address,
-      secrets: { ...keys, ...node.secrets, ...(node.https && { apiCertificate }) },
+      secrets: { ...(!node.keepsKeys && keys), ...node.secrets, ...(node.https && { apiCertificate }) },
       engine: await this.#nodeEngine(image, new Set(), programs),
       hostSettings,
       peerBind: await findPeerBind(hostSettings, moved, address),
@@ -399,7 +409,7 @@ class ContainerFleet implements DockerFleet {
   }
 
   async #create(number: number, plan: CreatePlan, undo: Undo[]): Promise<void> {
-    const { count, expect, secrets, refused, known, volumes, notices, leader, ...made } = plan;
+    const { count, expect, hasGrown, secrets, refused, known, volumes, notices, leader, ...made } = plan;
     const before = refused.find((node) => node.number === number);
     if (before !== undefined) await this.engine.getContainer(before.handle).remove({ force: true });
     // Dials to the many nodes of a large cluster that start later would keep the founders from finding each other.
@@ -409,7 +419,7 @@ class ContainerFleet implements DockerFleet {
       .sort((a, b) => Number(nodeNameOf(b) === leader) - Number(nodeNameOf(a) === leader));
     const { programs } = plan;
     const own = { cluster: this.name, number, join, home: this.#options.home.directory, share: this.#options.share };
-    const founds = { expect: number <= expect ? expect : 0 };
+    const founds = { expect: number <= expect ? expect : 0, isFormerFounder: hasGrown && expect === 1 && number === 1 };
     const hasAgentVariables = secrets.agentVariables !== undefined;
     const hasOtlpHeaders = secrets.otlpHeaders !== undefined;
     const hasWebhookSecret = secrets.webhookSecret !== undefined;
@@ -537,11 +547,19 @@ class ContainerFleet implements DockerFleet {
   }
 
   async start(node: string): Promise<void> {
-    const { handle, state } = findNode(await this.list(), node);
-    const container = this.engine.getContainer(handle);
+    const present = await this.list();
+    const found = findNode(present, node);
+    // The settings of a container cannot be changed, and these date from when the node was alone.
+    if (isDown(found) && (await this.#hasGrown(present)) && (await this.#foundsAlone(found)))
+      return this.replacer.recreate(found);
+    const container = this.engine.getContainer(found.handle);
     // The container of a held node runs.
-    if (state === 'exited') await unlessStatus(container.stop(), 304);
+    if (found.state === 'exited') await unlessStatus(container.stop(), 304);
     await unlessStatus(container.start(), 304);
+  }
+
+  async #foundsAlone({ number, handle }: FleetNode): Promise<boolean> {
+    return number === 1 && (await this.engine.getContainer(handle).inspect()).Config.Env.includes('CONCLAVE_EXPECT=1');
   }
 
   async putDataFile(node: string, name: string, text: string): Promise<void> {

@@ -178,6 +178,8 @@ export interface HostSettings {
 /** The state directory of a cluster on the host. */
 export interface FleetHome {
   readonly directory: string;
+  /** `founded`: whether all nodes have been members at one time. */
+  note(): Promise<{ founded?: boolean } | undefined>;
   hostSettings(): Promise<HostSettings>;
   secrets(): Promise<NodeSecrets | undefined>;
   makeSecrets(): Promise<NodeKeys>;

@@ -282,6 +282,7 @@ const byName = (a: string, b: string): number => a.localeCompare(b, 'en', { nume
 /** The state directory as the fleet on one engine sees it. Only the whole fleet removes it. */
 const homeOn = (home: FleetHome, { peers }: EngineRecord): FleetHome => ({
   directory: home.directory,
+  note: () => home.note(),
   hostSettings: async () => ({ joinAddress: peers }),
   secrets: () => home.secrets(),
   makeSecrets: () => home.makeSecrets(),

@@ -50,6 +50,8 @@ export interface Remade extends NodeSetup {
   image: string;
   container: ContainerSetup;
   secrets: UserSecrets;
+  /** Whether the cluster's keys in the volume stay as they are. */
+  keepsKeys?: boolean;
 }
 
 /** What the replacer needs of its fleet. */
@@ -96,7 +98,10 @@ export class ContainerReplacer implements Replacer {
     return inParallel(nodes, inFlightMax, (node) => this.#setupOf(node, container));
   }
 
-  async #setupOf({ name, number, handle, admin }: FleetNode, wanted: GivenSettings['container']): Promise<NodeSetup> {
+  async #setupOf(
+    { name, number, handle, admin }: FleetNode,
+    wanted: GivenSettings['container'],
+  ): Promise<Required<NodeSetup>> {
     const { Config, Image } = await this.#host.engine.getContainer(handle).inspect();
     const variables: Variables = Object.fromEntries(Config.Env.map((line) => line.split(/=(.*)/s).slice(0, 2)));
     if (!this.#images.has(Image)) this.#images.set(Image, this.#readImage(Image, handle));
@@ -187,6 +192,16 @@ export class ContainerReplacer implements Replacer {
     await (await this.#plan(setup, () => {}))();
   }
 
+  /**
+   * Starts a node in a new container with the image and the settings of its present one. The node gets no newer keys,
+   * since it may have been removed from the cluster while it was down.
+   */
+  async recreate(node: FleetNode): Promise<void> {
+    const { container, ...setup } = await this.#setupOf(node, undefined);
+    const { Image: image } = (await this.#host.engine.getContainer(node.handle).inspect()).Config;
+    await (await this.#host.plan({ ...setup, container, image, secrets: secretsOf(container), keepsKeys: true }))();
+  }
+
   async #plan(setup: NodeSetup, onProgress: OnProgress, signal?: AbortSignal) {
     const { name, build, container } = setup;
     if (build === undefined || container?.base === undefined) {
@@ -197,18 +212,15 @@ export class ContainerReplacer implements Replacer {
     const { engine, options } = this.#host;
     const source = { ...options, distDirectory: this.#kept.directoryOf(build), base: container.base };
     const image = await ensureImage(engine, source, onProgress, signal);
-    const [agentVariables, otlpHeaders, webhookSecret, backupSecrets, siteProxy] = userSecrets.map((key) =>
-      bytesOf(container.secrets[key]),
-    );
-    const secrets = {
-      agentVariables,
-      otlpHeaders: otlpHeaders?.toString('utf8'),
-      webhookSecret,
-      backupSecrets,
-      siteProxy,
-    };
-    return this.#host.plan({ ...setup, container, image, secrets });
+    return this.#host.plan({ ...setup, container, image, secrets: secretsOf(container) });
   }
+}
+
+function secretsOf({ secrets }: ContainerSetup): UserSecrets {
+  const [agentVariables, otlpHeaders, webhookSecret, backupSecrets, siteProxy] = userSecrets.map((key) =>
+    bytesOf(secrets[key]),
+  );
+  return { agentVariables, otlpHeaders: otlpHeaders?.toString('utf8'), webhookSecret, backupSecrets, siteProxy };
 }
 
 const base64Of = (content: string | Uint8Array): string => Buffer.from(content).toString('base64');

@@ -212,6 +212,7 @@ export class EngineImitation {
     ],
     ['DELETE /containers/([^/]+)', (_, id) => this.#withContainer(id, (one) => this.#remove(this.containers, one.id))],
     ['POST /containers/([^/]+)/start', (_, id) => this.#withContainer(id, (one) => this.#start(one))],
+    ['POST /containers/([^/]+)/stop', (_, id) => this.#withContainer(id, (one) => this.#stop(one))],
     [
       'POST /containers/([^/]+)/wait',
       (_, id) => this.#withContainer(id, ({ exitCode }) => ({ status: 200, body: { StatusCode: exitCode } })),
@@ -275,6 +276,12 @@ export class EngineImitation {
   #start(container: FakeContainer): Answer {
     const ended = this.settings.run?.(container);
     Object.assign(container, ended === undefined ? { state: 'running' } : { ...ended, state: 'exited' });
+    return { status: 204 };
+  }
+
+  #stop(container: FakeContainer): Answer {
+    if (container.state !== 'running') return { status: 304 };
+    container.state = 'exited';
     return { status: 204 };
   }
 

@@ -9,7 +9,7 @@ import { type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet
 import { openHome } from '../../node/cli/local-cluster/home.ts';
 import { withEngine } from '../../node/cli/options/fleet-options.ts';
 import { freePorts } from '../ports.ts';
-import { EngineImitation } from './engine-imitation.ts';
+import { EngineImitation, type FakeContainer } from './engine-imitation.ts';
 import { makeStandIn, type StandIn } from './stand-in.ts';
 
 let standIn: StandIn;
@@ -165,5 +165,54 @@ describe('"--pull never"', () => {
     const setup = await setupOn('other:1');
     await expect((await open()).fleet.replacer.prepare(setup, () => {})).rejects.toThrow(/"--pull never" keeps it/);
     expectNoPull();
+  });
+});
+
+describe('the only founder of a cluster that has grown', () => {
+  const founder = () =>
+    [...engines[0].containers.values()].find(({ name }) => name.endsWith('node-1')) as FakeContainer;
+  const end = (exitCode: number): void => void Object.assign(founder(), { state: 'exited', exitCode });
+
+  async function grow(engineCount: number, founded = true): Promise<void> {
+    await up(1, { hosts: hosts.slice(0, engineCount) });
+    await openHome(homeOf()).writeNote({ kind: 'docker', name: 'c', founded });
+    const { id } = founder();
+    await up(2);
+    expect(founder().id, 'a running node is left alone').toBe(id);
+  }
+
+  it.each([
+    ['is down', 137, 1],
+    ['lacks its keys on an emptied volume', 64, 1],
+    ['has the other node on another engine', 137, 2],
+  ])('only joins after up, if it %s', async (_, exitCode, engineCount) => {
+    await grow(engineCount);
+    end(exitCode);
+    await up(2);
+    expect(variablesOf('node-1')).toMatchObject({ CONCLAVE_EXPECT: '0', CONCLAVE_JOIN: expect.stringMatching(/tcp/) });
+    expect(founder().state).toBe('running');
+  });
+
+  it('gets one new container for a rejoin, with its image and settings, and no newer key', async () => {
+    vi.stubEnv('CONCLAVE_LOG_LEVEL', 'debug');
+    await grow(1);
+    vi.unstubAllEnvs();
+    const { Image } = founder().config;
+    end(65);
+    engines[0].asked.length = 0;
+    await (await open()).fleet.start('node-1');
+    expect(variablesOf('node-1')).toMatchObject({ CONCLAVE_EXPECT: '0', CONCLAVE_LOG_LEVEL: 'debug' });
+    expect(engines[0].asked.filter(({ method, body }) => method === 'PUT' && body.includes('network.key'))).toEqual([]);
+    const { id } = founder();
+    end(137);
+    await up(2);
+    expect(founder()).toMatchObject({ id, state: 'running', config: { Image } });
+  });
+
+  it('still founds the cluster if it has not done so yet', async () => {
+    await grow(1, false);
+    end(64);
+    await up(2);
+    expect(variablesOf('node-1')).toMatchObject({ CONCLAVE_EXPECT: '1' });
   });
 });
