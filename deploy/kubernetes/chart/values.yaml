@@ -8,7 +8,7 @@ keysSecret: ""
 # A Secret of type kubernetes.io/tls. With it, the API uses HTTPS.
 tlsSecret: ""
 
-# null leaves the number to an autoscaler.
+# Every upgrade sets this number, also after "kubectl scale". null keeps the present one, for an autoscaler.
 replicas: 3
 # The first so many pods found the cluster, and all others join it. It matters only at the first start.
 founders: 3

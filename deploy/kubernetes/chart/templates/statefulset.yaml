@@ -13,7 +13,8 @@ metadata:
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peers
-  {{- with .Values.replicas }}
+  {{- /* Kubernetes would take a number that an upgrade leaves out for 1, so null keeps the present one. */}}
+  {{- with .Values.replicas | default (dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
   replicas: {{ . }}
   {{- end }}
   # No pod is ready before a majority runs, so none may wait for the one before it. Updates still go one by one.
