@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (e414785254a36bba).
+# Rendered from the chart by scripts/manifests.ts (266350de2bfab25f).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.

@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (60d982f0d2525337).
+# Rendered from the chart by scripts/manifests.ts (f419ae0ff3030891).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.

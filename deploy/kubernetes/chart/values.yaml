@@ -10,7 +10,8 @@ tlsSecret: ""
 
 # Every upgrade sets this number, also after "kubectl scale". null keeps the present one, for an autoscaler.
 replicas: 3
-# The first so many pods found the cluster, and all others join it. It matters only at the first start.
+# The first so many pods found the cluster, and all others join it. They found another one if they all lose their
+# volumes. So raise 1 to 3 when you add pods: a single founder with an empty volume does not look for the others.
 founders: 3
 
 # Time for the drain of a pod that is replaced or evicted. Most drains take seconds, and the pod then ends at once.
