@@ -76,15 +76,19 @@ export async function deployAt(session: Session, client: Client, site: string, w
   });
 }
 
+/**
+ * `conclave scale --at`. Home's last report may be old, so without `--yes` the site shrinks the group only if it still has
+ * the size that the user was asked about.
+ */
 export async function scaleAt(session: Session, client: Client, site: string, wanted: Wanted, yes?: boolean) {
   const { group, replicas } = wanted;
-  const surplus = agentsOf(await client.get<SiteAnswer>(pathOfSite(site)), group).slice(replicas);
-  await confirmLoss(
-    surplus.map(({ id }) => id),
-    { yes },
-    session.console,
-  );
-  await order(session, client, site, client.put(pathOfGroup(site, group), { replicas }), wanted);
+  const { groups } = await client.get<SiteAnswer>(pathOfSite(site));
+  const seen = groups.find((one) => one.group === group)?.replicas ?? 0;
+  // Agents that the report lacks may have started since.
+  const surplus = Array.from({ length: seen }, (_, at) => `${group}-${at + 1}`).slice(replicas);
+  await confirmLoss(surplus, { yes }, session.console);
+  const condition = yes ? '' : `?if-replicas=${seen}`;
+  await order(session, client, site, client.put(pathOfGroup(site, group) + condition, { replicas }), wanted);
 }
 
 /** `name`: a group, or a single agent. */

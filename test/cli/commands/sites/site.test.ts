@@ -63,6 +63,23 @@ describe('remote sites', () => {
     expect([(await here.conclave(...line.split(' '), '--yes')).code, asked(type).length]).toEqual([0, 1]);
   });
 
+  it.each([
+    ['scale worker 3', 1],
+    ['scale unreported 3', 0],
+    ['scale worker 0 --yes', undefined],
+  ])('%s lets the site delete no agent without consent', async (line, ifReplicas) => {
+    answerWith({ outcome: 'pending' }, 'autonomous');
+    await here.conclave(...line.split(' '), '--at', 'eu-1');
+    const orders = asked('siteOrder') as { order: { ifReplicas?: number } }[];
+    expect(orders.map(({ order }) => order.ifReplicas)).toEqual([ifReplicas]);
+  });
+
+  it('scale --at needs --yes also for agents that may have started since the last report', async () => {
+    const { status } = siteView();
+    here.node.answers.site = () => siteView({ state: 'autonomous', status: status && { ...status, agents: [] } });
+    expect((await here.conclave('scale', 'worker', '0', '--at', 'eu-1')).code).toBe(4);
+  });
+
   it('site leave and site remove name the agents although the command was repeated after a lost answer', async () => {
     here.node.answers.homeLeave = () => ({ site: '', agents: [] });
     here.node.answers.siteRemove = ({ site }) => ({ site, agents: [] });
