@@ -343,15 +343,19 @@ function registerViewCommands(program: Command, session: Session): void {
 const missingText = (node: string): string =>
   `The node that answered, ${node}, has no connection to a majority: recent events of other nodes are missing here.`;
 
+/** Ctrl-C ends the work, and so does a closed pipe, which is no failure. */
 async function untilInterrupted(session: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const abort = new AbortController();
   const stopListening = onInterrupt(() => {
     session.exitCode = exitCodes.interrupted;
     abort.abort();
   });
+  const end = (): void => abort.abort();
+  session.console.out.on('error', end);
   try {
     await work(abort.signal);
   } finally {
     stopListening();
+    session.console.out.off('error', end);
   }
 }

@@ -43,7 +43,6 @@ async function verify(session: Session, options: Globals & { withFailures: boole
   const { signal } = abort;
   const trial: Trial = { options, withinMs: timeout * 1_000, signal, nodes: [], entries: [], hasFailed: false };
   const columns = (console.out.isTTY && (console.out as WriteStream).columns) || Number.POSITIVE_INFINITY;
-  // A pipe gets its output at the end: a reader that leaves early, such as `head`, ends this process before the cleanup.
   const isLive = console.out.isTTY === true && !json;
   const status = new StatusLine(console, isLive);
   const interrupt = (): void => {

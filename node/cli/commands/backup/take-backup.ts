@@ -45,7 +45,7 @@ async function writeOut(out: Console['out'] & { fd?: number }, bytes: Bytes): Pr
     for await (const piece of bytes) writeFileSync(fd, piece);
     return fsyncSync(fd);
   }
-  // Other commands end well when their pipe is closed. Here the write reports it as a failure.
+  // Other commands ignore a closed pipe. Here the write reports it as a failure.
   out.removeAllListeners('error').on('error', () => undefined);
   for await (const piece of bytes)
     await new Promise((resolve, reject) => out.write(piece, (error) => (error ? reject(error) : resolve(undefined))));

@@ -48,7 +48,7 @@ async function startRun(
     const run = await client.api<RunAnswer>('POST', `/flows/${encodeURIComponent(flow)}/runs`, body);
     if (detach) return print(session.console, json, run, () => run.id);
     if (!json) session.console.err.write(`Run ${run.id} of ${run.flow}\n`);
-    await followRun(session, client, flow, id, false);
+    await followRun(session, client, flow, id);
   });
 }
 

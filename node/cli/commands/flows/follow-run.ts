@@ -76,18 +76,38 @@ class StreamPrinter {
   }
 }
 
-/** Prints the stream of a run from its beginning, then its result. `listsEvents`: with `--json`, one line for each. */
-export async function followRun(session: Session, client: Client, flow: string, id: string, listsEvents: boolean) {
+interface FollowOptions {
+  /** With `--json`, each event gets a line. */
+  listsEvents?: boolean;
+  /** The command has changed nothing, so it ends with 0 when its pipe is closed. */
+  onlyFollows?: boolean;
+}
+
+/** Prints the stream of a run from its beginning, then its result. */
+export async function followRun(
+  session: Session,
+  client: Client,
+  flow: string,
+  id: string,
+  options: FollowOptions = {},
+) {
+  const { listsEvents, onlyFollows } = options;
   const { console, globals } = session;
   const path = runPath(flow, id);
   const printer = new StreamPrinter(console);
   const asJson: OnEvent = (event) => void (listsEvents && console.out.write(`${printableJson(event)}\n`));
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
-  const isOver = await readEvents(client, path, globals.json ? asJson : printer.take, abort.signal).finally(() => {
+  const closed = new AbortController();
+  const close = (): void => closed.abort();
+  if (onlyFollows) console.out.on('error', close);
+  const signal = AbortSignal.any([abort.signal, closed.signal]);
+  const isOver = await readEvents(client, path, globals.json ? asJson : printer.take, signal).finally(() => {
     stopListening();
+    console.out.off('error', close);
     printer.endLine();
   });
+  if (closed.signal.aborted) return;
   if (!isOver) {
     session.exitCode = exitCodes.interrupted;
     return printer.note(`The run goes on: "conclave runs ${flow} ${id}" with --follow or --cancel.`);

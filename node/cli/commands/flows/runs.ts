@@ -137,7 +137,7 @@ function runs(session: Session, flow: string | undefined, id: string | undefined
       );
     }
     const changed = await change(client, runPath(flow, id), options);
-    if (options.follow) return followRun(session, client, flow, id, true);
+    if (options.follow) return followRun(session, client, flow, id, { listsEvents: true, onlyFollows: !changed });
     if (changed === undefined) return showRun(session, client, runPath(flow, id));
     print(session.console, json, changed.run, () => `The run ${id} ${changed.done}.`);
   });
