@@ -1,3 +1,4 @@
+import { siteLimits } from '../../node/core/model/sites/limits.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { World } from '../world/world.ts';
 
@@ -27,7 +28,8 @@ interface Segment {
 
 /**
  * A link between a site and its home, which behaves as TCP does: frames arrive whole and in order, wait while their
- * direction is cut, and are lost only together with the link.
+ * direction is cut, and are lost only together with the link. As in the real transport, an end closes the link when too
+ * much is unsent; here that is all that has not arrived.
  */
 export class Link {
   readonly site: End;
@@ -51,6 +53,12 @@ export class Link {
     if (this.#isSilent) return;
     const direction = from === this.site ? 'up' : 'down';
     const segments = this.#underWay[direction];
+    const unsentBytes = segments.reduce((sum, segment) => sum + (segment.bytes?.byteLength ?? 0), 0);
+    if (bytes !== undefined && unsentBytes > siteLimits.unsentBytesMax) {
+      segments.length = 0;
+      tellClosed(from, 'the other side does not read what is sent');
+      return this.send(from, undefined);
+    }
     const { timeline } = from.world;
     const atMs = Math.max(timeline.nowMs + this.#carrier.latencyMs(), segments.at(-1)?.atMs ?? 0);
     segments.push({ atMs, bytes });

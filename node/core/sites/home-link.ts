@@ -14,6 +14,7 @@ import type { Home } from '../model/sites/home.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { delayAfter } from '../primitives/backoff.ts';
+import { AnswerWindow } from './answer-window.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
@@ -49,6 +50,7 @@ interface Session {
   receipt?: Receipt;
   /** Number of calls that have no answer yet. */
   calls: number;
+  answers: AnswerWindow;
 }
 
 const dialPauses = { msMin: 200, msMax: 5_000 };
@@ -119,7 +121,8 @@ export class HomeLink {
     const { start, nowMs, out } = this.#context;
     const link = `${start}-home-${this.#dials}`;
     const told = { serial: 0, atMs: Number.NEGATIVE_INFINITY, cursor: 0, index: -1, status: '' };
-    this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0 };
+    const answers = new AnswerWindow(this.#context, (bytes) => this.#session?.line?.sendBytes(bytes));
+    this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0, answers };
     out.push({ type: 'dialHome', link, siteId, credentials, addresses });
     this.#dials += 1;
   }
@@ -159,8 +162,9 @@ export class HomeLink {
     line.pingIfQuiet();
   }
 
-  #hasNews({ cursor }: Home, { told, isPoked, receipt }: Session, line: Line<SiteFrame>): boolean {
-    if (isPoked || cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
+  #hasNews({ cursor }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
+    if (isPoked || answers.needsReceipt) return true;
+    if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
     return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
   }
 
@@ -176,6 +180,7 @@ export class HomeLink {
     Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor });
     session.isAnswered = false;
     session.isPoked = false;
+    session.answers.onAccountSent();
     const load = this.#load.read();
     const { serial } = told;
     line.send({
@@ -220,6 +225,7 @@ export class HomeLink {
     this.#pace.charge(intents.length, bytes);
     session.isAnswered = true;
     session.receipt = { ...receipt, intents: [] };
+    session.answers.onReceipt();
     this.#failures = 0;
     this.lastError = undefined;
     if (through >= this.#decisions.state.home.eventsFrom)
@@ -254,12 +260,13 @@ export class HomeLink {
 
   #onCall(home: Home, session: Session, { id, call }: { id: number; call: SiteCall }): void {
     const { callsMax: max } = siteLimits;
+    const deadlineMs = this.#context.nowMs + (typeof call.ttlMs === 'number' ? call.ttlMs : Number.POSITIVE_INFINITY);
     const answer = (outcome: CallOutcome): void => {
       const bytes = encodeFrame({ type: 'answer', id, outcome });
       const { answerBytesMax: bytesMax } = limits;
       if (bytes.byteLength > bytesMax) return answer(refusal(errors.answerTooLarge({ bytesMax })));
       session.calls -= 1;
-      if (this.#session === session) session.line?.sendBytes(bytes);
+      if (this.#session === session) session.answers.add({ id, bytes, deadlineMs });
     };
     session.calls += 1;
     if (session.calls > max) return answer(refusal(errors.backlogFull({ what: 'calls of home at the site', max })));

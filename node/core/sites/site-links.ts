@@ -7,7 +7,15 @@ import { siteLimits } from '../model/sites/limits.ts';
 import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Ask } from './call-scope.ts';
-import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
+import {
+  type CallOutcome,
+  decodeFrame,
+  encodeFrame,
+  type HomeFrame,
+  type SiteFrame,
+  siteFrames,
+  tryAgain,
+} from './frames.ts';
 import { Line } from './line.ts';
 import { Pace } from './pace.ts';
 import { errorOfSite, withoutControls } from './site-texts.ts';
@@ -35,9 +43,6 @@ interface Accepted {
   numbers: Map<string, number>;
   callBytes: number;
 }
-
-/** Makes the entry node of a call send it again, to the node that holds the link by then. */
-const tryAgain = refusal(errors.notLeader({ leader: '' }));
 
 /**
  * SiteLinks holds the links that sites have opened to this node of home, which need not be the leader. It passes each

@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto';
+import { siteLimits } from '../../core/model/sites/limits.ts';
 
 /** The version of all that runs inside TLS, agreed on by ALPN. A later version is offered beside this one. */
 export const linkProtocol = 'conclave-site/1';
@@ -66,8 +67,7 @@ export const limits = {
   /** Largest greeting or verdict. */
   controlBytes: 16 * 1024,
   frameBytes: 4 * 1024 * 1024,
-  /** A link is closed when more than this waits for a peer that does not read. */
-  unsentBytes: 16 * 1024 * 1024,
+  unsentBytes: siteLimits.unsentBytesMax,
 } as const;
 
 /** Options of every WebSocket. Ciphertext cannot be compressed. */

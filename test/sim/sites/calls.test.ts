@@ -48,6 +48,35 @@ test('a cancellation crosses a link that is full of tasks', () => {
   expect(tasks.filter(({ state }) => state !== 'waiting')).toHaveLength(6);
 });
 
+test.each([
+  ['wait at the site', 64],
+  ['are asked for again if the site cannot hold them', 4],
+])('large answers beyond the room of a link %s, and the link stays', (_name, heldMiB) => {
+  const before = { ...siteLimits };
+  onTestFinished(() => void Object.assign(siteLimits, before));
+  // All sizes are scaled down, to keep the test cheap.
+  const mib = 8 * 1024;
+  const scaled = (bytes: number): number => (bytes / 2 ** 20) * mib;
+  Object.assign(siteLimits, {
+    unsentBytesMax: scaled(before.unsentBytesMax),
+    answerWindowBytes: scaled(before.answerWindowBytes),
+    heldAnswerBytesMax: heldMiB * mib,
+  });
+  const roaming = new Roaming('large answers', { nodes: 1 });
+  const { home, site, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  // The counter keeps the code of an error in its state.
+  home.result(task('envoy-1', 1, { reply: { serial: 1, countsError: true }, error: { code: 'x'.repeat(mib) } }));
+  sites.line().delay(100);
+  const reads = Array.from({ length: 40 }, () => roaming.send({ type: 'state', agent: 'envoy-1', ttlMs }));
+  home.result(task('envoy-1', 2));
+  const overtaken = reads.filter(({ state }) => state === 'waiting').length;
+  sites.runUntil(() => reads.every(({ state }) => state !== 'waiting'));
+  expect(sites.line().acceptedFrom(site.world.nodes)).toBe(1);
+  expect(reads.map(({ outcome }) => said(outcome))).toEqual(Array(40).fill('ok'));
+  expect(overtaken).toBeGreaterThan(20);
+});
+
 test('a name means one agent at home, whichever site has another of that name', () => {
   const roaming = new Roaming('unique', { sites: 2, nodes: 1 });
   const { home, sites } = roaming;

@@ -32,6 +32,17 @@ export const siteLimits = {
   agentCallsShare: 0.75,
   /** The part that they may take together with the calls that list and cancel tasks. */
   cancelCallsShare: 0.875,
+  /** A link is closed when more than this waits for a peer that does not read. */
+  unsentBytesMax: 16 * 1024 * 1024,
+  /**
+   * Bytes of large answers without a receipt at which a site holds further ones back. With one more answer, an account
+   * and the small answers of all calls, this must stay below `unsentBytesMax`.
+   */
+  answerWindowBytes: 4 * 1024 * 1024,
+  /** An answer up to this size is never held back. */
+  smallAnswerBytesMax: 4 * 1024,
+  /** Bytes of the answers that a site holds back. */
+  heldAnswerBytesMax: 64 * 1024 * 1024,
   /** Heartbeats within the time after which a silent line counts as cut, and the range of the other side's time. */
   heartbeats: 5,
   silentMsMin: 5_000,
