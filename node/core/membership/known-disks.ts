@@ -228,6 +228,7 @@ export class KnownDisks {
   }
 
   tick(): void {
+    this.#rivals.tick();
     this.#releaseIfKnown();
     const { nowMs, settings } = this.#context;
     if (this.#isStarting) this.#callVoters();

@@ -35,6 +35,8 @@ export class Rivals {
   readonly #peers: Peers;
   /** At most one entry for each connected node. */
   readonly #rivals = new Map<NodeId, Rival>();
+  /** The nodes among them whose earlier process is asked again at the next tick. */
+  readonly #toAsk = new Set<NodeId>();
 
   constructor(context: Context, peers: Peers) {
     this.#context = context;
@@ -63,13 +65,25 @@ export class Rivals {
     const isSilent = rival.answers === 0 && nowMs - rival.sinceMs >= silentMsMax;
     if (this.#peers.peer(node) === undefined || isSilent) {
       this.#rivals.delete(node);
+      this.#toAsk.delete(node);
       return false;
     }
     this.#rivals.set(node, rival);
     if (rival.answers >= answersMin) this.turnAway(node, known, true);
     // Asks the earlier process, over the connection in use. The later one repeats its `hello` meanwhile.
-    else this.#peers.introduce(node, true);
+    else if (rival !== before) this.#peers.introduce(node, true);
+    else this.#toAsk.add(node);
     return true;
+  }
+
+  /**
+   * Repeats the questions to earlier processes. If the transport has moved to the connection of the later process, that
+   * one answers each question, which leads to the next. The exchange must go on, since only a `hello` gets the later
+   * process accepted, but not at the speed of the network.
+   */
+  tick(): void {
+    for (const node of this.#toAsk) if (this.#peers.isConnected(node)) this.#peers.introduce(node, true);
+    this.#toAsk.clear();
   }
 
   /** Tells all further processes of a node what is known of its disk, and where the earlier process runs. */

@@ -278,6 +278,26 @@ describe('two processes with the identity of one node', () => {
     expect(answersOf(handle(saying('b', 12, 13), 3_100))).toBeGreaterThan(0);
   });
 
+  test('a restarted process that answers in place of the earlier one is asked once a tick, until it is accepted', () => {
+    const handle = meeting();
+    handle(saying('a', 0, 12));
+    const asks = (effects: Effect[]): boolean =>
+      effects.some((one) => one.type === 'send' && one.message.type === 'hello' && one.message.body.wants);
+    const answer = saying('b', 12, 13, { wants: false });
+    let isAsked = asks(handle(saying('b', 12, 13), 10));
+    let answers = 0;
+    let last: Effect[] = [];
+    for (let nowMs = 20; nowMs < 3_500; nowMs += 10) {
+      const effects = handle(isAsked ? answer : { type: 'wake' }, nowMs);
+      if (isAsked) [answers, last] = [answers + 1, effects];
+      isAsked = asks(effects);
+    }
+    expect(answers).toBeLessThan(35);
+    expect(last).toContainEqual(
+      expect.objectContaining({ writes: [expect.objectContaining({ key: keys.disk('n2') })] }),
+    );
+  });
+
   test('the earlier process is ignored and told to exit once the log has the later one', () => {
     const founders = Raft.bootstrapEntries({ voters: ['n1', 'n2', 'n3'], learners: [] });
     const handle = meeting([writeJson(keys.hardState, { term: 1, vote: '' }), ...founders.map(writeEntry)]);
