@@ -1,5 +1,6 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../interface/context.ts';
+import { isBranch } from '../model/branch.ts';
 import type { Quorum } from '../model/quorum.ts';
 import type { StateChange } from '../model/state-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -226,7 +227,7 @@ export class Replication {
     // A step that waits for room is on its way, too.
     progress.inFlight = { sequence, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
     const results = step?.results ?? this.#source.all();
-    if (node !== self && !this.#takeRoom(node, progress, bytesOf(step?.changes ?? state, results))) return;
+    if (!this.#takeRoom(node, progress, bytesOf(step?.changes ?? state, results))) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -247,6 +248,8 @@ export class Replication {
   }
 
   #takeRoom(node: NodeId, progress: Progress, bytes: number): boolean {
+    // In a minority, a holder may answer only for branches. They must not wait behind the steps that it ignores.
+    if (node === this.#context.self || isBranch(this.#agent)) return true;
     return this.#holder.stepWindows.take(node, progress, bytes, () => {
       if (this.#progress.get(node) === progress) this.#send(node, progress);
     });

@@ -20,6 +20,8 @@ interface Window {
 export class StepWindows {
   readonly #context: Context;
   readonly #windows = new Map<NodeId, Window>();
+  /** The sender whose turn it is. */
+  #served: object | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -32,7 +34,8 @@ export class StepWindows {
     if (bytes <= smallShare * settings.stepWindowBytes) return true;
     let window = this.#windows.get(node);
     if (window === undefined) this.#windows.set(node, (window = { bytes: 0, sent: new Map(), waiting: new Map() }));
-    if (window.bytes >= settings.stepWindowBytes) {
+    // A repetition has just freed its own room, and must not take it back.
+    if (window.bytes >= settings.stepWindowBytes || (window.waiting.size > 0 && sender !== this.#served)) {
       window.waiting.set(sender, send);
       return false;
     }
@@ -61,11 +64,13 @@ export class StepWindows {
     for (const [sender, send] of window.waiting) {
       if (window.bytes >= this.#context.settings.stepWindowBytes) return;
       window.waiting.delete(sender);
+      this.#served = sender;
       send();
+      this.#served = undefined;
     }
   }
 
-  /** A step without an answer counts as lost after the retry time. Its repetition queues behind the other senders. */
+  /** A step without an answer counts as lost after the retry time. */
   tick(): void {
     const { nowMs, settings } = this.#context;
     for (const [node, { sent, waiting }] of this.#windows) {

@@ -40,8 +40,9 @@ test('a step without an answer loses its room, and its repetition waits behind t
   for (const name of ['a', 'b', 'c'] as const) send(name);
   for (let round = 0; round < 3; round++) {
     context.nowMs += holderRetryMs;
-    windows.tick();
+    // A node ticks its agents before its windows.
     if (round === 0) send('a');
+    windows.tick();
   }
   expect(sent).toEqual(['a', 'b', 'c', 'a']);
 });
