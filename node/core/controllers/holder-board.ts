@@ -109,9 +109,8 @@ export class HolderBoard {
     return holders.filter(({ isFull }) => isFull).map(({ node }) => node);
   }
 
-  /** Notes that the target of a move has no room for the agent's state, which its load report may show only later. */
-  onTargetFull({ id }: AgentRecord, target: NodeId): void {
-    const { stateBytes = 0 } = this.#reports.get(id)?.holders ?? {};
+  /** Notes that the target of a move has no room for a state, which its load report may show only later. */
+  onTargetFull(target: NodeId, stateBytes: number): void {
     const untilMs = this.#context.nowMs + refusalMsMax;
     this.#refusals.set(target, { stateBytes, keptBytes: this.#nodes.keptBytes(target), untilMs });
   }

@@ -230,7 +230,7 @@ export class Manager {
       isSilent: (node) => deadMembers.isSilent(node),
       taskBefore: (agent) => holders.movesAfter(agent),
       holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
-      onTargetFull: (agent, target) => holders.onTargetFull(agent, target),
+      onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
     });
     const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
       ...observers,

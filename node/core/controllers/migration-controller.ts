@@ -51,7 +51,7 @@ interface MoveView {
   /** The holders that the agent is to have on its target. */
   holdersOn(agent: AgentRecord, host: NodeId): NodeId[];
   /** Hears that the target of a move has no room for the agent's state, so that the next move has another one. */
-  onTargetFull(agent: AgentRecord, target: NodeId): void;
+  onTargetFull(target: NodeId, stateBytes: number): void;
 }
 
 interface FollowedMove {
@@ -192,7 +192,7 @@ export class MigrationController {
     const migration = agent?.migration;
     if (agent?.placement?.host !== from || migration?.since !== since || migration.epoch !== undefined) return;
     if (!this.#decisions.isReady() || this.isProposed(id)) return;
-    if (reason === targetIsFull) this.#view.onTargetFull(agent, migration.target);
+    if (reason === targetIsFull) this.#view.onTargetFull(migration.target, bytes);
     if (reason !== '') this.#fail(agent.id, migration, reason, true);
     else this.#switch(agent, migration, bytes);
   }

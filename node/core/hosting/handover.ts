@@ -114,10 +114,11 @@ export class Handover {
     const { target, since } = this.#migration;
     const { context, replication } = this.#init;
     const { nowMs } = context;
-    // An agent that stays on this node waits for room: the failure of an upgrade would be blamed on the new version.
-    if (target !== context.self && replication.isRefusedBy(target)) return this.#reportIfDue(since, 0, targetIsFull);
-    if (!this.#isThere) return;
     const { sequence, state } = this.#init.history.newest();
+    // An agent that stays on this node waits for room: the failure of an upgrade would be blamed on the new version.
+    if (target !== context.self && replication.isRefusedBy(target))
+      return this.#reportIfDue(since, state.length, targetIsFull);
+    if (!this.#isThere) return;
     const acked = replication.ackedBy(target);
     if (acked < 0) return;
     if (!this.#holds) {

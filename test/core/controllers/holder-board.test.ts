@@ -194,11 +194,11 @@ test('a target that refused a state counts as full for states as large, until it
     return agent;
   });
   const barred = (): string[] => all.filter((agent) => board.withoutRoom(agent).has('n2')).map(({ id }) => id);
-  board.onTargetFull(all[1] as AgentRecord, 'n2');
+  board.onTargetFull('n2', 3 * defaultSettings.stateChunkBytes);
   expect(barred()).toEqual(['a3', 'a4']);
   keptBytes = 1;
   expect(barred()).toEqual([]);
-  board.onTargetFull(all[2] as AgentRecord, 'n2');
+  board.onTargetFull('n2', 4 * defaultSettings.stateChunkBytes);
   board.look();
   expect(barred()).toEqual(['a4']);
   context.nowMs = 60_000;

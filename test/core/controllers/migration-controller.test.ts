@@ -53,7 +53,7 @@ class Scene {
       isSilent: () => false,
       taskBefore: () => this.task,
       holdersOn: () => ['n2'],
-      onTargetFull: (_agent: AgentRecord, node: string) => void this.full.push(node),
+      onTargetFull: (node: string) => void this.full.push(node),
     };
     const decision = { strategy: 'least_loaded', node: 'n2', ranked: [], rejected: [] };
     const placer = { arrived: () => {}, preview: () => decision } as unknown as Placer;
