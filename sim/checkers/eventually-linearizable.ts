@@ -17,8 +17,8 @@ export class Linearizable implements Checker {
   readonly #agents = new History(counterModel, limits);
   readonly #names = new History(namesModel, limits);
   readonly #nowMs: () => number;
-  /** Keys without a verdict within the limits. */
-  readonly undecided: string[] = [];
+  /** Histories without a complete verdict: the search reached its limit, or the recording has `stopped`, and why. */
+  readonly undecided: { what: string; stopped: string | undefined }[] = [];
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -74,11 +74,9 @@ export class Linearizable implements Checker {
     for (const name of this.#names.keys) this.#judge(`commands about ${name}`, this.#names.check(name));
   }
 
-  #judge(what: string, judgement: Judgement<unknown, unknown>): void {
-    if (judgement.verdict === 'undecided') this.undecided.push(what);
-    if (judgement.verdict === 'violation') {
-      throw new Violation(this.name, `${what} cannot have happened one by one: ${judgement.evidence}`);
-    }
+  #judge(what: string, { verdict, evidence, stopped }: Judgement<unknown, unknown>): void {
+    if (verdict === 'violation') throw new Violation(this.name, `${what} cannot have happened one by one: ${evidence}`);
+    if (verdict === 'undecided' || stopped !== undefined) this.undecided.push({ what, stopped });
   }
 }
 

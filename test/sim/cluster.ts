@@ -118,7 +118,8 @@ export class Cluster {
     workload.stop();
     world.runUntil(() => workload.isDrained, settleWithinMs, 'an answer to every task');
     this.simulation.judge();
-    const [undecided] = this.simulation.linearizable.undecided;
-    if (undecided !== undefined) throw world.failure(undecided, new Violation('eventually-linearizable', undecided));
+    // A recording may stop, as it does after a loss that a test accepts. The search itself must come to an end.
+    const { what } = simulation.linearizable.undecided.find(({ stopped }) => stopped === undefined) ?? {};
+    if (what !== undefined) throw world.failure(what, new Violation('eventually-linearizable', what));
   }
 }

@@ -1,6 +1,6 @@
 import type { Outcome } from '../../../sim/run/job.ts';
 import { colors, tableOf } from '../output/output.ts';
-import { barText, durationText } from '../output/sim-text.ts';
+import { barText, durationText, undecidedParts } from '../output/sim-text.ts';
 
 interface SwarmInit {
   seed: number;
@@ -30,6 +30,7 @@ export class Swarm {
   #virtualMs = 0;
   #acknowledgedCount = 0;
   #faults = 0;
+  #undecidedCount = 0;
   #elapsedMs = 0;
 
   constructor(init: SwarmInit) {
@@ -69,6 +70,7 @@ export class Swarm {
     this.#virtualMs += virtualMs;
     this.#acknowledgedCount += counts['acknowledged'] ?? 0;
     this.#faults += counts['faults'] ?? 0;
+    this.#undecidedCount += counts['undecided'] ?? 0;
     if (!ok && this.broken.length < brokenMax) this.broken.push(outcome);
     for (const [mark, hits] of Object.entries(outcome.marks)) this.marks.set(mark, (this.marks.get(mark) ?? 0) + hits);
     const { runs, collect } = this.#init;
@@ -84,6 +86,7 @@ export class Swarm {
     const lines = [
       `${this.#doneCount} of ${this.#init.runs} seeds in ${durationText(Math.round(elapsedMs / 1_000))} (${rate} an hour)`,
       `${(this.#virtualMs / 3_600_000).toFixed(2)} h of virtual time · ${this.#faults} faults · ${this.#acknowledgedCount} tasks acknowledged`,
+      ...undecidedParts(this.#undecidedCount),
     ];
     if (this.broken.length === 0) return lines.join('\n');
     const rows = this.broken
@@ -113,6 +116,7 @@ export class Swarm {
       elapsedMs: Math.round(this.#elapsedMs),
       acknowledged: this.#acknowledgedCount,
       faults: this.#faults,
+      undecided: this.#undecidedCount,
       marks: Object.fromEntries(this.marks),
       broken: this.broken.map(({ plan, verdict }) => ({
         seed: plan.seed,

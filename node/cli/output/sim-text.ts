@@ -21,6 +21,11 @@ export function nodesText({ nodes, remoteSites }: Outcome['plan']): string {
   return `${plural(nodes, 'node')}${remoteSites ? ` at home, sites of ${remoteSites.nodes.join(' and ')}` : ''}`;
 }
 
+/** The part of a summary that counts the histories which were not checked to their end; none if all were. */
+export function undecidedParts(count: number): string[] {
+  return count === 0 ? [] : [`linearizability of ${plural(count, 'history', 'histories')} undecided`];
+}
+
 /** Summarizes a run in one line. */
 export function summaryText({ verdict, plan }: Outcome): string {
   const { counts, virtualMs, steps, hash } = verdict;
@@ -33,6 +38,7 @@ export function summaryText({ verdict, plan }: Outcome): string {
     ...(plan.remoteSites ? [counted('intents', 'intent'), counted('moves', 'move')] : []),
     ...(plan.flows ? [`${counts['runs']} runs of flows`, `${counts['tries']} tries of their steps`] : []),
     counted('terms', 'term'),
+    ...undecidedParts(counts['undecided'] ?? 0),
     `${steps} steps, hash ${hash}`,
   ];
   return parts.join(' · ');

@@ -18,6 +18,7 @@ export function runSitesPlan(plan: Plan, simulation = new SitesSimulation(plan))
     terms: sum(all.clusters.map(({ ledger }) => ledger.term)),
     faults: world.trace.faultCount,
     decisions: sum(all.clusters.map(({ ledger }) => ledger.raftIndexOf(ledger.index))),
+    undecided: simulation.linearizable.undecided.length,
     intents: events.get('intentAccepted') ?? 0,
     moves: events.get('siteMoveCommitted') ?? 0,
   };

@@ -58,7 +58,7 @@ export class SitesSimulation {
   readonly #accounts = new AccountInOrder();
   readonly #parted = new Parted();
   readonly #checkers: readonly SitesChecker[];
-  readonly #linearizable = new Linearizable(() => this.world.nowMs);
+  readonly linearizable = new Linearizable(() => this.world.nowMs);
   readonly #moves = new LoggedMoves();
   readonly #excuses: Excuses;
   /** Undefined while every cluster has room for every agent. */
@@ -80,7 +80,7 @@ export class SitesSimulation {
     this.world = all.home.world;
     this.#operators = new SitesOperators(all, settings, plan.workload);
     const { parting } = this.#operators;
-    this.callers = new Callers(all, parting, this.#linearizable.clients, all.home.limits, settings);
+    this.callers = new Callers(all, parting, this.linearizable.clients, all.home.limits, settings);
     this.#moments = new SitesMoments(all);
     this.#excuses = new Excuses({
       all,
@@ -377,7 +377,7 @@ export class SitesSimulation {
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);
-    for (const checker of [...this.#checkers, this.#linearizable]) checker.finish?.();
+    for (const checker of [...this.#checkers, this.linearizable]) checker.finish?.();
     // Home comes last, since its verdict ends the story of the run.
     for (const cluster of all.clusters.reverse()) cluster.judge();
   }

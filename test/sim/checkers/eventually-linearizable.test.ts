@@ -31,6 +31,17 @@ describe('answers about an agent', () => {
     expect(checker.undecided).toEqual([]);
   });
 
+  test('a history whose recording stopped at the limit is undecided', () => {
+    const { checker, task, told, read } = watching();
+    checker.clients.unknown(task(9_999));
+    for (let serial = 1; serial <= 5_000; serial++) told(task(serial), serial);
+    read(0);
+    checker.finish();
+    expect(checker.undecided).toEqual([
+      { what: 'tasks and reads of counter', stopped: expect.stringContaining('5000 operations') },
+    ]);
+  });
+
   test('a read that misses an acknowledged task is a violation', () => {
     const { checker, task, told, read } = watching();
     told(task(1), 1);
