@@ -1,14 +1,15 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
+import type { Event } from '../../node/core/interface/event.ts';
 import { keys } from '../../node/core/log/records.ts';
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
+import { fromBytes, whyIn } from '../../node/core/primitives/text.ts';
 import { readHolders, stateOnDisk } from '../../node/core/replication/restored.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { HolderRecord, StateParts, TaskResult } from '../../node/core/wire/messages.ts';
 import type { Guests, GuestTask } from '../clients/guests.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import type { Program } from '../engine/program.ts';
+import type { Answer, Program } from '../engine/program.ts';
 import type { World } from '../world/world.ts';
 
 interface Kept {
@@ -17,8 +18,10 @@ interface Kept {
   state: string;
 }
 
+const refusalKey = (agent: string, task: string, value: Uint8Array): string => `${agent} ${task} ${fromBytes(value)}`;
+
 /**
- * The answers and final state of users' agents equal those of a single undisturbed instance of their code that gets
+ * The answers, refusals and final state of users' agents equal those of a single undisturbed instance of their code that gets
  * the same tasks in the order on the disks. Agents that use time or randomness cannot be compared.
  */
 export class Replayed implements Checker {
@@ -28,6 +31,8 @@ export class Replayed implements Checker {
   readonly #program: Program;
   /** Tasks that agents received from other agents and from timers, by agent and task id. */
   readonly #givenTasks = new Map<string, Uint8Array>();
+  /** Refusals that runners reported within the task's time. A result on disk does not say who refused the task. */
+  readonly #refusals = new Set<string>();
   /** Agents that were not compared, each with the reason. */
   readonly notCompared = new Map<string, string>();
 
@@ -42,11 +47,17 @@ export class Replayed implements Checker {
     if (task.startsWith('~') && this.#guests.sentTasks.has(agent)) this.#givenTasks.set(`${agent} ${task}`, payload);
   }
 
+  happened(_node: NodeId, event: Event): void {
+    if (event.type !== 'taskRan' || event.ok || !this.#guests.sentTasks.has(event.agent)) return;
+    if (!whyIn(event.value).late) this.#refusals.add(refusalKey(event.agent, event.task, event.value));
+  }
+
   finish(): void {
     for (const agent of this.#guests.agents) {
       const kept = this.#newest(agent);
       const tasks = this.#guests.sentTasks.get(agent) ?? new Map<string, GuestTask>();
-      if (kept !== undefined) this.#compare(agent, kept, tasks);
+      if (kept === undefined) this.notCompared.set(agent, 'no disk has its state');
+      else this.#compare(agent, kept, tasks);
     }
   }
 
@@ -92,17 +103,24 @@ export class Replayed implements Checker {
       return;
     }
     const instance = this.#startAlone(agent);
-    for (const { task, ok, value, valueDropped } of results) {
+    for (const { task, ok, value, valueDropped, cancelled } of results) {
       // A step without a task only settles a message that the agent had sent; the agent's code did not run.
       if (task === '') continue;
       const sent = tasks.get(task) ?? this.#fromAgents(agent, task);
       if (sent === undefined) throw new Violation(this.name, `${agent} did ${task}, which nobody sent`);
-      // A refused task leaves no trace in the state.
-      const alone = ok ? instance.handle(sent.payload, task) : undefined;
+      // A task that was cancelled, ran out of time, crashed or was refused by the node leaves no trace in the state.
+      const isOwnRefusal = cancelled !== true && this.#refusals.has(refusalKey(agent, task, value));
+      if (!ok && !isOwnRefusal) continue;
+      const { ok: isDoneAlone, value: alone } = instance.handle(sent.payload, task);
       if (instance.isUncertain()) return void this.notCompared.set(agent, 'it uses time or chance');
+      if (!ok && isDoneAlone) {
+        const why = whyIn(value).reason.slice(0, 300);
+        const instead = fromBytes(alone).slice(0, 300);
+        throw new Violation(this.name, `${agent} refused ${task} (${why}), alone it answers ${instead}`);
+      }
       const answer = sent.answered?.value;
       // Long values of old answers are not kept on disk. The client's answer is still compared.
-      const remembered = (valueDropped ? alone : undefined) ?? value;
+      const remembered = valueDropped ? alone : value;
       for (const [who, bytes] of [['alone', alone] as const, ['its client was told', answer] as const]) {
         if (bytes !== undefined && ok && fromBytes(bytes) !== fromBytes(remembered)) {
           const differs = `${who}: ${fromBytes(bytes).slice(0, 300)}, kept: ${fromBytes(remembered).slice(0, 300)}`;
@@ -131,12 +149,19 @@ export class Replayed implements Checker {
       return 0;
     };
     const context = { agent, type: this.#guests.settings.type, epoch: 0, startedMs: 0, wallMs: doubt, random: doubt };
-    const started = this.#program.start(context, undefined);
+    let started = this.#program.start(context, undefined);
     let { state } = started;
-    const handle = (payload: Uint8Array, task: string): Uint8Array => {
-      const answer = started.handle(payload, false, task);
+    const handle = (payload: Uint8Array, task: string): Answer => {
+      let answer: Answer;
+      try {
+        answer = started.handle(payload, false, task);
+      } catch {
+        // An earlier task may have left an error behind. A node, too, restarts the code and tries the task again.
+        started = this.#program.start(context, state);
+        answer = started.handle(payload, false, task);
+      }
       state = answer.state;
-      return answer.value;
+      return answer;
     };
     return { handle, state: () => fromBytes(state), isUncertain: () => uncertain };
   }

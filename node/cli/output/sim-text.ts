@@ -44,14 +44,16 @@ export function summaryText({ verdict, plan }: Outcome): string {
   return parts.join(' · ');
 }
 
-export function guestsText({ guests = [] }: Outcome): string {
+export function guestsText({ verdict, guests = [] }: Outcome): string {
+  // A violation ends the run before or during the comparison.
+  const compared = verdict.ok ? 'as undisturbed' : 'no verdict';
   const rows = guests.map(({ agent, tasks, refused, slowestMs, placements, notCompared }) => [
     agent,
     String(tasks),
     String(refused),
     `${slowestMs} ms`,
     String(placements),
-    notCompared === undefined ? 'as undisturbed' : `not compared: ${notCompared}`,
+    notCompared === undefined ? compared : `not compared: ${notCompared}`,
   ]);
   return tableOf(['your agent', 'tasks', 'refused', 'slowest', 'placements', 'answers'], rows);
 }

@@ -24,3 +24,10 @@ test('a swarm adds up the undecided histories of its runs', async () => {
   expect(swarm.toText()).toContain('linearizability of 3 histories undecided');
   expect(swarm.toJson()).toMatchObject({ ok: true, undecided: 3 });
 });
+
+test('agents are not called undisturbed when a violation ended the run', () => {
+  const guests = [{ agent: 'adder', tasks: 1, refused: 0, slowestMs: 1, placements: 1 }];
+  const outcome = { ...outcomeWith(0), guests };
+  expect(guestsText(outcome)).toContain('as undisturbed');
+  expect(guestsText({ ...outcome, verdict: { ...outcome.verdict, ok: false } })).toContain('no verdict');
+});

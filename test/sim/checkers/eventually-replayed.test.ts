@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Write } from '../../../node/core/interface/effect.ts';
+import { writeResult } from '../../../node/core/log/records.ts';
 import { emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { Replayed } from '../../../sim/checkers/eventually-replayed.ts';
 import { Guests, type GuestTask } from '../../../sim/clients/guests.ts';
+import type { Observer } from '../../../sim/engine/checker.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { jsonProgram } from '../json-program.ts';
 import { scriptedWorld } from '../scripted-node.ts';
@@ -19,6 +21,8 @@ interface History {
   results: Write[];
   state: string;
   told?: string;
+  /** The refusals that runners reported, by task. */
+  refusals?: Record<string, string>;
 }
 
 /** The end of a state without pending messages. */
@@ -32,9 +36,10 @@ const right: History = {
   ],
   state: '3',
   told: '3',
+  refusals: { t2: '{"reason":"no number"}' },
 };
 
-function judge({ results, state, told }: History, program: Program = adder): Replayed {
+function judge({ results, state, told, refusals = {} }: History, program: Program = adder): Replayed {
   const { world } = scriptedWorld((event, _at, { id }) => {
     if (event.type !== 'wake') return [];
     // n1 has an older state: the newest counts.
@@ -59,6 +64,11 @@ function judge({ results, state, told }: History, program: Program = adder): Rep
     ]),
   );
   const checker = new Replayed(world, guests, program);
+  const observer: Observer = checker;
+  for (const [task, value] of Object.entries(refusals)) {
+    const ran = { agent: 'adder', epoch: 1, task, ok: false, value: bytes(value), state: undefined };
+    observer.happened?.('n1', { type: 'taskRan', ...ran });
+  }
   checker.finish();
   return checker;
 }
@@ -103,4 +113,60 @@ test('incomplete records, and code that uses time or randomness, are not compare
     },
   };
   expect(judge({ ...right, state: '4' }, dice).notCompared.get('adder')).toBe('it uses time or chance');
+});
+
+/** The history in which the last task, which the code alone does, was refused. */
+function refusedLast(value: string, reported: string | undefined, cancelled = false): History {
+  const result = { task: 't3', sequence: 3, ok: false, value: bytes(value), valueDropped: false };
+  const results = instead(3, writeResult('adder', { ...result, ...(cancelled && { cancelled }) }));
+  return { results, state: '1', refusals: reported === undefined ? {} : { t3: reported } };
+}
+
+const reason = '{"reason":"no table"}';
+const lateReason = '{"reason":"no table","late":true}';
+
+test('a violation: the code refused a task that it does alone', () => {
+  expect(() => judge(refusedLast(reason, reason))).toThrow('adder refused t3 (no table), alone it answers 3');
+});
+
+test.each<[string, History]>([
+  ['the node refused', refusedLast(reason, undefined)],
+  ['the node refused after the code of a replaced host had', refusedLast('{"reason":"too large"}', reason)],
+  ['was cancelled', refusedLast(reason, reason, true)],
+  ['ran out of time', refusedLast(lateReason, lateReason)],
+])('a task that %s need not be refused alone', (_what, history) => {
+  expect([...judge(history).notCompared]).toEqual([]);
+});
+
+test('code that refuses by time or randomness is not compared', () => {
+  const dice: Program = {
+    start: (context) => jsonProgram(0, () => ({ state: context.random(), value: 0 })).start(context, undefined),
+  };
+  const results = right.results.map((_, at) => putResult('adder', `t${at + 1}`, at + 1, reason, false));
+  const { notCompared } = judge({ results, state: '0', refusals: { t1: reason } }, dice);
+  expect(notCompared.get('adder')).toBe('it uses time or chance');
+});
+
+test('code that crashes after a refusal goes on from its state, as on a node', () => {
+  const fragile: Program = {
+    start(context, state) {
+      const instance = adder.start(context, state);
+      let isLost = false;
+      const handle = (payload: Uint8Array) => {
+        if (isLost) throw new Error('it has crashed');
+        const answer = instance.handle(payload);
+        isLost = !answer.ok;
+        return answer;
+      };
+      return { state: instance.state, handle };
+    },
+  };
+  expect([...judge(right, fragile).notCompared]).toEqual([]);
+});
+
+test('an agent whose state is on no disk is not compared, and the verdict says so', () => {
+  const { world } = scriptedWorld(() => []);
+  const checker = new Replayed(world, new Guests(world, { type: 'adder', count: 1, tasks: [1] }), adder);
+  checker.finish();
+  expect(checker.notCompared.get('adder')).toBe('no disk has its state');
 });
