@@ -23,7 +23,7 @@ export interface Scenario {
   workload?: Partial<WorkloadSettings>;
   /** Settings for the user's own agents, whose code is given with `--agent`. */
   guests?: GuestSettings;
-  /** Carries out the scenario. The checkers of every other run are active as well. */
+  /** Carries out the scenario, synchronously. The checkers of every other run are active as well. */
   story(stage: Stage): void;
 }
 
@@ -240,10 +240,19 @@ export class ScenarioSimulation extends Simulation {
   override run(): void {
     this.world.act('phase', 'world', this.#scenario.title);
     this.begin();
-    this.#scenario.story(new Stage(this));
+    refusePromise(this.#scenario.story(new Stage(this)));
     this.healAll();
     this.judge();
   }
+}
+
+/** The failures of an asynchronous story would come after the verdict. */
+function refusePromise(returned: unknown): void {
+  if (!(returned instanceof Promise)) return;
+  returned.catch(() => {});
+  throw new ScenarioMistake(
+    'The story returned a promise, so the run has no verdict. Remove async and await: every method of the stage returns when it is done.',
+  );
 }
 
 const planOf = ({ nodes, workload, guests }: Scenario, seed: string): Plan =>

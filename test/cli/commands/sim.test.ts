@@ -99,6 +99,14 @@ describe('a scenario', () => {
     expect(out).toContain('the moon is made of cheese');
   });
 
+  test('an asynchronous story is refused, since its failures would be lost', async () => {
+    const file = join(folder, 'async.ts');
+    writeFileSync(file, `export default { title: 'x', nodes: 1, async story(stage) { stage.expect('no', false); } };`);
+    const { code, err } = await sim('--scenario', file, '--seed', '1');
+    expect(code).toBe(2);
+    expect(err).toContain('The story returned a promise');
+  });
+
   test('an invalid scenario is refused', async () => {
     const file = join(folder, 'none.ts');
     writeFileSync(file, 'export default 7;');
