@@ -23,7 +23,15 @@ import { story } from './story.ts';
 /** A job for a worker thread. */
 export type Job =
   | { type: 'run'; plan: Plan; modules: Record<string, string>; record: boolean; command: string; expected?: Expected }
-  | { type: 'scenario'; url: string; seed: string; modules: Record<string, string>; record: boolean; command: string }
+  | {
+      type: 'scenario';
+      url: string;
+      seed: string;
+      modules: Record<string, string>;
+      guests: Plan['guests'];
+      record: boolean;
+      command: string;
+    }
   | { type: 'shrink'; plan: Plan; modules: Record<string, string>; checker: string; runsMax: number; forMs: number };
 
 /** The result that a replayed run must reproduce. */
@@ -98,11 +106,11 @@ function runOne(job: Extract<Job, { type: 'run' }>, onProgress: (progress: Progr
 }
 
 function runScenario(
-  { seed, modules, record, command }: Extract<Job, { type: 'scenario' }>,
+  { seed, modules, guests, record, command }: Extract<Job, { type: 'scenario' }>,
   scenario: Scenario,
 ): Outcome {
-  return observe(wholeProgram(new ScenarioSimulation(scenario, seed, [], programsOf(modules))), record, command)
-    .outcome;
+  const simulation = new ScenarioSimulation(scenario, seed, [], programsOf(modules), guests);
+  return observe(wholeProgram(simulation), record, command).outcome;
 }
 
 /** The simulation that a job runs: the whole program, consensus alone, or home with its sites. */

@@ -21,7 +21,7 @@ export interface Scenario {
   nodes: number;
   /** Settings for the counter agents and their clients, which exist in every run. */
   workload?: Partial<WorkloadSettings>;
-  /** Settings for the user's own agents, whose code is given with `--agent`. */
+  /** Settings for the user's own agents, whose code is given with `--agent`; those of the command when omitted. */
   guests?: GuestSettings;
   /** Carries out the scenario, synchronously. The checkers of every other run are active as well. */
   story(stage: Stage): void;
@@ -232,8 +232,9 @@ export class ScenarioSimulation extends Simulation {
     seed: string,
     observers: readonly Observer[] = [],
     programs: Readonly<Record<string, Program>> = {},
+    defaultGuests?: GuestSettings,
   ) {
-    super(planOf(scenario, seed), observers, programs);
+    super(planOf(scenario, seed, scenario.guests ?? defaultGuests), observers, programs);
     this.#scenario = scenario;
   }
 
@@ -255,7 +256,7 @@ function refusePromise(returned: unknown): void {
   );
 }
 
-const planOf = ({ nodes, workload, guests }: Scenario, seed: string): Plan =>
+const planOf = ({ nodes, workload }: Scenario, seed: string, guests: GuestSettings | undefined): Plan =>
   calmPlan(seed, { nodes, workload: { readChance: 0.1, ...workload }, ...(guests && { guests }) });
 
 /** Explains why the export of a scenario file is not a scenario; undefined if it is one. */

@@ -100,17 +100,15 @@ class SimCommand {
   }
 
   async #scenario(file: string): Promise<number> {
-    const { seed, modules } = this.#options;
+    const { seed, modules, wishes, command } = this.#options;
     if (!existsSync(file)) throw new UsageError(`There is no file ${file}. Nothing was run.`);
     const code = await bundle(file);
     const url = `data:text/javascript;base64,${Buffer.from(code).toString('base64')}`;
-    const again = `npx conclave sim --scenario ${quoted(file)} --seed ${seed}`;
+    const again = `${command} --scenario ${quoted(file)} --seed ${seed}`;
     this.#say(colors.bold(`Seed ${seed}`));
-    return this.#show(
-      await this.#perform({ type: 'scenario', url, seed: String(seed), modules, record: true, command: again }),
-      again,
-      false,
-    );
+    const { guests } = wishes;
+    const job: Job = { type: 'scenario', url, seed: String(seed), modules, guests, record: true, command: again };
+    return this.#show(await this.#perform(job), again, false);
   }
 
   async #replay(file: string): Promise<number> {

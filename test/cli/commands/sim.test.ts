@@ -159,6 +159,16 @@ describe('agents of the user', () => {
     for (const guest of guests) expect(guest).not.toHaveProperty('notCompared');
   });
 
+  test('a scenario runs the agents, and the command that repeats it names them', async () => {
+    const file = join(folder, 'with-agents.ts');
+    const story = `stage.expect('it has a second host', stage.hostOf('trading-2') === 'nowhere');`;
+    writeFileSync(file, `export default { title: 'x', nodes: 3, story(stage) { ${story} } };`);
+    const agent = join(root, 'examples', 'trading');
+    const { code, out, err } = await sim('--scenario', file, '--agent', agent, '--tasks', tasks(), '--count', '2');
+    expect(code, err).toBe(1);
+    expect(out).toMatch(/See it again: .*--agent .*trading.* --tasks .*ticks\.jsonl.* --count 2 --scenario /);
+  });
+
   test('the agents need tasks', async () => {
     const { code, err } = await sim('--agent', join(root, 'examples', 'trading'));
     expect(code).toBe(2);
