@@ -10,7 +10,8 @@ export function runPlan(plan: Plan, simulation = new Simulation(plan)): Verdict 
     simulation.run();
   } catch (error) {
     if (error instanceof ScenarioMistake) throw error;
-    violation = brokenBy(error, simulation.world);
+    const { world, restoredWorld } = simulation;
+    violation = { ...brokenBy(error, restoredWorld ?? world), ...(restoredWorld && { cluster: 'restored' }) };
   }
   const { world, oracle, ledger } = simulation;
   const counts = {

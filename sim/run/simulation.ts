@@ -64,6 +64,7 @@ import { remoteCounter, Workload } from '../clients/workload.ts';
 import type { Checker, Observer } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import type { Program } from '../engine/program.ts';
+import { Timeline } from '../engine/timeline.ts';
 import { Director } from '../faults/director.ts';
 import { Healing } from '../faults/healing.ts';
 import { settingsOfStart, valuesOf } from '../faults/mixed-settings.ts';
@@ -127,6 +128,8 @@ export class Simulation {
   readonly upgrades: RollingUpgrades | undefined;
   readonly #participants: readonly Participant[];
   readonly restored = new Restored();
+  /** The world of a cluster that is restored from a backup, while that world runs in place of the first. */
+  restoredWorld: World | undefined;
   /** Undefined unless the plan has backups. */
   #backups: { operator: BackupOperator; consequences: Consequences } | undefined;
   readonly director: Director;
@@ -335,7 +338,10 @@ export class Simulation {
       'world',
       `the backup of index ${source.index} is restored into a new ${nodes}-node cluster`,
     );
-    const fresh = new Simulation(newClusterPlan(this.plan, nodes, this.world));
+    // With one trace, the run's hash covers both clusters. The old one stands still, so the new one has its own time.
+    const shared = { timeline: new Timeline(), trace: this.world.trace, idPrefix: 'n' };
+    const fresh = new Simulation(newClusterPlan(this.plan, nodes, this.world), [], {}, shared);
+    this.restoredWorld = fresh.world;
     fresh.#isMended = true;
     return fresh;
   }
@@ -831,6 +837,7 @@ export class Simulation {
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
     this.#restoreFlows();
+    this.restoredWorld = undefined;
     this.#prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();

@@ -9,6 +9,8 @@ export interface Broken {
   what: string;
   /** Virtual time, ms. */
   atMs: number;
+  /** Present if the time and the nodes are those of a cluster that was restored from a backup. Its time begins at 0. */
+  cluster?: 'restored';
   crash: boolean;
   /**
    * The last events and effects of the nodes concerned, oldest first, by node; `world`: faults and other actions of the

@@ -59,9 +59,11 @@ export function guestsText({ verdict, guests = [] }: Outcome): string {
 }
 
 /** Describes a violation: the promise, what was observed instead, and the last events of the nodes concerned. */
-export function violationText(seed: string, { checker, what, atMs, crash, lastEvents, stack }: Violation): string {
+export function violationText(seed: string, violation: Violation): string {
+  const { checker, what, atMs, cluster, crash, lastEvents, stack } = violation;
+  const when = `${seconds(atMs)} s${cluster === undefined ? '' : ` after the start of the ${cluster} cluster`}`;
   const head = crash ? 'The program failed' : 'A promise was broken';
-  const lines = [colors.red(colors.bold(`${head} (seed ${seed}, ${seconds(atMs)} s)`)), `  ${checker}`, `  ${what}`];
+  const lines = [colors.red(colors.bold(`${head} (seed ${seed}, ${when})`)), `  ${checker}`, `  ${what}`];
   if (stack !== undefined) lines.push(stack);
   for (const [who, events] of Object.entries(lastEvents)) {
     lines.push('', colors.bold(who === 'world' ? 'What was done to the cluster' : `Last events of ${who}`));
