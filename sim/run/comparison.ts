@@ -1,7 +1,5 @@
-import type { Plan } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
-import { Simulation } from './simulation.ts';
-import { SitesSimulation } from './sites/simulation.ts';
+import type { Simulation } from './simulation.ts';
 
 /** Number of steps between two recorded hashes. A hash for each step would take too much space. */
 const everySteps = 64;
@@ -86,19 +84,4 @@ export function lineAt<S extends { world: World }>(
     if (!(error instanceof Reached || (error as Error).cause instanceof Reached)) throw error;
   }
   return line;
-}
-
-/** The line of the trace for one step of a plan. */
-export function lineOfPlan(plan: Plan, step: number): string | undefined {
-  const simulation = plan.remoteSites === undefined ? new Simulation(plan) : new SitesSimulation(plan);
-  return lineAt(simulation, () => quietly(() => simulation.run()), step);
-}
-
-/** Runs a simulation and ignores a violation, which only ends the run early. */
-function quietly(run: () => void): void {
-  try {
-    run();
-  } catch {
-    // The verdict of the run reports the violation.
-  }
 }

@@ -9,7 +9,7 @@ import type { Plan } from '../faults/plan.ts';
 import { Marks } from '../marks/marks.ts';
 import { marksOfSites } from '../sites/marks.ts';
 import { type Verdict } from '../world/verdict.ts';
-import { Footprints, lineOfPlan } from './comparison.ts';
+import { Footprints, lineAt } from './comparison.ts';
 import { Recorder } from './recorder.ts';
 import type { Recording } from './recording.ts';
 import { runPlan } from './run.ts';
@@ -102,7 +102,9 @@ function runOne(job: Extract<Job, { type: 'run' }>, onProgress: (progress: Progr
   const differs = footprints.differs(Footprints.decode(expected.footprints));
   const { steps } = outcome.verdict;
   const { afterStep, untilStep } = differs ?? { afterStep: steps, untilStep: steps };
-  return { ...outcome, differs: { afterStep, untilStep, line: lineOfPlan(plan, afterStep + 1) } };
+  const again = subjectOf(plan, modules);
+  const line = lineAt(again.simulation, again.run, afterStep + 1);
+  return { ...outcome, differs: { afterStep, untilStep, line } };
 }
 
 function runScenario(
