@@ -1,7 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CallRequest } from '../core/hub/operations.ts';
 import { decode, encode } from '../core/interface/codec.ts';
-import { type Effect, type EffectOf, passesWrites, type Report, type Write } from '../core/interface/effect.ts';
+import {
+  type Effect,
+  type EffectOf,
+  passesBacklog,
+  passesWrites,
+  type Report,
+  type Write,
+} from '../core/interface/effect.ts';
 import type { Event } from '../core/interface/event.ts';
 import type { Metric } from '../core/interface/metric.ts';
 import type { Operation, Outcome } from '../core/interface/operation.ts';
@@ -333,7 +340,9 @@ export class LiveHost {
     const { transport } = this.#init;
     switch (effect.type) {
       case 'send':
-        return this.#encoded(effect, (bytes) => transport.send(effect.to, bytes, effect.waits));
+        return this.#encoded(effect, (bytes) =>
+          transport.send(effect.to, bytes, effect.waits, passesBacklog(effect.message)),
+        );
       case 'sendBeside':
         return this.#encoded(effect, (bytes) => transport.sendBeside(effect.to, bytes));
       case 'publish':

@@ -1,3 +1,4 @@
+import { isRaftMessage } from '../../../consensus/message.ts';
 import type { CallRequest } from '../hub/operations.ts';
 import type { KeyRing } from '../model/access/keys.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
@@ -167,4 +168,16 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
 export function passesWrites(effect: Effect): boolean {
   if (effect.type === 'send' || effect.type === 'reply') return effect.urgent === true;
   return promiseNothing.has(effect.type);
+}
+
+/** Queued bytes of a connection from which on some messages overtake the others. */
+export const backlogBytesMin = 256 * 1024;
+
+/**
+ * Whether a message overtakes the backlog of its connection. Nodes take the delay of these for a failure, so a burst of
+ * large answers would cost a healthy node its lead or its agents.
+ */
+export function passesBacklog(message: Message): boolean {
+  const { type } = message;
+  return type === 'probe' || type === 'probeAck' || type === 'probeAsk' || isRaftMessage(message);
 }

@@ -1,4 +1,5 @@
 import type { Connection, Stream } from '@libp2p/interface';
+import { backlogBytesMin } from '../../core/interface/effect.ts';
 import { briefBytesMax } from '../../core/wire/brief-bytes.ts';
 import { AnswerCheck } from './answer-check.ts';
 import { encodeFrames, framedBytes } from './frame.ts';
@@ -8,6 +9,8 @@ export const directProtocol = '/conclave/direct/1';
 
 const queueFramesMax = 8_192;
 const queueBytesMax = 16 * 1024 * 1024;
+/** Factor on both limits for frames that pass the backlog. */
+const passingReserve = 1.125;
 /**
  * Small frames are combined into writes of up to this size, and a larger frame is split into such writes, because each
  * write is encrypted in one go.
@@ -24,8 +27,8 @@ export interface LinkEvents {
 }
 
 /**
- * The outgoing stream to one peer: long-lived, over any open connection. Frames stay in order. If the peer is slow and
- * the bounded queue is full, new frames are dropped and counted.
+ * The outgoing stream to one peer: long-lived, over any open connection. Frames stay in order, except that some
+ * pass a backlog. If the peer is slow and the bounded queue is full, new frames are dropped and counted.
  */
 export class Link {
   readonly #events: LinkEvents;
@@ -38,6 +41,8 @@ export class Link {
   #check: AnswerCheck | undefined;
   #queue: Uint8Array[] = [];
   #queueBytes = 0;
+  /** The place behind the last queued frame that may pass a backlog. Such frames do not pass each other. */
+  #passingEnd = 0;
   /** The unsent part of a write that was split. */
   #rest: Uint8Array | undefined;
   #isDraining = false;
@@ -117,10 +122,11 @@ export class Link {
     else this.#connection?.abort(new Error('replaced before it was used'));
   }
 
-  /** While the link has no stream, the frame waits for the next one. */
-  send(bytes: Uint8Array): void {
-    const framesFull = this.#queue.length >= queueFramesMax;
-    if (framesFull || this.#queueBytes + bytes.byteLength > queueBytesMax) {
+  /** While the link has no stream, the frame waits for the next one. `passes`: see `passesBacklog`. */
+  send(bytes: Uint8Array, passes = false): void {
+    const room = passes ? passingReserve : 1;
+    const framesFull = this.#queue.length >= room * queueFramesMax;
+    if (framesFull || this.#queueBytes + bytes.byteLength > room * queueBytesMax) {
       this.droppedCount += 1;
       return;
     }
@@ -128,7 +134,10 @@ export class Link {
     // A small frame that has to wait for the peer is copied: it would keep the whole buffer alive that it shares with
     // others (`briefBytes`).
     const waits = this.#isDraining || this.#stream === undefined;
-    this.#queue.push(waits && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes);
+    const frame = waits && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes;
+    if (passes && this.#queueBytes >= backlogBytesMin) this.#queue.splice(this.#passingEnd++, 0, frame);
+    else if (passes) this.#passingEnd = this.#queue.push(frame);
+    else this.#queue.push(frame);
     this.#queueBytes += bytes.byteLength;
     if (this.#isFlushing || waits) return;
     // Frames that are sent in the same tick of the event loop leave in one write.
@@ -175,6 +184,7 @@ export class Link {
     }
     const leaving = this.#queue.slice(0, frames);
     this.#queue = this.#queue.slice(frames);
+    this.#passingEnd = Math.max(0, this.#passingEnd - frames);
     return leaving;
   }
 
@@ -187,6 +197,7 @@ export class Link {
     this.#check = undefined;
     this.#queue = [];
     this.#queueBytes = 0;
+    this.#passingEnd = 0;
     this.#rest = undefined;
     this.#isDraining = false;
     stream.abort(new Error('the link is closed'));

@@ -547,8 +547,8 @@ class Libp2pTransport implements Transport {
     for (const connection of this.#libp2p.getConnections().filter(isToNode)) void this.#shutOut.dismiss(connection);
   }
 
-  send(node: NodeId, bytes: Uint8Array, waits = false): void {
-    if (this.#connectedNodes.has(node)) this.#links.get(node)?.send(bytes);
+  send(node: NodeId, bytes: Uint8Array, waits = false, passes = false): void {
+    if (this.#connectedNodes.has(node)) this.#links.get(node)?.send(bytes, passes);
     else if (waits) this.#waitingFrames.add(node, bytes, performance.now());
   }
 

@@ -78,6 +78,26 @@ test('a frame whose first piece was sent is completed, however slow the peer is'
   expect(isSame(arrived, frames.slice(0, frames.length - link.droppedCount))).toBe(true);
 });
 
+test('heartbeats keep their place in a short queue, and pass a full one in their own order', async () => {
+  const { link, writes, turns, full, drain } = await open();
+  full.is = true;
+  link.send(Uint8Array.of(1));
+  link.send(Uint8Array.of(2), true);
+  for (let i = 0; i < 17; i++) link.send(new Uint8Array(kib * kib - (i === 0 ? 2 : 0)).fill(9));
+  link.send(Uint8Array.of(3), true);
+  link.send(Uint8Array.of(4), true);
+  for (let i = 0; i < 8; i++) {
+    await turns(1);
+    drain();
+  }
+  expect(link.droppedCount).toBe(1);
+  expect(
+    framesIn(writes)
+      .map(([first]) => first)
+      .slice(0, 5),
+  ).toEqual([1, 2, 3, 4, 9]);
+});
+
 test('frames wait for the first stream through a failed attempt and a change of the connection', async () => {
   const writes: { bytes: Uint8Array }[] = [];
   const stream = { addEventListener: () => {}, send: (bytes: Uint8Array) => writes.push({ bytes }) > 0 };
