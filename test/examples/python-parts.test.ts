@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { AgentState } from '../../node/core/hosting/agent-state.ts';
+import { lengthOfChunks, StateChunks } from '../../node/core/hosting/state-chunks.ts';
 import { whatIsTooLarge } from '../../node/core/hosting/state-size.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
@@ -50,22 +51,24 @@ const own = (): Buffer => Buffer.concat(state.own()());
 const nextOutcome = () => vi.waitUntil(() => outcomes.shift(), { interval: 2, timeout: 60_000 });
 
 function create(limits: Partial<ProcessLimits> = {}): void {
+  const chunks = new StateChunks(defaultSettings.statePartBytes);
   runner = createProcessRunner({
     directory,
     interpreters: new Map([['python3', python?.program ?? '']]),
     limits,
     events: {
-      chunk: (_agent, _epoch, bytes) => state.appendChunk(bytes),
+      chunk: (_agent, _epoch, bytes) => chunks.add(bytes),
       started(_agent, _epoch, bytes) {
-        if (bytes.byteLength > 0) state.begin(bytes);
+        const ahead = chunks.take();
+        if (bytes.byteLength > 0) state.begin(bytes, undefined, ahead);
         outcomes.push({});
       },
       ran(_agent, _epoch, _task, ok, value, update) {
-        const change = state.changeIn(update, ok);
+        const change = state.changeIn(update, ok, chunks.take());
         if (change === 'wrong') return void outcomes.push({ refusal: 'a change of another state' });
         const refusal = ok ? whatIsTooLarge(value.subarray(0, 200), state.lengthAfter(change)) : fromBytes(value);
         if (refusal !== undefined) return void outcomes.push({ refusal });
-        const sentBytes = state.chunkBytes + (change?.inserted.byteLength ?? 0);
+        const sentBytes = lengthOfChunks(change?.chunks) + (change?.inserted.byteLength ?? 0);
         state.apply(1, { own: change, mailbox: state.mailbox });
         outcomes.push({ value: fromBytes(value), sentBytes });
       },

@@ -1,6 +1,6 @@
 import type { StepName } from '../model/branch.ts';
 import type { Settings } from '../model/settings.ts';
-import { type StepChanges } from '../model/state-change.ts';
+import { type StatePart, type StepChanges } from '../model/state-change.ts';
 import type { Source } from '../replication/replication.ts';
 import type { RecoveredState, RunningState } from '../replication/state-recovery.ts';
 import type { ResultTable } from '../tasks/result-table.ts';
@@ -44,9 +44,9 @@ export class AgentHistory implements Source {
     return this.#from;
   }
 
-  /** Begins with the first state of a new agent. */
-  begin(own: Uint8Array, version: number | undefined): void {
-    this.state.begin(own, version);
+  /** Begins with the first state of a new agent: `own` after `chunks`. */
+  begin(own: Uint8Array, version: number | undefined, chunks: readonly StatePart[]): void {
+    this.state.begin(own, version, chunks);
     this.#sums.clear();
     this.#note();
     this.#trail?.begin({ sequence: 0, state: this.state.all });

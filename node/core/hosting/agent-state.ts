@@ -1,9 +1,17 @@
 import { decodeMailbox, emptyMailbox, encodeMailbox, firstVersion, type Mailbox } from '../model/mailbox.ts';
 import { mailboxEndBytesMax, type Settings } from '../model/settings.ts';
-import { changeBetween, fits, type StateChange, type StateUpdate, type StepChanges } from '../model/state-change.ts';
+import {
+  changeBetween,
+  fits,
+  type OwnChange,
+  type StateChange,
+  type StateUpdate,
+  type StepChanges,
+} from '../model/state-change.ts';
 import { joined } from '../primitives/bytes.ts';
-import { cut, StateBytes, type StatePart } from '../replication/state-bytes.ts';
+import { StateBytes, type StatePart } from '../replication/state-bytes.ts';
 import { ChangeLog } from './change-log.ts';
+import { lengthOfChunks } from './state-chunks.ts';
 
 type AgentStateSettings = Pick<
   Settings,
@@ -25,12 +33,6 @@ export class AgentState {
   /** The agent's own state, converted by another version of the code, until a step records it. */
   #convertedState: { own: Uint8Array; version: number } | undefined;
   #log: ChangeLog;
-  /**
-   * Chunks that the runner sent before the next state or change, which is too large for one message. They precede the
-   * bytes that the state or change itself carries.
-   */
-  #chunks: StatePart[] = [];
-  #chunkBytes = 0;
 
   constructor(settings: AgentStateSettings) {
     this.#settings = settings;
@@ -52,29 +54,8 @@ export class AgentState {
     return () => [...all.views(0, length)];
   }
 
-  /** The bytes of all chunks received so far. */
-  get chunkBytes(): number {
-    return this.#chunkBytes;
-  }
-
   get ownLength(): number {
     return this.#ownLength;
-  }
-
-  /**
-   * Adds a chunk of the next state, or of the bytes that the next change inserts. Returns the bytes of all chunks so
-   * far.
-   */
-  appendChunk(bytes: Uint8Array): number {
-    this.#chunks.push(...cut(bytes, this.#settings.statePartBytes));
-    this.#chunkBytes += bytes.byteLength;
-    return this.#chunkBytes;
-  }
-
-  /** Drops the chunks: the state or change that they belong to will not arrive. */
-  dropChunks(): void {
-    this.#chunks = [];
-    this.#chunkBytes = 0;
   }
 
   get mailbox(): Mailbox {
@@ -92,11 +73,11 @@ export class AgentState {
   }
 
   /**
-   * A version of the code starts from this state. `own` is the converted state; undefined if the code uses it
-   * unchanged.
+   * A version of the code starts from this state. `own`, after `chunks`, is the converted state; undefined if the code
+   * uses it unchanged.
    */
-  startedAs(own: Uint8Array | undefined, version: number): void {
-    const whole = own && this.#withChunks(own);
+  startedAs(own: Uint8Array | undefined, version: number, chunks: readonly StatePart[] = []): void {
+    const whole = own && withChunks(chunks, own);
     this.#convertedState = whole === undefined || version === this.#version ? undefined : { own: whole, version };
   }
 
@@ -106,15 +87,14 @@ export class AgentState {
     return { own: changeBetween(this.#ownBytes(), this.#convertedState.own), version: this.#convertedState.version };
   }
 
-  /** Begins with the first state of a new agent and the version of the code that made it. */
-  begin(own: Uint8Array, version = firstVersion): void {
+  /** Begins with the first state of a new agent, `own` after `chunks`, and the version of the code that made it. */
+  begin(own: Uint8Array, version = firstVersion, chunks: readonly StatePart[] = []): void {
     this.#version = version;
     this.#mailboxBytes = encodeMailbox(this.#mailbox, version);
     const rest = StateBytes.of(joined([own, this.#mailboxBytes]), this.#settings.statePartBytes);
-    this.#ownLength = this.#chunkBytes + own.byteLength;
-    this.#all = rest.insert(0, this.#chunks);
+    this.#ownLength = lengthOfChunks(chunks) + own.byteLength;
+    this.#all = rest.insert(0, chunks);
     this.#log = this.#logSince(0);
-    this.dropChunks();
   }
 
   /** Begins with a state from the holders, as that of step `sequence`. Throws when the bytes are no such state. */
@@ -137,27 +117,29 @@ export class AgentState {
   }
 
   /**
-   * Turns a runner's report into a change of the agent's own state. `wrong`: the report belongs to another state. A
-   * refused task changes nothing.
+   * Turns a runner's report, and the chunks that came before it, into a change of the agent's own state. `wrong`: the
+   * report belongs to another state. A refused task changes nothing.
    */
-  changeIn(update: StateUpdate, ok: boolean): StateChange | undefined | 'wrong' {
-    if (!ok || update === undefined || update instanceof Uint8Array) this.dropChunks();
+  changeIn(update: StateUpdate, ok: boolean, chunks: readonly StatePart[] = []): OwnChange | undefined | 'wrong' {
     if (update instanceof Uint8Array) return ok ? changeBetween(this.#ownBytes(), update) : undefined;
-    if (this.#convertedState !== undefined) return this.#changeOfConverted(this.#convertedState.own, update, ok);
+    if (this.#convertedState !== undefined)
+      return this.#changeOfConverted(this.#convertedState.own, update, ok, chunks);
     if (update === undefined) return undefined;
-    return ok && fits(update, this.#ownLength, Number.POSITIVE_INFINITY) ? update : 'wrong';
+    if (!ok || !fits(update, this.#ownLength, Number.POSITIVE_INFINITY)) return 'wrong';
+    return chunks.length === 0 ? update : { ...update, chunks };
   }
 
   #changeOfConverted(
     turned: Uint8Array,
     update: StateChange | undefined,
     ok: boolean,
+    chunks: readonly StatePart[],
   ): StateChange | undefined | 'wrong' {
     if (!ok) return update === undefined ? undefined : 'wrong';
     if (update === undefined) return changeBetween(this.#ownBytes(), turned);
     if (!fits(update, turned.byteLength, Number.POSITIVE_INFINITY)) return 'wrong';
     const { offset, removed, inserted } = update;
-    const after = [turned.subarray(0, offset), this.#withChunks(inserted), turned.subarray(offset + removed)];
+    const after = [turned.subarray(0, offset), withChunks(chunks, inserted), turned.subarray(offset + removed)];
     return changeBetween(this.#ownBytes(), joined(after));
   }
 
@@ -165,17 +147,10 @@ export class AgentState {
     return this.#all.slice(0, this.#ownLength);
   }
 
-  /** Joins the received chunks and the bytes that follow them. */
-  #withChunks(bytes: Uint8Array): Uint8Array {
-    const whole = joined([...this.#chunks.map((part) => part.bytes), bytes]);
-    this.dropChunks();
-    return whole;
-  }
-
   /** The length of the agent's own state after a change, in bytes. */
-  lengthAfter(change: StateChange | undefined): number {
+  lengthAfter(change: OwnChange | undefined): number {
     if (change === undefined) return this.#ownLength;
-    return this.#ownLength + this.#chunkBytes + change.inserted.byteLength - change.removed;
+    return this.#ownLength + lengthOfChunks(change.chunks) + change.inserted.byteLength - change.removed;
   }
 
   /** Applies one step: a change of the agent's own state, of its mailbox, of both, or of neither. */
@@ -183,7 +158,7 @@ export class AgentState {
     if (own !== undefined) {
       this.#ownLength = this.lengthAfter(own);
       this.#splice(sequence, own);
-      this.#insertChunks(sequence, own.offset);
+      this.#insertChunks(sequence, own);
     }
     if (mailbox === this.#mailbox && version === this.#version) return;
     if (version !== this.#version) this.#convertedState = undefined;
@@ -195,18 +170,17 @@ export class AgentState {
     if (moved !== undefined) this.#splice(sequence, { ...moved, offset: this.#ownLength + moved.offset });
   }
 
-  #splice(sequence: number, part: StateChange): void {
-    const change = { ...part, previousLength: this.#all.length };
+  #splice(sequence: number, { offset, removed, inserted }: StateChange): void {
+    const change = { previousLength: this.#all.length, offset, removed, inserted };
     this.#all = this.#all.splice(change);
     this.#log.add(sequence, change);
   }
 
-  /** Inserts the received chunks. A change this large is not logged: holders fetch the parts that they lack. */
-  #insertChunks(sequence: number, offset: number): void {
-    if (this.#chunks.length === 0) return;
-    this.#all = this.#all.insert(offset, this.#chunks);
+  /** Inserts the chunks of a change. A change this large is not logged: holders fetch the parts that they lack. */
+  #insertChunks(sequence: number, { offset, chunks }: OwnChange): void {
+    if (chunks === undefined) return;
+    this.#all = this.#all.insert(offset, chunks);
     this.#log = this.#logSince(sequence);
-    this.dropChunks();
   }
 
   /** The changes after a sequence; undefined when some of them are no longer kept. */
@@ -214,3 +188,6 @@ export class AgentState {
     return this.#log.after(sequence);
   }
 }
+
+const withChunks = (chunks: readonly StatePart[], rest: Uint8Array): Uint8Array =>
+  joined([...chunks.map(({ bytes }) => bytes), rest]);

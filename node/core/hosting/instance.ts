@@ -6,7 +6,7 @@ import { isEmpty, type Mailbox } from '../model/mailbox.ts';
 import { answeredLateBy } from '../model/message-id.ts';
 import type { Migration } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
-import type { StateUpdate, StepChanges } from '../model/state-change.ts';
+import type { StatePart, StateUpdate, StepChanges } from '../model/state-change.ts';
 import { isThread } from '../model/type-capability.ts';
 import { changeFor, type VersionChange } from '../model/version-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -34,6 +34,7 @@ import { Handover } from './handover.ts';
 import type { InstanceEvents } from './instance-events.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
 import { MoveSeal, type SealHost } from './move-seal.ts';
+import { lengthOfChunks, StateChunks } from './state-chunks.ts';
 import { StateHistory } from './state-history.ts';
 import { type StateRead, StateReads } from './state-reads.ts';
 import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
@@ -86,6 +87,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   readonly #holder: Holder;
   readonly #events: InstanceEvents;
   readonly #history: AgentHistory;
+  readonly #chunks: StateChunks;
   readonly #tasks: AgentTasks;
   readonly #mail: Mail;
   readonly #sizeWarning: StateSizeWarning;
@@ -125,6 +127,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       clients: events,
     });
     this.#history = new AgentHistory(context.settings, this.#tasks, partition === 'autonomous');
+    this.#chunks = new StateChunks(context.settings.statePartBytes);
     this.states = new StateHistory(context, this.name, this.#history.state);
     this.#mail = new Mail(context, { agent, sender: this.#rules.sender }, this, events);
     this.merges = new BranchMerges(context, this, this.#history, this.#tasks, this.#mail);
@@ -376,7 +379,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     const hasState = !isNew || this.assignment.previousHolders !== undefined;
     // A sealed agent starts no code, so its epoch waits for none.
     if (this.#phase === 'sealing') this.#phase = this.seal.sealedFor === undefined ? 'starting' : 'copying';
-    state.dropChunks();
+    // The previous code will not complete what it was sending.
+    this.#chunks.take();
     if (!this.runner.isSuspended) {
       this.#conversion = hasState ? changeFor(this.assignment, state.version) : undefined;
       state.startedAs(undefined, 0);
@@ -396,7 +400,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** Receives a chunk of a state that is too large for one message of the runner. */
   onChunk(bytes: Uint8Array): void {
-    if (this.#history.state.appendChunk(bytes) <= limits.stateBytesMax) return;
+    if (this.#chunks.add(bytes) <= limits.stateBytesMax) return;
     this.runner.stop();
     this.onFailed('its runner reported a state above the size limit');
   }
@@ -406,20 +410,20 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.runner.onStarted();
     const { previousHolders, version, epoch } = this.assignment;
     const isNew = this.#phase === 'starting' && previousHolders === undefined;
-    const bytes = this.#history.state.chunkBytes + state.byteLength;
+    const chunks = this.#chunks.take();
+    const bytes = lengthOfChunks(chunks) + state.byteLength;
     const problem = whatIsTooLarge(noBytes, bytes, this.#rules.mayBeLarge);
     if (problem !== undefined && (isNew || this.#isOfOtherVersion)) return this.runner.giveUp(problem);
     if (isNew) {
-      this.#history.begin(state, version);
+      this.#history.begin(state, version, chunks);
       this.states.begin({ epoch, sequence: 0 }, true);
       this.#stepEpoch = epoch;
-    } else this.#onConverted(state);
+    } else this.#onConverted(state, chunks);
     if (this.#phase === 'starting') {
       this.#phase = 'copying';
       this.replication.pump();
       this.#onDurable();
     }
-    this.#history.state.dropChunks();
     this.#tasks.pump();
   }
 
@@ -448,10 +452,10 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    * until a task has succeeded or the upgrade is no longer watched: a bad version leaves nothing behind. A rollback is
    * recorded at once.
    */
-  #onConverted(own: Uint8Array): void {
+  #onConverted(own: Uint8Array, chunks: readonly StatePart[]): void {
     if (this.#conversion === undefined) return;
     const { from, to } = this.#conversion;
-    this.#history.state.startedAs(own, to);
+    this.#history.state.startedAs(own, to, chunks);
     if (to < from) this.#recordConversion();
     else if (this.#isUpgradeSettled) this.#recordUpgrade();
   }
@@ -516,6 +520,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** The code has done or refused a task. */
   onRan(ran: Ran): void {
     const { task: id, ok, value } = ran;
+    const chunks = this.#chunks.take();
     const task = this.#tasks.running(id);
     if (task === undefined) return;
     if (!ok && this.#tasks.isGivenUp(id, value)) {
@@ -524,7 +529,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       this.runner.stop();
       return this.onFailed(`it gave up task ${id}: ${whyIn(value).reason}`);
     }
-    const changes = this.#changesBy(ran, task);
+    const changes = this.#changesBy(ran, chunks, task);
     if (changes === 'wrong') {
       // The runner reported a change to a different state: treat it as a crash.
       this.runner.stop();
@@ -546,11 +551,11 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    * The changes of the next step, derived from a runner's report. Returns `wrong` when the report belongs to another
    * state, another text when the outcome can never be stored, and `NoRoom` when it cannot be stored now.
    */
-  #changesBy(ran: Ran, { task, merge, deadlineMs, trace: received }: QueuedTask) {
+  #changesBy(ran: Ran, chunks: readonly StatePart[], { task, merge, deadlineMs, trace: received }: QueuedTask) {
     // A node that records no traces passes the context on as it came, so that the trace stays connected.
     const { ok, value, update, outputs, trace = received } = ran;
     const { state } = this.#history;
-    const own = state.changeIn(update, ok);
+    const own = state.changeIn(update, ok, chunks);
     if (own === 'wrong') return own;
     const leftMs = deadlineMs - this.#context.nowMs;
     const merged = ok ? merge?.mailbox() : undefined;

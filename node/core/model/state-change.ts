@@ -61,10 +61,27 @@ function commonSuffix(a: Uint8Array, b: Uint8Array, lengthMax: number): number {
   return kept;
 }
 
+/** One part of a state. Its bytes never change. */
+export interface StatePart {
+  readonly bytes: Uint8Array;
+  /** Hash of this part's bytes alone. */
+  readonly hash: number;
+  /** A second hash, made in another way. Parts with the same hash, digest and length are taken for the same bytes. */
+  readonly digest: number;
+  /** The factor by which the checksum of the bytes before this part is multiplied. */
+  readonly power: number;
+}
+
+/** A change of the state that the agent's own code keeps. */
+export interface OwnChange extends StateChange {
+  /** The bytes that the change inserts before `inserted`, if the runner sent them ahead. */
+  chunks?: readonly StatePart[];
+}
+
 /** Changes that one step makes to an agent's state. */
 export interface StepChanges {
   /** Change of the state that the agent's own code keeps; undefined when it is the same. */
-  own: StateChange | undefined;
+  own: OwnChange | undefined;
   mailbox: Mailbox;
   /** Version of the code that wrote the agent's own state, if it changes with this step. */
   version?: number | undefined;

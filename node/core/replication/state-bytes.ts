@@ -1,16 +1,7 @@
-import type { StateChange } from '../model/state-change.ts';
+import type { StateChange, StatePart } from '../model/state-change.ts';
 import { joined } from '../primitives/bytes.ts';
 
-/** One part of a state. Its bytes never change. */
-export interface StatePart {
-  readonly bytes: Uint8Array;
-  /** Hash of this part's bytes alone. */
-  readonly hash: number;
-  /** A second hash, made in another way. Parts with the same hash, digest and length are taken for the same bytes. */
-  readonly digest: number;
-  /** The factor by which the checksum of the bytes before this part is multiplied. */
-  readonly power: number;
-}
+export type { StatePart };
 
 /** Multiplier of the polynomial hash over the bytes, modulo 2^32: odd, with bits all over. */
 const base = 0x01000193;

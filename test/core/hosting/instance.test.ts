@@ -4,13 +4,16 @@ import type { InstanceEvents } from '../../../node/core/hosting/instance-events.
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { changeBetween } from '../../../node/core/model/state-change.ts';
+import { joined, noBytes } from '../../../node/core/primitives/bytes.ts';
+import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
 import { nodeContext } from '../node-context.ts';
 
 /** An agent that this node takes over from itself, while the only holder's seal is being written. */
-function recovering(planned = false) {
+function recovering(planned = false, version = 1) {
   const out = new Outbox();
   const context = nodeContext({ boot: 2, out });
   const holder = new Holder(context, restore(new Map()), () => false);
@@ -54,6 +57,7 @@ function recovering(planned = false) {
     holders: ['n1'],
     previousHolders: ['n1'],
     planned,
+    version,
   };
   const instance = new Instance(context, holder, assignment, events);
   instance.begin();
@@ -159,5 +163,39 @@ describe('an instance', () => {
     out.take();
     instance.onFailed('its thread ended');
     expect(out.take()).toEqual([]);
+  });
+});
+
+describe('an upgraded instance whose conversion is not recorded yet', () => {
+  function running() {
+    const stage = recovering(false, 2);
+    const { instance, sync, out } = stage;
+    sync();
+    instance.onStarted(toBytes('<>'));
+    sync();
+    instance.onActive();
+    const rest = { key: '', retry: '', progress: false, priority: 5, deadlineMs: 1e9, origin: 'n1' };
+    instance.submit({ task: 't', payload: noBytes, ...rest });
+    expect(sync()).toContain('runTask');
+    /** The task inserts `rest`, after the chunks, between the brackets. */
+    const ran = (rest: string, value = toBytes('1')): void => {
+      const update = changeBetween(toBytes('<>'), toBytes(`<${rest}>`));
+      instance.onRan({ task: 't', ok: true, value, update, outputs: undefined });
+    };
+    /** The state from which the code would restart. */
+    const state = (): string => {
+      instance.restartCode();
+      const start = out.take().findLast((effect) => effect.type === 'startAgent');
+      return fromBytes(joined([start?.state ?? noBytes]));
+    };
+    return { ...stage, ran, state };
+  }
+
+  test('the chunks of a task stay out of the conversion when the upgrade settles before the task ends', () => {
+    const { instance, ran, state } = running();
+    instance.onChunk(toBytes('first '));
+    instance.onUpgradeSettled();
+    ran('last');
+    expect(state()).toBe('<first last>');
   });
 });
