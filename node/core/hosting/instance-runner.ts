@@ -36,6 +36,8 @@ export class InstanceRunner implements TaskRunner {
   #startEpoch: number | undefined;
   /** The epoch by which the runner knows the running code now. */
   #runnerEpoch: number | undefined;
+  /** The turn of the outbox in which the code was last started or stopped. */
+  #orderTurn: number | undefined;
   /** A branch of the agent runs here, so the agent's own code is stopped. */
   #isSuspended = false;
   /** Why this node cannot run the agent. Repeated to the leader until another epoch begins. */
@@ -85,6 +87,7 @@ export class InstanceRunner implements TaskRunner {
     this.#isReady = false;
     if (this.#isSuspended) return;
     this.#starts += 1;
+    this.#orderTurn = this.#context.out.turn;
     const { agent, agentType, epoch, source, interpreter, container, isolation, version, branch } = this.#assignment;
     this.#startEpoch = epoch;
     this.#runnerEpoch = epoch;
@@ -141,6 +144,7 @@ export class InstanceRunner implements TaskRunner {
   }
 
   stop(): void {
+    this.#orderTurn = this.#context.out.turn;
     this.#isReady = false;
     this.#context.out.push({ type: 'stopAgent', ...this.#who });
   }
@@ -155,9 +159,10 @@ export class InstanceRunner implements TaskRunner {
 
   /**
    * Whether an event of that epoch comes from the running code. After a change of epoch, events of the previous one may
-   * still arrive.
+   * still arrive. Until the host has run an order to start or stop, all events are those of the previous code.
    */
   isOf(epoch: number): boolean {
+    if (this.#orderTurn === this.#context.out.turn) return false;
     const now = this.#assignment.epoch;
     return epoch <= now && epoch >= (this.#startEpoch ?? now);
   }

@@ -40,6 +40,7 @@ export class Outbox {
   readonly writeDelay = new WriteDelay();
   readonly #onReport: ((report: Report) => void) | undefined;
   #effects: Effect[] = [];
+  #turn = 0;
   #persistId = 0;
   #reports = 0;
   #spans = 0;
@@ -150,7 +151,13 @@ export class Outbox {
     this.#effects.push(effect);
   }
 
+  /** Counts the calls of `take`. The host has run none of the effects that were queued in the present turn. */
+  get turn(): number {
+    return this.#turn;
+  }
+
   take(): Effect[] {
+    this.#turn += 1;
     const effects = this.#effects;
     this.#effects = [];
     return effects;

@@ -198,4 +198,12 @@ describe('an upgraded instance whose conversion is not recorded yet', () => {
     ran('last');
     expect(state()).toBe('<first last>');
   });
+
+  test('events that arrive together with the cause of a restart are not taken for those of the new code', () => {
+    const { instance, out, ran } = running();
+    ran('last', new Uint8Array(limits.resultBytesMax + 1));
+    expect(instance.runner.isOf(5)).toBe(false);
+    expect(out.take().map(({ type }) => type)).toContain('startAgent');
+    expect(instance.runner.isOf(5)).toBe(true);
+  });
 });
