@@ -194,7 +194,8 @@ class Resident {
    * sends the last chunk.
    */
   #sendInChunks(bytes: Uint8Array, then: (rest: Uint8Array) => void): void {
-    if (bytes.byteLength <= chunkBytes) return then(bytes);
+    // The node asks an agent that leaves for no further chunk, and `then` sends nothing of such an agent's state.
+    if (bytes.byteLength <= chunkBytes || this.#isLeaving) return then(bytes);
     this.#upload = { bytes, at: 0, last: then };
     this.more();
   }

@@ -107,6 +107,25 @@ describe('agents that share a thread', () => {
     expect(failures()).toEqual({});
   });
 
+  test.each(['task', 'start'])('an agent that is stopped in a %s that ends with a large state leaves', async (work) => {
+    create({ slotsMax: 2 });
+    const gate = 'await new Promise((done) => { globalThis.release = done; })';
+    const large = "'x'.repeat(300_000)";
+    const source = scripted
+      .replace('return { agent,', `if (agent === 'start') { ${gate}; return ${large}; } return { agent,`)
+      .replace('return { state,', `return { state: state.agent === 'task' ? ${large} : state,`);
+    await begin('b', 1, source);
+    const thread = await threadOf('b');
+    start(work, 1, source);
+    if (work === 'task') tell(work, 't', gate);
+    await stage.run('b', 'await', 'while (!globalThis.release) await delay(1)');
+    stage.runner.stop(work, 1);
+    await stage.run('b', 'release', 'globalThis.release()');
+    await stage.run('b', 'after', '');
+    await begin('c', 1, source);
+    expect(await threadOf('c')).toBe(thread);
+  });
+
   test('agents take turns while they wait', async () => {
     await beginAll('a', 'b');
     const answer = stage.run('a', 't', "await new Promise((done) => context.signal.addEventListener('abort', done))");
