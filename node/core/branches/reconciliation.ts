@@ -2,7 +2,7 @@ import { type BranchCopy, baseOf, doneOn, hasOnlyTries } from '../hosting/branch
 import type { Instance } from '../hosting/instance.ts';
 import { type BranchEntry, isOpen, mergeTaskOf, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
-import { replicatedBytesMax } from '../model/settings.ts';
+import { limits, replicatedBytesMax } from '../model/settings.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
 import { findBranch } from '../state-machine/appliers/branch-apply.ts';
@@ -245,7 +245,8 @@ export class Reconciliation {
     work.instance.merges.afterStep(sequence, () => this.#end(agent, work, done));
   }
 
-  #end(agent: string, work: Work, done: BranchResult): void {
+  #end(agent: string, work: Work, result: BranchResult): void {
+    const done = { ...result, reason: result.reason.slice(0, limits.reasonLengthMax) };
     work.isMerging = false;
     if (this.#works.get(agent) !== work) return;
     work.done = done;
@@ -309,7 +310,7 @@ function doneBy({ ok, value, sequence, cancelled }: TaskResult, { base, tasks }:
 
 function reasonIn(value: Uint8Array): string {
   try {
-    return String((JSON.parse(fromBytes(value)) as { reason?: unknown }).reason).slice(0, 1_000);
+    return String((JSON.parse(fromBytes(value)) as { reason?: unknown }).reason);
   } catch {
     return 'no reason given';
   }

@@ -1,5 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { EventOf } from '../interface/event.ts';
+import { limits } from '../model/settings.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { runnableCodeOf, versionOf } from '../state-machine/type-version.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
@@ -61,7 +62,7 @@ export class Preparations {
   onPrepared({ agent, migration, reason }: EventOf<'agentPrepared'>): void {
     const known = this.#preparations.get(agent);
     if (known?.since !== migration || known.reason !== undefined) return;
-    known.reason = reason;
+    known.reason = reason.slice(0, limits.reasonLengthMax);
     this.#sendOutcome(agent, known);
   }
 

@@ -1,7 +1,8 @@
 import { expect, test, vi } from 'vitest';
 import type { BranchParts } from '../../../node/core/branches/branch-runs.ts';
 import { Reconciliation } from '../../../node/core/branches/reconciliation.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { reasonBytes } from '../../../node/core/primitives/text.ts';
 
 const empty = new Uint8Array(4);
 const copy = {
@@ -16,7 +17,7 @@ function stage() {
   const alive = new Set<string>();
   const request = vi.fn<(keeper: string, wanted: unknown, take: (from: string, copy: unknown) => void) => void>();
   const begin = vi.fn<(copy: unknown, done: (answer: unknown) => void) => void>();
-  const reportEnd = vi.fn<() => void>();
+  const reportEnd = vi.fn<(done: { reason: string }) => void>();
   const branches = [{ id: 'b', number: 1, keepers: ['k1', 'k2'], base: { epoch: 1, sequence: 0 } }];
   const merges = {
     sequence: 1,
@@ -64,4 +65,14 @@ test('a branch is merged at once although its keeper dies again after handing it
   const [, done] = begin.mock.lastCall ?? [];
   done?.({ ok: true, refusal: '' });
   expect(reportEnd).toHaveBeenCalledWith(expect.objectContaining({ branch: 'b', outcome: 'merged' }));
+});
+
+test('the reason why a merge function crashed is cut so that it fits into a message', () => {
+  const { alive, request, begin, reportEnd, runFor } = stage();
+  alive.add('k1');
+  runFor(2_000);
+  request.mock.lastCall?.[2]('k1', copy);
+  runFor(1_000);
+  begin.mock.lastCall?.[1]({ ok: false, refusal: 'taskSetAside', value: reasonBytes('x'.repeat(1_500)) });
+  expect(reportEnd.mock.lastCall?.[0].reason.length).toBe(limits.reasonLengthMax);
 });

@@ -213,3 +213,19 @@ describe('a planned move', () => {
     expect(putOff).toBeGreaterThan(0);
   });
 });
+
+test('a move fails with the beginning of a long reason why its target cannot be prepared', () => {
+  const scene = stage('long reason', { nodes: 4 });
+  const { cluster, target, asked } = scene;
+  prepareSlowly(scene);
+  let migration: number | undefined;
+  cluster.world.watch({
+    did: (_node, effect) => void (effect.type === 'prepareAgent' && (migration = effect.migration)),
+  });
+  cluster.ask(asked, migrate(target));
+  until(scene, 'the preparation', () => migration !== undefined);
+  const reason = 'no thread'.padEnd(1_500, '.');
+  cluster.world.host(target).feed({ type: 'agentPrepared', agent, migration: migration ?? 0, reason });
+  until(scene, 'the end of the move', () => viewOf(scene).migration === undefined);
+  expect(viewOf(scene).migrationEnd?.reason).toContain('no thread');
+});
