@@ -770,6 +770,9 @@ export function kindsOf(plan: Plan): (FaultKind | AmbientKind)[] {
 
 const traceContext = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, tracestate: 'sim=1' };
 
+/** In a run with faults, the share of a runner's reasons that are too long for a message. */
+const longReasons = 0.3;
+
 /** Converts a plan to the options of the world. */
 export function worldOf(plan: Plan) {
   const { seed, nodes, startSpreadMs, gatherMsMax, clockOffsetMsMax, clockDriftMax, network, disk, settings } = plan;
@@ -796,7 +799,11 @@ export function worldOf(plan: Plan) {
     ...(plan.isTraced && { traceContext }),
     ...(plan.isKeyless && { isKeyless: true }),
     clocksAlwaysRun: valuesOf(plan, 'leaseReads').includes(true),
-    runner: { ...(chunkBytes !== undefined && { chunkBytes }), ...(taskTimeoutMs !== undefined && { taskTimeoutMs }) },
+    runner: {
+      longReasons: plan.strikes.length > 0 ? longReasons : 0,
+      ...(chunkBytes !== undefined && { chunkBytes }),
+      ...(taskTimeoutMs !== undefined && { taskTimeoutMs }),
+    },
     // Nodes stand on the same site in pairs.
     profile: (index: number) => ({
       ...(plan.hasNames && { name: `node-${index + 1}` }),

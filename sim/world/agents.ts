@@ -22,6 +22,8 @@ export interface RunnerSettings {
   taskGraceMs: number;
   /** A larger state is passed to the node in chunks of this size, before the event that completes it. */
   chunkBytes: number;
+  /** Probability that the reason of a failure is longer than a text in a message may be. */
+  longReasons: number;
 }
 
 export const defaultRunner: RunnerSettings = {
@@ -32,6 +34,7 @@ export const defaultRunner: RunnerSettings = {
   taskTimeoutMs: 10_000,
   taskGraceMs: 1_500,
   chunkBytes: 128 * 1024,
+  longReasons: 0,
 };
 
 interface WaitingTask {
@@ -62,6 +65,8 @@ interface Instance {
   waiting: WaitingTask[];
   /** The running task. */
   task: string | undefined;
+  /** The state after the start or after a task is on its way to the node, so no task begins. */
+  isSending: boolean;
   /** Incremented when a task ends, so that callbacks scheduled for an earlier task have no effect. */
   turn: number;
   /** The running task was cancelled. */
@@ -76,6 +81,8 @@ interface Instance {
 /** Functions of the process in which the runner lives. */
 export interface Process extends ProgramHost {
   feed(event: Event): void;
+  /** Like `feed`, but the node gets the event together with those that follow within a moment. */
+  gather(event: Event): void;
   /** Clocks of the machine. */
   instant(): Instant;
   /** An agent's code begins a task. */
@@ -96,6 +103,10 @@ const failedPreparations = 0.05;
 const slowPreparations = 0.1;
 const slowTimes = 100;
 const enginePingMs = 250;
+const chunkPauseMsMax = 1;
+/** Chunks of one state after which time passes. Simulated chunks may be tiny, and a pause after each would take long. */
+const chunkPausesMax = 8;
+const longReasonLength = 1_500;
 const keyOf = (agent: string, epoch: number): string => `${agent}#${epoch}`;
 
 /**
@@ -104,6 +115,8 @@ const keyOf = (agent: string, epoch: number): string => `${agent}#${epoch}`;
 export class SimRunner {
   readonly #process: Process;
   readonly #random: Random;
+  /** A generator of its own, so that the length of a reason changes nothing else in a run. */
+  readonly #reasonRandom: Random;
   readonly #programs: ReadonlyMap<string, Program>;
   readonly #settings: RunnerSettings;
   readonly #instances = new Map<string, Instance>();
@@ -119,6 +132,7 @@ export class SimRunner {
   constructor(process: Process, random: Random, programs: ReadonlyMap<string, Program>, settings: RunnerSettings) {
     this.#process = process;
     this.#random = random;
+    this.#reasonRandom = random.fork('reasons');
     this.#programs = programs;
     this.#settings = settings;
   }
@@ -134,7 +148,7 @@ export class SimRunner {
       if (this.#preparedEnvironments.get(agent) !== prepared) return;
       prepared.isReady = !fails;
       if (fails) this.#preparedEnvironments.delete(agent);
-      const reason = fails ? `no thread for agent type "${agentType}"` : '';
+      const reason = fails ? this.#worded(`no thread for agent type "${agentType}"`) : '';
       this.#process.feed({ type: 'agentPrepared', agent, migration, reason });
     });
   }
@@ -157,7 +171,7 @@ export class SimRunner {
     const { agent, agentType, epoch, source, version, isolation, state: first, more = [], identity, change } = order;
     const state = first && joined([first, ...more]);
     const program = this.#program(agentType, source);
-    if (program === undefined) return this.#failLater(agent, epoch, `no code for agent type "${agentType}"`);
+    if (program === undefined) return this.#failLater(order, `no code for agent type "${agentType}"`);
     const key = keyOf(agent, epoch);
     // As in production, a new instance replaces an existing one, which reports nothing more.
     const instance: Instance = {
@@ -169,6 +183,7 @@ export class SimRunner {
       knownState: new Uint8Array(0),
       waiting: [],
       task: undefined,
+      isSending: false,
       turn: 0,
       cancelled: false,
       isLate: false,
@@ -209,9 +224,9 @@ export class SimRunner {
       instance.knownState = isKnown ? state : started.value.state;
       // A large state that the node already has is not sent back.
       const isLarge = isKnown && state.byteLength > this.#settings.chunkBytes;
-      const rest = this.#sendInChunks(agent, epoch, isLarge ? noBytes : started.value.state);
-      this.#process.feed({ type: 'agentStarted', agent, epoch, state: rest });
-      this.#runNext(instance);
+      this.#sendInChunks(instance, isLarge ? noBytes : started.value.state, (rest) =>
+        this.#process.feed({ type: 'agentStarted', agent, epoch: instance.epoch, state: rest }),
+      );
     });
   }
 
@@ -317,22 +332,22 @@ export class SimRunner {
     const instance = this.#instances.get(keyOf(agent, epoch));
     if (instance === undefined) return;
     this.stop(agent, epoch);
-    this.#failLater(agent, epoch, reason);
+    this.#failLater(instance, reason);
     if (instance.thread === undefined) return;
     this.#apart.add(agent);
     for (const other of this.#instances.values()) {
       if (other.thread !== instance.thread) continue;
       this.stop(other.agent, other.epoch);
-      this.#failLater(other.agent, other.epoch, `${agent} ended their thread: ${reason}`, true);
+      this.#failLater(other, `${agent} ended their thread: ${reason}`, true);
     }
   }
 
   /** Ends the running containers, as an engine does when it stops. Their agents are not to blame. */
   endContainers(): void {
-    for (const { agent, epoch, isInContainer, running } of this.#instances.values()) {
-      if (!isInContainer || running === undefined) continue;
-      this.stop(agent, epoch);
-      this.#failLater(agent, epoch, 'the container engine has stopped', true);
+    for (const instance of this.#instances.values()) {
+      if (!instance.isInContainer || instance.running === undefined) continue;
+      this.stop(instance.agent, instance.epoch);
+      this.#failLater(instance, 'the container engine has stopped', true);
     }
   }
 
@@ -356,13 +371,23 @@ export class SimRunner {
     }
   }
 
-  #failLater(agent: string, epoch: number, reason: string, innocent = false): void {
-    const event = { type: 'agentFailed', agent, epoch, reason, ...(innocent && { innocent }) } as const;
+  #failLater(failed: Pick<Instance, 'agent' | 'epoch'> & Partial<Instance>, why: string, innocent = false): void {
+    const { agent, epoch, task, isSending } = failed;
+    // As in production, a task counts as running until its outcome is reported.
+    const atRest = task === undefined && (isSending !== true || failed.turn === 0);
+    const blame = { ...(innocent && { innocent }), ...(atRest && { atRest }) };
+    const event = { type: 'agentFailed', agent, epoch, reason: this.#worded(why), ...blame } as const;
     this.#process.later(0, () => this.#process.feed(event));
   }
 
+  #worded(reason: string): string {
+    return this.#reasonRandom.chance(this.#settings.longReasons)
+      ? reason.padEnd(longReasonLength, ' and so on')
+      : reason;
+  }
+
   #runNext(instance: Instance): void {
-    if (instance.task !== undefined || instance.running === undefined) return;
+    if (instance.task !== undefined || instance.isSending || instance.running === undefined) return;
     const { nowMs } = this.#process.instant();
     const late: string[] = [];
     let next = instance.waiting.shift();
@@ -417,34 +442,51 @@ export class SimRunner {
     if (lost !== undefined) {
       this.stop(agent, epoch);
       // As in production, only the first task of a session is blamed for its end.
-      return this.#failLater(agent, epoch, lost, instance.turn > 0);
+      return this.#failLater(instance, lost, instance.turn > 0);
     }
-    this.#endTask(instance);
     const answer = attempt(
       (): Answer =>
         merges ? (running.merge?.(payload) ?? cannotMerge(running)) : running.handle(payload, instance.cancelled, task),
     );
     if (!answer.ok) return this.fail(agent, epoch, answer.reason);
+    this.#endTask(instance);
+    instance.isSending = true;
     const { ok, value, state, outputs, progress = [] } = answer.value;
     for (const report of progress) this.#process.feed({ type: 'taskProgress', agent, epoch, task, value: report });
     // As in production, the node receives only the changed part of the state.
     const change = ok ? (answer.value.change ?? changeBetween(instance.knownState, state)) : undefined;
     if (ok) instance.knownState = state;
-    const sentChange = change && { ...change, inserted: this.#sendInChunks(agent, epoch, change.inserted) };
     const result = ok ? value : refusal(whyIn(value).reason, instance);
-    this.#process.feed({ type: 'taskRan', agent, epoch, task, ok, value: result, state: sentChange, outputs });
-    running.stepped?.();
-    this.#runNext(instance);
+    this.#sendInChunks(instance, change?.inserted ?? noBytes, (inserted) => {
+      const outcome = { task, ok, value: result, state: change && { ...change, inserted }, outputs };
+      const event = { type: 'taskRan', agent, epoch: instance.epoch, ...outcome } as const;
+      // As in production, the next task may begin, and even end, before the node has handled this outcome.
+      if (instance.waiting.length > 0 && running.stepped === undefined) return this.#process.gather(event);
+      this.#process.feed(event);
+      running.stepped?.();
+    });
   }
 
-  /** Sends all but the last chunk of large bytes, as in production, and returns the last one. */
-  #sendInChunks(agent: string, epoch: number, bytes: Uint8Array): Uint8Array {
+  /**
+   * Sends large bytes in chunks with time between them, as in production, and then begins the next task. `last` sends
+   * the last chunk. An instance that ends meanwhile sends nothing more.
+   */
+  #sendInChunks(instance: Instance, bytes: Uint8Array, last: (rest: Uint8Array) => void, from = 0): void {
     const { chunkBytes } = this.#settings;
-    let at = 0;
-    for (; bytes.byteLength - at > chunkBytes; at += chunkBytes) {
-      this.#process.feed({ type: 'stateChunk', agent, epoch, bytes: bytes.slice(at, at + chunkBytes) });
+    instance.isSending = true;
+    for (let at = from; this.#isAt(instance, instance.turn); at += chunkBytes) {
+      const next = at + chunkBytes;
+      if (next >= bytes.byteLength) {
+        instance.isSending = false;
+        last(bytes.slice(at));
+        return this.#runNext(instance);
+      }
+      const { agent, epoch } = instance;
+      this.#process.feed({ type: 'stateChunk', agent, epoch, bytes: bytes.slice(at, next) });
+      if (next > chunkPausesMax * chunkBytes) continue;
+      const pauseMs = this.#random.between(0, chunkPauseMsMax);
+      return this.#process.later(pauseMs, () => this.#sendInChunks(instance, bytes, last, next));
     }
-    return bytes.slice(at);
   }
 }
 

@@ -201,6 +201,7 @@ export class Host {
       node: id,
       later: this.#later.bind(this),
       feed: this.feed.bind(this),
+      gather: this.#gather.bind(this),
       instant: () => this.#instant(),
       began: (agent: string, task: string) => events.began(id, agent, task),
       threadMs: () => processor?.work(workMs.thread) ?? 0,
@@ -446,7 +447,8 @@ export class Host {
     return {
       persist: nothing,
       send: nothing,
-      sendBeside: nothing,
+      // No other process has a node's identity here, but a message that cannot be encoded has to fail the run.
+      sendBeside: ({ cluster, message }) => void encode(cluster, message),
       publish: nothing,
       wakeAt: nothing,
       reply: nothing,

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
@@ -63,6 +63,33 @@ describe('a new version of the code', () => {
     expect(versions()).toEqual([2, 2, 2]);
     expect(codes).toEqual([]);
     cluster.progress(20, 10_000);
+    cluster.finish();
+  });
+
+  test('an upgrade that settles between the chunks of its first task leaves the state whole', () => {
+    const cluster = new Cluster('chunks', { nodes: 3, settings: { stateChunkBytes: 2 } }, { agents: 1 }).begin();
+    const { world } = cluster;
+    const host = world.nodes.find((node) => node !== cluster.leader) ?? '';
+    cluster.ask(cluster.leader, { type: 'migrate', agent: 'counter', target: host });
+    cluster.progress(2, 10_000);
+    // The leader waits for the end of a first task only if it hears of that task.
+    const send = world.network.send.bind(world.network);
+    vi.spyOn(world.network, 'send').mockImplementation((...frame) => void (frame[3] === 'refusing' || send(...frame)));
+    let stage: 'old' | 'started' | 'sending' = 'old';
+    world.watch({
+      happened(_node, { type }) {
+        if (type === 'agentStarted') stage = 'started';
+        if (type === 'stateChunk' && stage === 'started') stage = 'sending';
+      },
+    });
+    cluster.ask(cluster.leader, { type: 'upgrade', agentType, source: sourceOf(good), settleMs: 200 });
+    world.runUntil(() => stage === 'sending', 10_000, 'a chunk of the first task');
+    // The host then finds the leader's entry among the events that have waited.
+    expect(cluster.hostOf('counter')).toBe(host);
+    world.host(host).pause();
+    world.runFor(400);
+    world.host(host).resume();
+    cluster.progress(2, 10_000);
     cluster.finish();
   });
 
