@@ -28,26 +28,18 @@ export function pause(ms: number, signal: AbortSignal | undefined): Promise<void
 /** One request to one node. A frozen node keeps its connections open, so each wait for the node has a time limit. */
 export class Connection {
   readonly node: string;
+  /** Whether the node has kept the client waiting for too long. */
+  isSilent = false;
   readonly #abort = new AbortController();
   readonly #outer: AbortSignal | undefined;
   readonly #decoder = new TextDecoder();
   #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
-  #silence: Error | undefined;
 
   constructor(node: string, signal: AbortSignal | undefined) {
     this.node = node;
     this.#outer = signal;
     signal?.addEventListener('abort', this.close);
     if (signal?.aborted) this.close();
-  }
-
-  /** Whether the node has kept the client waiting for too long. */
-  get isSilent(): boolean {
-    return this.#silence !== undefined;
-  }
-
-  get closed(): AbortSignal {
-    return this.#abort.signal;
   }
 
   /** Resolves with the head of the answer. */
@@ -74,18 +66,15 @@ export class Connection {
     this.#abort.abort();
   };
 
-  /** Closes the connection to a silent node. The wait for the node throws the reason. */
-  giveUp(reason: string): void {
-    this.#silence = new Error(reason);
-    this.close();
-  }
-
   async #within<T>(ms: number, waiting: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => this.giveUp(`${this.node} was silent for ${Math.round(ms)} ms`), ms);
+    const timer = setTimeout(() => {
+      this.isSilent = true;
+      this.close();
+    }, ms);
     try {
       return await waiting;
     } catch (error) {
-      throw this.#silence ?? error;
+      throw this.isSilent ? new Error(`${this.node} was silent for ${Math.round(ms)} ms`) : error;
     } finally {
       clearTimeout(timer);
     }

@@ -1,6 +1,5 @@
 import { Connection, type Fetch, pause } from './connection.ts';
 import { ConclaveError, errorOfCall, refusalOf, safeToRepeat } from './errors.ts';
-import { HealthChecks } from './health.ts';
 
 export interface ConnectOptions {
   /** Addresses of nodes, or of a load balancer: a list, or one text with commas. */
@@ -24,13 +23,12 @@ export interface Call {
   id?: string | undefined;
   /** How long the node may be silent on purpose. */
   waitMs?: number | undefined;
-  /** How long the call is tried, in place of the client's `timeoutMs`. Its node gets health checks meanwhile. */
+  /** How long the call is tried, in place of the client's `timeoutMs`. */
   withinMs?: number | undefined;
   signal?: AbortSignal | undefined;
 }
 
 const nodesMax = 100;
-const healthCheckMsMin = 1_500;
 const pauseMs = { min: 50, max: 2_000 };
 /** Every call of the client may be repeated, so this includes the answers whose outcome is unknown. */
 const retriedStatuses = [408, 429, 502, 503, 504];
@@ -87,7 +85,6 @@ export class Nodes {
   readonly silenceMs: number;
   readonly #token: ConnectOptions['token'];
   readonly #fetch: Fetch;
-  readonly #health: HealthChecks;
   #current = 0;
 
   constructor({ nodes, token, timeoutMs = 60_000, silenceMs = 15_000, fetch: own }: ConnectOptions) {
@@ -96,7 +93,6 @@ export class Nodes {
     this.silenceMs = silenceMs;
     this.#token = token;
     this.#fetch = own ?? ((url, init) => fetch(url, init));
-    this.#health = new HealthChecks(this.#fetch);
   }
 
   /** Resolves with the JSON of the answer. */
@@ -141,8 +137,6 @@ export class Nodes {
       const init = await this.#initOf(call).catch(fail);
       const connection = new Connection(node, call.signal);
       const withinMs = (call.waitMs ?? 0) + patienceMs;
-      // The time for a check grows with the patience, since a slow line or a busy browser delays checks too.
-      if (call.withinMs !== undefined) void this.#health.watch(connection, Math.max(healthCheckMsMin, patienceMs / 10));
       asked.add(node);
       const tried = await this.#try(connection, call.path, init, withinMs, use);
       if ('value' in tried) return tried.value;

@@ -87,12 +87,18 @@ describe('calls', () => {
     ]);
   });
 
-  it('a short task leaves a frozen node, waits at one that lives, and names the nodes that it asked', async () => {
-    const { client, sent, frozen } = scripted(() => 'silence');
-    frozen.add('a');
-    const task = client.task('counter', 1, { ttlMs: 5_000 });
-    await expect(outcomeOf(task)).rejects.toThrow('No node answers at http://a, http://b (');
-    expect(sent.map(({ node }) => node).join('')).toBe('ab');
+  it('a task that runs out of time names only the nodes that it asked', async () => {
+    const task = scripted(() => 'silence').client.task('counter', 1, { ttlMs: 5_000 });
+    await expect(outcomeOf(task)).rejects.toThrow('No node answers at http://a (');
+  });
+
+  it('the tasks of one key stay at a node that stalls for a few seconds', async () => {
+    const { client, sent } = scripted(() => 'silence');
+    for (const options of [{}, { key: 'k' }, { key: 'k' }, { key: 'k' }]) {
+      void client.task('counter', 1, options);
+      await vi.advanceTimersByTimeAsync(2_000);
+    }
+    expect(sent.map(({ node }) => node).join('')).toBe('aaaa');
   });
 
   it('a result that comes late is fetched once, and a signal ends the wait', async () => {

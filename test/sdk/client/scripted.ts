@@ -16,25 +16,19 @@ export type Answer = Response | Error | string | { stalls: string } | 'silence';
 export const refusal = (status: number, code: string, headers = {}): Response =>
   Response.json({ error: { code, message: code, details: {} } }, { status, headers });
 
-/**
- * Three nodes that give these answers in turn, or those of a function. No socket is opened. Health checks are answered
- * apart from the script, except by the nodes in `frozen`.
- */
+/** Three nodes that give these answers in turn, or those of a function. No socket is opened. */
 export function scripted(answers: Answer[] | ((sent: Sent) => Answer), options: Partial<ConnectOptions> = {}) {
   const sent: Sent[] = [];
-  const frozen = new Set<string>();
   const fetch: Fetch = async (url, { method, headers, body, signal }) => {
     const { host: node, pathname, search } = new URL(url);
-    const silence = () =>
-      new Promise<never>((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
-    if (pathname === '/health/live') return frozen.has(node) ? silence() : Response.json({ live: true });
     const request = `${method} ${pathname.replace('/api/v1', '')}${search}`;
     const one = { node, request, headers, body: typeof body === 'string' ? JSON.parse(body) : body };
     sent.push(one);
     const answer = (Array.isArray(answers) ? answers.shift() : answers(one)) ?? new Error('the script is over');
     if (answer instanceof Error) throw answer;
     if (answer instanceof Response) return answer;
-    if (answer === 'silence') return silence();
+    if (answer === 'silence')
+      return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
     const bytes = new TextEncoder().encode(typeof answer === 'string' ? answer : answer.stalls);
     const stream = new ReadableStream({
       start(controller) {
@@ -47,5 +41,5 @@ export function scripted(answers: Answer[] | ((sent: Sent) => Answer), options: 
     return new Response(stream, { headers: { 'content-type': 'text/event-stream' } });
   };
   const nodes = new Nodes({ nodes: 'http://a,http://b,http://c', token: 't', fetch, ...options });
-  return { sent, frozen, nodes, client: new Client(nodes) };
+  return { sent, nodes, client: new Client(nodes) };
 }
