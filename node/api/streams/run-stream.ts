@@ -15,11 +15,6 @@ export interface RunStreamLimits {
   stalledMsMax: number;
   /** Pause after the agent did not answer. */
   retryMs: number;
-  /**
-   * A node that is not ready and gets no answer from the agent for this long ends the stream, since it may be cut off
-   * while other nodes reach the agent. Longer than an election, and than the wait of a query.
-   */
-  unreadyMsMax: number;
 }
 
 export const runStreamLimits: RunStreamLimits = {
@@ -27,7 +22,6 @@ export const runStreamLimits: RunStreamLimits = {
   heartbeatMs: 5_000,
   stalledMsMax: 60_000,
   retryMs: 250,
-  unreadyMsMax: 30_000,
 };
 
 export interface RunSource {
@@ -36,8 +30,6 @@ export interface RunSource {
   events(after: number, waitMs: number): Promise<EventPage>;
   /** Why the reader may read no longer; undefined while it may. */
   refusal(): Error | undefined;
-  /** Whether this node is ready. */
-  isReady(): boolean;
 }
 
 /** The query of a reader that has gone stays at the agent for at most this long. */
@@ -65,14 +57,9 @@ export class RunStreams {
   async follow(response: ServerResponse, headers: Record<string, string>, source: RunSource): Promise<void> {
     // The client may have disconnected while its run was looked for.
     if (response.destroyed) return;
-    const { heartbeatMs, unreadyMsMax } = this.#limits;
-    let unreadyMs = 0;
     const heartbeat = setInterval(() => {
-      unreadyMs = source.isReady() ? 0 : unreadyMs + heartbeatMs;
-      // Without the event `error`, every reader takes the end for a broken connection, and resumes.
-      if (unreadyMs >= unreadyMsMax) response.end();
       if (mayGoOn(response, source) && !response.writableNeedDrain) response.write(': still here\n\n');
-    }, heartbeatMs).unref();
+    }, this.#limits.heartbeatMs).unref();
     const forget = (): void => {
       clearInterval(heartbeat);
       this.#open.delete(response);
@@ -80,7 +67,7 @@ export class RunStreams {
     this.#open.add(response.on('close', forget).on('error', forget));
     response.writeHead(200, { ...headers, ...streamHeaders });
     response.write(': conclave\nretry: 1000\n\n');
-    await this.#send(response, source, () => (unreadyMs = 0)).catch((error) => fail(response, error));
+    await this.#send(response, source).catch((error) => fail(response, error));
   }
 
   /** Readers take an end without `over` as the sign to resume at another node. */
@@ -88,12 +75,11 @@ export class RunStreams {
     for (const response of this.#open) response.end();
   }
 
-  async #send(response: ServerResponse, source: RunSource, onAnswer: () => void): Promise<void> {
+  async #send(response: ServerResponse, source: RunSource): Promise<void> {
     let position = source.after;
     while (isOpen(response)) {
       const page = await source.events(position, waitMs).catch((error) => this.#waitOut(error));
       if (!mayGoOn(response, source) || page === undefined) continue;
-      onAnswer();
       const texts = page.events.map(
         (event) => `id: ${++position}\nevent: ${event.type}\ndata: ${JSON.stringify(runEventJson(event))}\n\n`,
       );

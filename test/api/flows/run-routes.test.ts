@@ -178,13 +178,6 @@ describe('the stream of a run', () => {
     expect(await text).toMatch(/event: error\ndata: .*it was revoked.*\n\n$/);
   });
 
-  it('a node that is not ready and gets no answer ends the stream like a broken connection', async () => {
-    const { text } = await follow({ runStreams: { heartbeatMs: 5, unreadyMsMax: 20 } });
-    served.node.readiness = { ready: false, reason: 'no leader' };
-    const all = await text;
-    expect(lines(all, 'event')?.at(-1)).toBe('opened');
-  });
-
   it('a node refuses streams beyond its limit, and ends the open ones when it stops', async () => {
     const { text } = await follow({ runStreams: { streamsMax: 1 } });
     expect((await get(path)).error.code).toBe('backlogFull');

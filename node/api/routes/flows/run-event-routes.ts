@@ -41,8 +41,7 @@ export const runEventRoutes: readonly Route[] = [
       'A stream of server-sent events: `id` is the position, from 1 without gaps; `event` is the `type` of `data`. It goes on ' +
       'while the agent of the run is recovered or moved. When the run has ended and all is sent, the event `over` ends it. ' +
       'The event `error`, with `status` and `error`, ends it when the run is forgotten or the token is no longer valid. ' +
-      'A node that is not ready for 30 s and gets no answer from the agent ends it too. ' +
-      'After an end without `over` or `error`, resume at any node with the last `id`. A node has at most 1,024 followers of runs, and ' +
+      'After any other end, resume at any node with the last `id`. A node has at most 1,024 followers of runs, and ' +
       'disconnects those that read nothing for a minute.',
     answerType: 'text/event-stream',
     eventData: RunEventAnswer,
@@ -61,7 +60,6 @@ export const runEventRoutes: readonly Route[] = [
         after: positionIn(request),
         events: (after, waitMs) => api.flows.events(run, after, waitMs),
         refusal: () => endOfToken(api, request),
-        isReady: () => api.ready().ready,
       });
     },
   },
