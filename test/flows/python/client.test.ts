@@ -45,12 +45,14 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
   let answers: Answer[];
   let servers: Server[];
   let frozen: number | undefined;
+  let isReady: (node: number) => boolean;
 
   async function startNode(certificate?: { cert: string; key: string }): Promise<number> {
     const node = servers.length;
     const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const { method, url = '', headers } = request;
       if (url === '/health/live') return void (frozen === node || response.end());
+      if (url === '/health/ready') return json({}, isReady(node) ? 200 : 503)(response);
       const body = Buffer.concat(await request.toArray()).toString();
       asked.push({ node, line: `${method} ${url.replace('/api/v1', '')}`, headers, body });
       (answers.shift() ?? refusal(400, 'unexpected'))(response);
@@ -81,6 +83,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'python-client-'));
     [asked, answers, servers, frozen] = [[], [], [], undefined];
+    isReady = () => true;
   });
 
   afterEach(async () => {
@@ -165,18 +168,30 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     ]);
   });
 
-  test('a stream that has only heartbeats for long goes on at the next node', async () => {
+  test.each([
+    ['stays at a node that is ready', [true, true], undefined, ['0 after=0']],
+    ['stays while no node is ready', [false, false], undefined, ['0 after=0']],
+    ['goes from a node that is not ready to one that is', [false, true], 200, ['0 after=0', '1 after=1']],
+    ['stays if the node that is ready refuses it', [false, true], 503, ['0 after=0', '1 after=1']],
+  ])('a stream that has only heartbeats for long %s', async (_, ready, status, expected) => {
+    const rest = `${event(2, 'piece', 'two')}event: over\ndata: {}\n\n`;
+    let checks = 0;
+    // The run ends at the first node when the client has come back to that node for its second check.
     const beat: Answer = (response) => {
-      const timer = setInterval(() => response.write(': still here\n\n'), 5);
+      const timer = setInterval(() => response.writableEnded || response.write(': still here\n\n'), 5);
       response.on('close', () => clearInterval(timer));
+      isReady = (node) => {
+        if (node === 0 && ++checks === 2) response.end(rest);
+        return checks > 1 || ready[node] === true;
+      };
     };
-    answers = [stream(event(1, 'piece', 'one '), beat), stream(`${event(2, 'piece', 'two')}event: over\ndata: {}\n\n`)];
+    answers = [stream(event(1, 'piece', 'one '), beat), status === 200 ? stream(rest) : refusal(503, 'noQuorum')];
     const program = `
       import conclave.client.nodes
       conclave.client.nodes._IDLE_S_MAX = 0.02
-      print("".join(conclave.connect().run("research", "r").text()))`;
+      print("".join(conclave.connect(timeout=1).run("research", "r").text()))`;
     expect(await run(program, await twoNodes())).toEqual(['one two']);
-    expect(asked.map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(['0 after=0', '1 after=1']);
+    expect(asked.map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(expected);
   });
 
   test('no error says that nothing was changed after a try that may have taken effect', async () => {

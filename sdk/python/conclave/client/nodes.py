@@ -8,10 +8,10 @@ import ssl
 import threading
 import time
 import uuid
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPException, HTTPResponse
 from itertools import count
-from typing import Any, Callable, Iterator
+from typing import Any, Callable, Iterator, NamedTuple
 from urllib.parse import quote, urlencode, urlsplit
 
 from ..errors import ClusterUnreachable, ConclaveError
@@ -28,12 +28,18 @@ _ANSWER_GRACE_S = 5.0
 _SILENCE_S_MAX = 60.0
 """A stream has keep-alive comments more often."""
 _IDLE_S_MAX = 60.0
-"""A node that cannot reach the agent still sends those comments. After so long without an event, another is asked."""
+"""A node that cannot reach the agent still sends those comments. After so long without an event, it is checked."""
 _NO_EFFECT = re.compile(r"(Nothing was changed|No run was started)\.")
 
 
 class _NeverSent(OSError):
     """The connection failed before any of the request was on it."""
+
+
+class _Stream(NamedTuple):
+    at: int
+    answer: HTTPResponse
+    connection: ExitStack
 
 
 def path_of(*parts: str, **query: object) -> str:
@@ -126,14 +132,15 @@ class Nodes:
         while True:
             at, has_served = self._current, False
             try:
-                with self._open(at, "GET", path(), {"accept": "text/event-stream"}, None, _SILENCE_S_MAX) as answer:
-                    if not answer.headers.get("content-type", "").startswith("text/event-stream"):
-                        raise _refusal_of(answer.status, "", self.addresses[at])
-                    has_served = True
-                    for event in read_events(self._chunks(answer)):
-                        if event.event == "error":
-                            raise _refusal_of(from_json(event.data)["status"], event.data, self.addresses[at])
-                        yield event
+                streams = [self._open_stream(at, path())]
+                has_served = True
+                while streams:
+                    at, answer, connection = streams.pop()
+                    with connection:
+                        for event in read_events(self._chunks(at, answer, path, streams.append)):
+                            if event.event == "error":
+                                raise _refusal_of(from_json(event.data)["status"], event.data, self.addresses[at])
+                            yield event
                 raise OSError("the stream has ended")
             except (OSError, HTTPException, ConclaveError) as failure:
                 if has_served:
@@ -144,15 +151,51 @@ class Nodes:
         """The next call goes to the next node."""
         self._current = (self._current + 1) % len(self.addresses)
 
-    def _chunks(self, stream: HTTPResponse) -> Iterator[bytes]:
-        """Ends early if the stream has had only comments for long, and there is another node."""
+    def _open_stream(self, at: int, path: str) -> _Stream:
+        with ExitStack() as connection:
+            headers = {"accept": "text/event-stream"}
+            answer = connection.enter_context(self._open(at, "GET", path, headers, None, _SILENCE_S_MAX))
+            if not answer.headers.get("content-type", "").startswith("text/event-stream"):
+                raise _refusal_of(answer.status, "", self.addresses[at])
+            return _Stream(at, answer, connection.pop_all())
+
+    def _chunks(
+        self, at: int, answer: HTTPResponse, path: Callable[[], str], hand_over: Callable[[_Stream], None]
+    ) -> Iterator[bytes]:
+        """After only comments for long, ends early if it can hand over to a stream that is open at a better node."""
         news_s = time.monotonic()
-        while chunk := stream.read1(65_536):
+        while chunk := answer.read1(65_536):
             yield chunk
             if not chunk.startswith(b":"):
                 news_s = time.monotonic()
-            elif len(self.addresses) > 1 and time.monotonic() - news_s > _IDLE_S_MAX:
-                return
+            elif time.monotonic() - news_s > _IDLE_S_MAX:
+                if (better := self._better_stream(at, path())) is not None:
+                    hand_over(better)
+                    return
+                news_s = time.monotonic()
+
+    def _better_stream(self, at: int, path: str) -> _Stream | None:
+        """An open stream outlasts the loss of the majority, but a new one is refused then. So it is opened first."""
+        others = [other for other in range(len(self.addresses)) if other != at]
+        if others and self._readiness(at) == 503:
+            for other in others:
+                with suppress(OSError, HTTPException, ConclaveError):
+                    if self._readiness(other) == 200:
+                        return self._open_stream(other, path)
+        return None
+
+    def _readiness(self, at: int) -> int | None:
+        """The status of the node's readiness check, if it answers."""
+        with suppress(OSError, HTTPException):
+            return self._probe(self.addresses[at], "ready")
+        return None
+
+    def _probe(self, address: str, check: str) -> int:
+        with closing(self._trust.connect(address, _PROBE_TIMEOUT_S)) as probe:
+            probe.request("GET", f"{urlsplit(address).path}/health/{check}")
+            answer = probe.getresponse()
+            answer.read()
+            return answer.status
 
     def _pass_over(self, at: int, failure: Exception, deadline: float, is_unsure: bool, pause_s: float) -> None:
         """Turns to the next node after a pause, or raises the error that ends the call."""
@@ -206,9 +249,7 @@ class Nodes:
         """Cuts the connection when its node fails a health check. A frozen process keeps its connections open."""
         while not ended.wait(_WATCH_INTERVAL_S):
             try:
-                with closing(self._trust.connect(address, _PROBE_TIMEOUT_S)) as probe:
-                    probe.request("GET", f"{urlsplit(address).path}/health/live")
-                    probe.getresponse().read()
+                self._probe(address, "live")
             except (OSError, HTTPException):
                 with suppress(OSError):
                     # The method of a TLS socket would also take away the state that the reading thread uses.
