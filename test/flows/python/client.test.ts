@@ -148,24 +148,23 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(ttls).toEqual([...new Set(ttls)].sort((a, b) => b - a));
   });
 
-  test('a list is asked for again while an agent is silent, and warns if it stays incomplete', async () => {
+  test('an incomplete list is asked for once, at the same node, and comes with a warning', async () => {
     const lacking = (more: object) => json({ runs: [], next: null, approvals: [], silent_agents: ['a-1'], ...more });
-    answers = [lacking({}), json({ runs: [1], next: null }), lacking({ runs: [2], next: 'n' }), lacking({ runs: [3] })];
+    answers = [lacking({ runs: [2], next: 'n' }), lacking({ runs: [3] })];
     answers.push(lacking({ more: true }), json({ approvals: [4], more: true }));
     answers.push(json({ type: 'a', flow: 'a', agent: 'a-2' }), lacking({ approvals: [5] }));
     const program = `
       import warnings
       warnings.simplefilter("always")
       warnings.showwarning = lambda message, category, file, *rest: print(file, message)
-      print(list(conclave.connect().runs()))
-      hasty = conclave.connect(timeout=0)
-      print(list(hasty.runs()), hasty.approvals(), hasty.approvals(limit=1), hasty.run("a", "r").approvals())`;
+      client = conclave.connect()
+      print(list(client.runs()), client.approvals(), client.approvals(limit=1), client.run("a", "r").approvals())`;
     expect(await run(program, await twoNodes())).toEqual([
-      '[1]',
       ...Array(2).fill(expect.stringMatching(/^<string> The list lacks what a-1 did not answer/)),
       expect.stringMatching(/^<string> More approvals wait/),
       '[2, 3] [] [4] [5]',
     ]);
+    expect(asked.map(({ node }) => node).join('')).toBe('000000');
   });
 
   test.each([

@@ -2,27 +2,12 @@
 
 from __future__ import annotations
 
-import time
 import warnings
-from typing import Any, Callable, Iterator
+from typing import Any, Iterator
 
 from .nodes import Nodes, path_of
 
 _LIMIT_MAX = 1_000
-_PAUSE_S = 0.25
-
-
-def _read_page(nodes: Nodes, path: str, is_missed: Callable[[str], bool]) -> tuple[dict[str, Any], list[str]]:
-    """Asks again while missed agents are silent, up to the timeout. Returns the last page and those agents."""
-    deadline = time.monotonic() + nodes.timeout_s
-    while True:
-        page = nodes.call("GET", path)
-        silent = [agent for agent in page.get("silent_agents", ()) if is_missed(agent)]
-        if not silent or time.monotonic() + _PAUSE_S >= deadline:
-            return page, silent
-        # The fault may be that of the node, if it is cut off from the agents.
-        nodes.turn()
-        time.sleep(_PAUSE_S)
 
 
 def _warn(text: str) -> None:
@@ -35,13 +20,13 @@ def _lacks(silent: list[str]) -> str:
 
 
 def read_runs(nodes: Nodes, **query: object) -> Iterator[dict[str, Any]]:
-    """An agent that stays silent delays one page, and causes one warning."""
+    """An agent that stays silent causes one warning for all pages."""
     before = None
-    given_up: set[str] = set()
+    named: set[str] = set()
     while True:
-        page, silent = _read_page(nodes, path_of("runs", **query, before=before), lambda agent: agent not in given_up)
-        if silent:
-            given_up.update(silent)
+        page = nodes.call("GET", path_of("runs", **query, before=before))
+        if silent := [agent for agent in page.get("silent_agents", ()) if agent not in named]:
+            named.update(silent)
             _warn(_lacks(silent))
         yield from page["runs"]
         if (before := page["next"]) is None:
@@ -50,10 +35,9 @@ def read_runs(nodes: Nodes, **query: object) -> Iterator[dict[str, Any]]:
 
 def read_approvals(nodes: Nodes, limit: int | None, keeper: str | None, **query: object) -> list[dict[str, Any]]:
     """The API has no further pages of approvals. `keeper` is the only agent that can have any, if that is known."""
-    path = path_of("approvals", **query, limit=_LIMIT_MAX if limit is None else limit)
-    page, silent = _read_page(nodes, path, lambda agent: keeper in (None, agent))
+    page = nodes.call("GET", path_of("approvals", **query, limit=_LIMIT_MAX if limit is None else limit))
     approvals = list(page["approvals"])
-    if silent:
+    if silent := [agent for agent in page.get("silent_agents", ()) if keeper in (None, agent)]:
         _warn(_lacks(silent))
     if page.get("more") and len(approvals) != limit:
         _warn(f"More approvals wait than the {len(approvals)} of this list. Answer some, or ask for those of one flow.")

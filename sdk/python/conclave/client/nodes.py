@@ -88,12 +88,12 @@ class Nodes:
         self.addresses = addresses
         self._token = token
         self._trust = trust
-        self.timeout_s = timeout_s
+        self._timeout_s = timeout_s
         self._current = 0
 
     def call(self, method: str, path: str, body: str | bytes | None = None, work_s: float = 0) -> Any:
         """Every try carries the same idempotency key. `body` is JSON or bytes; `work_s`, what the node may need."""
-        return self.call_within(self.timeout_s + work_s, method, path, lambda _: body)
+        return self.call_within(self._timeout_s + work_s, method, path, lambda _: body)
 
     def call_within(self, time_s: float, method: str, path: str, body_of: Callable[[float], str | bytes | None]) -> Any:
         """Has its own time limit, in place of the client's. `body_of` gets the seconds that are left for each try."""
@@ -128,7 +128,7 @@ class Nodes:
 
     def follow(self, path: Callable[[], str]) -> Iterator[ServerEvent]:
         """Yields the events of a stream for ever. When it breaks off, the next node gets the `path` of that moment."""
-        deadline = time.monotonic() + self.timeout_s
+        deadline = time.monotonic() + self._timeout_s
         while True:
             at, has_served = self._current, False
             try:
@@ -144,12 +144,8 @@ class Nodes:
                 raise OSError("the stream has ended")
             except (OSError, HTTPException, ConclaveError) as failure:
                 if has_served:
-                    deadline = time.monotonic() + self.timeout_s
+                    deadline = time.monotonic() + self._timeout_s
                 self._pass_over(at, failure, deadline, False, _PAUSE_S)
-
-    def turn(self) -> None:
-        """The next call goes to the next node."""
-        self._current = (self._current + 1) % len(self.addresses)
 
     def _open_stream(self, at: int, path: str) -> _Stream:
         with ExitStack() as connection:
