@@ -29,8 +29,11 @@ export interface Transport {
   stretchTimeouts?(factor: number): void;
   /** Carries out the effect `shutOut`. `notice`: the frame that tells the node why. */
   shutOut(node: NodeId, notice: Uint8Array): void;
-  /** `waits`: the message waits for some seconds if the node is not connected yet; otherwise it is dropped. */
-  send(node: NodeId, bytes: Uint8Array, waits?: boolean): void;
+  /**
+   * `waits`: the message waits for some seconds if the node is not connected yet; otherwise it is dropped.
+   * `passes`: see `passesBacklog`.
+   */
+  send(node: NodeId, bytes: Uint8Array, waits?: boolean, passes?: boolean): void;
   /**
    * Sends over every connection to the node but the one that `send` uses. Another process may have the node's identity.
    */
