@@ -53,7 +53,11 @@ export class RoomDemands {
 
   #followMigrations({ kind, details: { agent, host, target } }: Report): void {
     if (['migrationFailed', 'migrationCancelled', 'agentPlaced', 'agentDeleted'].includes(kind))
-      for (const migration of this.#migrations) migration.isOver ||= migration.agent === agent;
+      for (const migration of this.#migrations.filter((each) => each.agent === agent)) {
+        const [from, to] = migration.nodes;
+        // A change of holders places the agent on its own host again, and its migration goes on.
+        migration.isOver ||= kind !== 'agentPlaced' || host !== from || from === to;
+      }
     if (kind === 'migrationBegun')
       this.#migrations.push({ agent: String(agent), nodes: [host, target], isOver: false });
   }
@@ -149,6 +153,8 @@ export class RoomDemands {
     for (const name of ordered) operators.order(target.name, { kind: 'delete', name });
     settle();
     if (!target.ledger.agents.has(agent)) this.#expectMove(agent, target);
+    // A rebalance may follow the return of the room, and a migrating agent takes room on two nodes.
+    if (!target.ledger.agents.has(agent) && this.#migrations.length > 0) this.#expectMove(agent, target);
     if (!hadRoom || target.ledger.agents.has(agent)) return;
     const what = `${agent} did not move to ${target.name}, which has got its room back: ${this.#seen.reason}`;
     throw home.world.failure(what, new Violation(checker, what));
