@@ -35,7 +35,8 @@ export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
 export function needsRoom(log: Log, room: TypeRoom): boolean {
   const { state } = log;
   if (!mayLackRoom(log, room.wanted) || spareTypes(state, room).length === 0) return false;
-  // A proposed deployment may replace a wanted type only if that is unused.
+  // A proposed deployment may replace a wanted type that is unused, or whose use another proposal ends before it.
+  if ([...log.proposedDrafts()].length > 1) return true;
   const unused = spareTypes(state, { wanted: [] });
   return room.wanted.some((type) => !state.types.has(type) || unused.includes(type));
 }

@@ -83,6 +83,8 @@ test('a failed join keeps the data of a node whose record was removed', async ()
   const store = join(home.directory, 'nodes', 'node-1', 'data', 'store');
   await mkdir(store, { recursive: true });
   const invitation = { ...first, expiresMs: Number.MAX_SAFE_INTEGER };
-  await expect(joinCluster({ fleet: { ...fleet, list: async () => [] }, home, invitation })).rejects.toThrow("the port is taken");
+  await expect(joinCluster({ fleet: { ...fleet, list: async () => [] }, home, invitation })).rejects.toThrow(
+    'the port is taken',
+  );
   await stat(store);
 });
