@@ -10,7 +10,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 21,
+    foundAfter: 27,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -39,7 +39,7 @@ export const membership: readonly Mutant[] = [
     what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
     file: 'node/core/state-machine/access/removal-apply.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
-    foundAfter: 11,
+    foundAfter: 13,
   },
   {
     name: 'uses-checked-before-the-log',
@@ -47,7 +47,7 @@ export const membership: readonly Mutant[] = [
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
     file: 'node/core/state-machine/access/invitation-apply.ts',
     edits: [{ from: 'const error = whyNotRedeem(state, command, atMs);', to: 'const error = undefined;' }],
-    foundAfter: 11,
+    foundAfter: 13,
   },
   {
     name: 'join-addresses-redialled',
@@ -90,7 +90,7 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 32,
+    foundAfter: 92,
   },
   {
     name: 'log-version-follows-the-leader',
@@ -98,7 +98,7 @@ export const membership: readonly Mutant[] = [
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
     file: 'node/core/membership/log-upgrade.ts',
     edits: [{ from: 'const reason = this.#whoIsTooOld(feature, excuses);', to: 'const reason = undefined;' }],
-    foundAfter: 16,
+    foundAfter: 4,
   },
   {
     name: 'pledge-forgotten-at-restart',

@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 8,
+    foundAfter: 7,
   },
   {
     name: 'sequence-before-epoch',
@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 34,
+    foundAfter: 19,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
@@ -92,7 +92,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 10,
+    foundAfter: 3,
   },
   {
     name: 'epoch-active-after-local-copy',
@@ -113,7 +113,7 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    foundAfter: 75,
+    foundAfter: 16,
   },
   {
     name: 'move-trusts-prepared-copy',
@@ -129,6 +129,6 @@ export const replication: readonly Mutant[] = [
 `,
       },
     ],
-    foundAfter: 2,
+    foundAfter: 13,
   },
 ];
