@@ -21,8 +21,8 @@ interface Kept {
 const refusalKey = (agent: string, task: string, value: Uint8Array): string => `${agent} ${task} ${fromBytes(value)}`;
 
 /**
- * The answers, refusals and final state of users' agents equal those of a single undisturbed instance of their code that gets
- * the same tasks in the order on the disks. Agents that use time or randomness cannot be compared.
+ * The answers, refusals and final state of users' agents equal those of a single undisturbed instance of their code that
+ * gets the same tasks in the order on the disks. Agents that use time or randomness cannot be compared.
  */
 export class Replayed implements Checker {
   readonly name = 'eventually-replayed';
@@ -31,8 +31,11 @@ export class Replayed implements Checker {
   readonly #program: Program;
   /** Tasks that agents received from other agents and from timers, by agent and task id. */
   readonly #givenTasks = new Map<string, Uint8Array>();
-  /** Refusals that runners reported within the task's time. A result on disk does not say who refused the task. */
-  readonly #refusals = new Set<string>();
+  /**
+   * Refusals that runners reported within the task's time, each with its epoch. A result on disk does not say who refused
+   * the task.
+   */
+  readonly #refusals = new Map<string, number>();
   /** Agents that were not compared, each with the reason. */
   readonly notCompared = new Map<string, string>();
 
@@ -49,7 +52,7 @@ export class Replayed implements Checker {
 
   happened(_node: NodeId, event: Event): void {
     if (event.type !== 'taskRan' || event.ok || !this.#guests.sentTasks.has(event.agent)) return;
-    if (!whyIn(event.value).late) this.#refusals.add(refusalKey(event.agent, event.task, event.value));
+    if (!whyIn(event.value).late) this.#refusals.set(refusalKey(event.agent, event.task, event.value), event.epoch);
   }
 
   finish(): void {
@@ -109,9 +112,9 @@ export class Replayed implements Checker {
       const sent = tasks.get(task) ?? this.#fromAgents(agent, task);
       if (sent === undefined) throw new Violation(this.name, `${agent} did ${task}, which nobody sent`);
       // A task that was cancelled, ran out of time, crashed or was refused by the node leaves no trace in the state.
-      const isOwnRefusal = cancelled !== true && this.#refusals.has(refusalKey(agent, task, value));
-      if (!ok && !isOwnRefusal) continue;
-      const { ok: isDoneAlone, value: alone } = instance.handle(sent.payload, task);
+      const refusedIn = ok || cancelled === true ? undefined : this.#refusals.get(refusalKey(agent, task, value));
+      if (!ok && refusedIn === undefined) continue;
+      const { ok: isDoneAlone, value: alone } = instance.handle(sent.payload, task, refusedIn);
       if (instance.isUncertain()) return void this.notCompared.set(agent, 'it uses time or chance');
       if (!ok && isDoneAlone) {
         const why = whyIn(value).reason.slice(0, 300);
@@ -151,14 +154,19 @@ export class Replayed implements Checker {
     const context = { agent, type: this.#guests.settings.type, epoch: 0, startedMs: 0, wallMs: doubt, random: doubt };
     let started = this.#program.start(context, undefined);
     let { state } = started;
-    const handle = (payload: Uint8Array, task: string): Answer => {
+    // An agent that fences refuses by its epoch.
+    const handle = (payload: Uint8Array, task: string, epoch = context.epoch): Answer => {
+      const attempt = (): Answer => {
+        started.renew?.(epoch);
+        return started.handle(payload, false, task);
+      };
       let answer: Answer;
       try {
-        answer = started.handle(payload, false, task);
+        answer = attempt();
       } catch {
         // An earlier task may have left an error behind. A node, too, restarts the code and tries the task again.
         started = this.#program.start(context, state);
-        answer = started.handle(payload, false, task);
+        answer = attempt();
       }
       state = answer.state;
       return answer;

@@ -147,6 +147,18 @@ test('code that refuses by time or randomness is not compared', () => {
   expect(notCompared.get('adder')).toBe('it uses time or chance');
 });
 
+test('code that refuses by its epoch is asked in the epoch of the refusal', () => {
+  const fencing: Program = {
+    start(context, state) {
+      const instance = adder.start(context, state);
+      let { epoch } = context;
+      const handle = (payload: Uint8Array) => instance.handle(epoch > 0 ? bytes('"stale"') : payload);
+      return { state: instance.state, handle, renew: (next) => void (epoch = next) };
+    },
+  };
+  expect([...judge(refusedLast(reason, reason), fencing).notCompared]).toEqual([]);
+});
+
 test('code that crashes after a refusal goes on from its state, as on a node', () => {
   const fragile: Program = {
     start(context, state) {
