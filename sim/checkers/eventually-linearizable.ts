@@ -18,7 +18,7 @@ export class Linearizable implements Checker {
   readonly #names = new History(namesModel, limits);
   readonly #nowMs: () => number;
   /** Histories without a complete verdict: the search reached its limit, or the recording has `stopped`, and why. */
-  readonly undecided: { what: string; stopped: string | undefined }[] = [];
+  readonly undecided: { what: string; stopped: string | undefined; isSearched: boolean }[] = [];
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -76,7 +76,8 @@ export class Linearizable implements Checker {
 
   #judge(what: string, { verdict, evidence, stopped }: Judgement<unknown, unknown>): void {
     if (verdict === 'violation') throw new Violation(this.name, `${what} cannot have happened one by one: ${evidence}`);
-    if (verdict === 'undecided' || stopped !== undefined) this.undecided.push({ what, stopped });
+    if (verdict === 'undecided' || stopped !== undefined)
+      this.undecided.push({ what, stopped, isSearched: verdict !== 'undecided' });
   }
 }
 

@@ -119,7 +119,7 @@ export class Cluster {
     world.runUntil(() => workload.isDrained, settleWithinMs, 'an answer to every task');
     this.simulation.judge();
     // A recording may stop, as it does after a loss that a test accepts. The search itself must come to an end.
-    const { what } = simulation.linearizable.undecided.find(({ stopped }) => stopped === undefined) ?? {};
+    const { what } = simulation.linearizable.undecided.find(({ isSearched }) => !isSearched) ?? {};
     if (what !== undefined) throw world.failure(what, new Violation('eventually-linearizable', what));
   }
 }

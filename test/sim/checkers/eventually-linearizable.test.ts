@@ -38,7 +38,7 @@ describe('answers about an agent', () => {
     read(0);
     checker.finish();
     expect(checker.undecided).toEqual([
-      { what: 'tasks and reads of counter', stopped: expect.stringContaining('5000 operations') },
+      { what: 'tasks and reads of counter', stopped: expect.stringContaining('5000 operations'), isSearched: true },
     ]);
   });
 
