@@ -148,6 +148,13 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(ttls).toEqual([...new Set(ttls)].sort((a, b) => b - a));
   });
 
+  test('the second try of a task has less time than the first', async () => {
+    answers = [refusal(503, 'agentNotReady'), json({ result: 3 })];
+    expect(await run(`print(conclave.connect().task("desk", 1, ttl=60))`, await twoNodes())).toEqual(['3']);
+    const [first, second] = asked.map(({ body }) => JSON.parse(body).ttl_ms);
+    expect(second).toBeLessThan(first);
+  });
+
   test('an incomplete list is asked for once, at the same node, and comes with a warning', async () => {
     const lacking = (more: object) => json({ runs: [], next: null, approvals: [], silent_agents: ['a-1'], ...more });
     answers = [lacking({ runs: [2], next: 'n' }), lacking({ runs: [3] })];
