@@ -23,6 +23,10 @@ import { createReplacement, type NamedSimulation } from './clusters.ts';
 import { LostMajority } from './lost-majority.ts';
 import { PendingMessages } from './pending-messages.ts';
 
+/** Tries of a move whose name is still taken at its target, and the pause between them, ms. */
+const moveTriesMax = 6;
+const movePauseMs = 5_000;
+
 export interface TakeOverInit {
   all: SitesWorld<NamedSimulation>;
   settings: TakeOverSettings;
@@ -413,7 +417,7 @@ export class TakeOver {
     }
   }
 
-  #move(agent: string, target: NamedSimulation): void {
+  #move(agent: string, target: NamedSimulation, triesLeft = moveTriesMax): void {
     const { home } = this.#all;
     // The outcome may be the refusal of a repeated request, so the logs decide.
     const outcome = this.#all.outcomeOf(home, {
@@ -423,6 +427,11 @@ export class TakeOver {
     });
     this.#await(`the end of the move of ${agent}`, () => this.#moves.open.length === 0);
     if (target.ledger.agents.has(agent)) return;
+    // A deleted copy whose holders were lost keeps its name until its host has had the time to stop.
+    if (triesLeft > 1 && !outcome.ok && outcome.error.message.includes(`the name ${agent} is taken`)) {
+      home.world.runFor(movePauseMs);
+      return this.#move(agent, target, triesLeft - 1);
+    }
     throw this.#failure(`${agent} did not move to ${target.name}: ${outcome.ok ? 'ok' : outcome.error.message}`);
   }
 
