@@ -167,7 +167,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
       client = conclave.connect()
       print(list(client.runs()), client.approvals(), client.approvals(limit=1), client.run("a", "r").approvals())`;
     expect(await run(program, await twoNodes())).toEqual([
-      ...Array(2).fill(expect.stringMatching(/^<string> The list lacks what a-1 did not answer/)),
+      ...Array(2).fill(expect.stringMatching(/^<string> The list is incomplete: a-1 did not answer/)),
       expect.stringMatching(/^<string> More approvals wait/),
       '[2, 3] [] [4] [5]',
     ]);

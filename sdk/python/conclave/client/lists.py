@@ -16,7 +16,7 @@ def _warn(text: str) -> None:
 
 
 def _lacks(silent: list[str]) -> str:
-    return f"The list lacks what {', '.join(silent)} did not answer in time. Ask again."
+    return f"The list is incomplete: {', '.join(silent)} did not answer in time. Ask again."
 
 
 def read_runs(nodes: Nodes, **query: object) -> Iterator[dict[str, Any]]:
@@ -33,11 +33,11 @@ def read_runs(nodes: Nodes, **query: object) -> Iterator[dict[str, Any]]:
             return
 
 
-def read_approvals(nodes: Nodes, limit: int | None, keeper: str | None, **query: object) -> list[dict[str, Any]]:
-    """The API has no further pages of approvals. `keeper` is the only agent that can have any, if that is known."""
+def read_approvals(nodes: Nodes, limit: int | None, only_agent: str | None, **query: object) -> list[dict[str, Any]]:
+    """The API has no further pages of approvals. `only_agent`: no other agent can have any."""
     page = nodes.call("GET", path_of("approvals", **query, limit=_LIMIT_MAX if limit is None else limit))
     approvals = list(page["approvals"])
-    if silent := [agent for agent in page.get("silent_agents", ()) if keeper in (None, agent)]:
+    if silent := [agent for agent in page.get("silent_agents", ()) if only_agent in (None, agent)]:
         _warn(_lacks(silent))
     if page.get("more") and len(approvals) != limit:
         _warn(f"More approvals wait than the {len(approvals)} of this list. Answer some, or ask for those of one flow.")
