@@ -38,6 +38,8 @@ export interface RaftOptions {
   /** Maximum number of unanswered append requests with entries per follower, and the bytes that these carry. */
   messagesInFlightMax: number;
   bytesInFlightMax: number;
+  /** Bytes of entries or snapshot chunks that may be unanswered beyond what the follower has lately confirmed. */
+  bytesInFlightMin: number;
   /** Maximum number and size of the leader's uncommitted entries; above it, proposals are refused. */
   backlogEntriesMax: number;
   backlogBytesMax: number;
@@ -95,6 +97,7 @@ export const defaultOptions: Readonly<RaftOptions> = {
   messageBytesMax: 512 * 1024,
   messagesInFlightMax: 16,
   bytesInFlightMax: 4 * 1024 * 1024,
+  bytesInFlightMin: 64 * 1024,
   backlogEntriesMax: 4096,
   backlogBytesMax: 8 * 1024 * 1024,
   entryBytesMax: 3 * 1024 * 1024,

@@ -1,4 +1,5 @@
 import type { SnapshotTransfer } from './snapshot.ts';
+import { Throughput } from './throughput.ts';
 
 /** An append request that has not been answered. */
 export interface Flight {
@@ -62,6 +63,7 @@ export class Progress implements ProgressView {
   transfer: SnapshotTransfer | undefined;
   /** The highest commit index sent to the follower. */
   sentCommitIndex = 0;
+  readonly throughput = new Throughput();
   #flights: Flight[] = [];
   readonly #limits: FlightLimits;
 
@@ -97,6 +99,11 @@ export class Progress implements ProgressView {
       bytes += flight.bytes;
     }
     return messages < this.#limits.messagesInFlightMax && bytes < this.#limits.bytesInFlightMax;
+  }
+
+  /** Size of the unanswered entries, or of the unanswered chunks during a snapshot transfer. */
+  get bytesInFlight(): number {
+    return this.transfer?.bytesInFlight ?? this.#flights.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   get hasAnsweredAll(): boolean {

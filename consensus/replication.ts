@@ -115,7 +115,7 @@ export class Replication {
     for (const [to, progress] of this.#direct) {
       this.#noticeLack(progress);
       if (progress.transfer !== undefined) {
-        this.#sendChunks(to, progress.transfer);
+        this.#sendChunks(to, progress, progress.transfer);
         continue;
       }
       if (progress.state === 'probe') {
@@ -125,7 +125,7 @@ export class Replication {
         continue;
       }
       for (let sent = 0; sent < options.messagesInFlightMax; sent += 1) {
-        if (progress.nextIndex > lastIndex || !progress.maySend) break;
+        if (progress.nextIndex > lastIndex || !progress.maySend || this.#roomBytes(progress) <= 0) break;
         const entries = this.#entriesFor(progress);
         // A full request does not wait, or a follower that is behind might never catch up.
         if (entries.at(-1)?.index === lastIndex && this.#batchesFor(to, progress)) break;
@@ -205,6 +205,7 @@ export class Replication {
     if (progress === undefined) return true;
     if (reply.matchIndex > this.#lastIndex()) return false;
     const answer = progress.answered(reply.round);
+    if (answer !== undefined) this.#confirmed(progress, answer.flight.bytes);
     this.acks += 1;
     progress.reportedMs = reply.sentMs ?? 0;
     if (answer !== undefined && reply.leaseMs !== undefined) {
@@ -246,7 +247,10 @@ export class Replication {
     }
     if (progress.transfer?.snapshot.index !== reply.index) return true;
     const sentMs = progress.transfer.answered(reply.round, reply.offset);
-    if (sentMs !== undefined) progress.acked(reply.round, sentMs);
+    if (sentMs !== undefined) {
+      progress.acked(reply.round, sentMs);
+      this.#confirmed(progress, this.#state.options.snapshotChunkBytes);
+    }
     this.acks += 1;
     return true;
   }
@@ -289,11 +293,30 @@ export class Replication {
     return progress.answeredWithin(options.electionTimeoutMsMax, nowMs);
   }
 
-  #sendChunks(to: string, transfer: SnapshotTransfer): void {
+  #confirmed({ throughput }: Progress, bytes: number): void {
+    throughput.confirmed(bytes, this.#state.nowMs, this.#queueMsMax);
+  }
+
+  /**
+   * Time for which a heartbeat may wait behind entries and chunks. On a slow line, a window of fixed size would delay it
+   * until the leader is replaced.
+   */
+  get #queueMsMax(): number {
+    return this.#state.options.electionTimeoutMsMin / 3;
+  }
+
+  /** Free bytes in the follower's send window. An entry or a chunk may be larger than these. */
+  #roomBytes({ throughput, bytesInFlight }: Progress): number {
+    const { nowMs, options } = this.#state;
+    return options.bytesInFlightMin + throughput.bytesAt(nowMs, this.#queueMsMax) - bytesInFlight;
+  }
+
+  #sendChunks(to: string, progress: Progress, transfer: SnapshotTransfer): void {
     const { term, nowMs } = this.#state;
     const { index, term: snapshotTerm, data: whole } = transfer.snapshot;
     const { configuration, checksum } = transfer;
     for (let chunk = transfer.next(); chunk !== undefined; chunk = transfer.next()) {
+      if (this.#roomBytes(progress) <= 0) return;
       this.#state.round += 1;
       const { round } = this.#state;
       transfer.sent(round, nowMs, chunk.data.byteLength);
@@ -305,7 +328,8 @@ export class Replication {
   #entriesFor(progress: Progress): Entry[] {
     const { log, options } = this.#state;
     const count = Math.min(options.entriesPerMessageMax, Math.max(0, this.#lastIndex() - progress.nextIndex + 1));
-    return count === 0 ? [] : log.slice(progress.nextIndex, count, options.messageBytesMax);
+    if (count === 0) return [];
+    return log.slice(progress.nextIndex, count, Math.min(options.messageBytesMax, this.#roomBytes(progress)));
   }
 
   #heartbeat(to: string, progress: Progress): void {

@@ -103,6 +103,10 @@ export class SnapshotTransfer {
     this.#chunksInFlightMax = chunksInFlightMax;
   }
 
+  get bytesInFlight(): number {
+    return this.#flights.length * this.#chunkBytes;
+  }
+
   /** The next chunk to send; undefined when the limit of chunks in flight is reached or all have been sent. */
   next(): Pick<SnapshotChunk, 'offset' | 'data'> | undefined {
     const { data } = this.snapshot;

@@ -34,6 +34,7 @@ function drawPressure(random: Random, clockDriftMax: number): Pressure {
       readsWaitingMax: random.pick([4, 4096, 4096]),
       leaseReads: clockDriftMax <= leaseDriftMax && random.chance(0.4),
       largeClusterAbove: random.pick([2, 8, 8]),
+      bytesInFlightMin: random.pick([1, 300, 64 * 1024]),
     },
   };
 }

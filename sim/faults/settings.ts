@@ -73,6 +73,7 @@ function drawSmallLimits(random: Random): Partial<Settings> {
       snapshotChunksInFlightMax: random.pick([1, 4]),
       directLearnersMin: random.pick([1, 8]),
       largeClusterAbove: random.pick([2, 8, 8]),
+      bytesInFlightMin: random.pick([1_000, 64 * 1024]),
     },
   };
 }

@@ -357,3 +357,38 @@ describe('a leader', () => {
     ]);
   });
 });
+
+describe('the send window', () => {
+  const entryBytes = 1_000;
+
+  /** A leader with a long backlog. `exchange` answers its requests after some time, and counts the entries that follow. */
+  function backlogged() {
+    const leader = single('a', logOf(abc, []), 1, { bytesInFlightMin: 2.5 * entryBytes });
+    let nowMs = leader.deadlineMs();
+    leader.receive('b', success(elect(leader, ['b']), 'b', leader.lastIndex), nowMs);
+    settle(leader);
+    for (let entry = 0; entry < 100; entry += 1) leader.propose(new Uint8Array(entryBytes), nowMs);
+    let sent = settle(leader);
+    const exchange = (afterMs: number): number => {
+      nowMs += afterMs;
+      for (const { term, round, previousIndex, entries } of saidTo(sent, 'b', 'appendRequest')) {
+        const matchIndex = previousIndex + entries.length;
+        const body = { term, success: true, matchIndex, conflictIndex: 0, conflictTerm: 0, round };
+        leader.receive('b', { type: 'appendReply', body }, nowMs);
+      }
+      sent = settle(leader);
+      return saidTo(sent, 'b', 'appendRequest').flatMap(({ entries }) => entries).length;
+    };
+    return { exchange };
+  }
+
+  it('the window doubles with each quick round trip', () => {
+    const { exchange } = backlogged();
+    expect([1, 1, 1, 1].map(exchange)).toEqual([6, 12, 24, 48]);
+  });
+
+  it('the window forgets what was confirmed before a slow round trip', () => {
+    const { exchange } = backlogged();
+    expect([1, 1, 1, 500].map(exchange)).toEqual([6, 12, 24, 27]);
+  });
+});
