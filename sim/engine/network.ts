@@ -2,6 +2,7 @@ import type { NodeId, Topic } from '../../node/core/wire/message.ts';
 import type { Random } from './random.ts';
 import { between, type Cut, Reach } from './reach.ts';
 import type { Timeline } from './timeline.ts';
+import { type Bandwidth, Uplink } from './uplink.ts';
 
 /** Callbacks through which the network reaches a node. Messages are bytes, so that nodes share no objects. */
 export interface Port {
@@ -39,8 +40,6 @@ export interface NetworkSettings {
   silenceMsMax: number;
   /** Duration of a dial beyond its round trips. */
   handshakeMs: number;
-  /** Bandwidth of each direction of a connection; unlimited when omitted. */
-  bytesPerMs?: number;
 }
 
 export const defaultNetwork: NetworkSettings = {
@@ -66,8 +65,6 @@ const dialTriesMs = [0, 1_000, 3_000, 7_000] as const;
 const dialTimeoutMs = 10_000;
 /** Longest time for a handshake after the network has connected both ends, ms, as in the production transport. */
 const handshakeMsMax = 3_000;
-/** Limit of the bytes that wait for bandwidth in one direction, as in the production transport; the rest is dropped. */
-const queueBytesMax = 16 * 1024 * 1024;
 /** Limit of messages that a connection holds back during a partition, per direction; the rest is dropped. */
 const heldMax = 10_000;
 /** Longest time for which messages wait for a connection, ms, and their limit for each pair of nodes. */
@@ -88,8 +85,6 @@ class End {
   isOpen = true;
   /** Latest scheduled arrival at this end: a stream keeps its order. */
   arrivesMs = 0;
-  /** When the last byte that is queued for this end leaves its sender. */
-  drainsMs = 0;
   /** Messages for this end that are held until the partition heals, as TCP would retransmit them. */
   readonly held: Uint8Array[] = [];
 
@@ -125,6 +120,8 @@ export class Network {
   readonly #reach = new Reach();
   /** Factor by which messages between two nodes currently take longer, in both directions. */
   readonly #slow = new Map<string, number>();
+  /** The nodes whose bandwidth is limited. */
+  readonly #uplinks = new Map<NodeId, Uplink<End>>();
   /** Blocked directions whose messages are held back, as TCP does. In other blocked directions messages are lost. */
   readonly #heldDirections = new Set<string>();
   /** Directions in which messages are lost though the connection stays open. */
@@ -160,6 +157,7 @@ export class Network {
     for (const key of this.#waitingMessages.keys()) if (key.startsWith(`${node}>`)) this.#waitingMessages.delete(key);
     for (const end of this.#endsOf(node)) {
       end.isOpen = false;
+      this.#uplinks.get(node)?.close(end);
       const { other } = end;
       const tells = notice && !this.#reach.blocked(node, other.node);
       this.#closeAfter(other, tells ? this.#latencyMs(node, other.node) : this.#silenceMs());
@@ -204,11 +202,21 @@ export class Network {
 
   /**
    * Sends bytes to a node. They are lost if it is not connected, unless they may wait for a connection. `type` is only for
-   * observers.
+   * observers. `passes`: see `passesBacklog`.
    */
-  send(from: NodeId, to: NodeId, bytes: Uint8Array, type = 'frame', waits = false): void {
+  send(from: NodeId, to: NodeId, bytes: Uint8Array, type = 'frame', waits = false, passes = false): void {
     const end = this.#end(from, to);
     if (end?.isOpen !== true) return waits ? this.#wait(from, to, bytes, type) : this.onFrame?.(from, to, type, true);
+    const uplink = this.#uplinks.get(from);
+    if (uplink === undefined) return this.#transmit(end, bytes, type);
+    const leave = (): void => this.#transmit(end, bytes, type);
+    if (!uplink.send(end, { byteLength: bytes.byteLength, passes, leave })) this.onFrame?.(from, to, type, true);
+  }
+
+  /** Lets the faults act on a message that leaves through this end. */
+  #transmit(end: End, bytes: Uint8Array, type: string): void {
+    const from = end.node;
+    const to = end.other.node;
     if (this.#random.chance(this.#settings.lossChance)) return this.onFrame?.(from, to, type, true);
     if (this.#drops(from, to) || this.#losesAsFirst(from, to, type)) return this.onFrame?.(from, to, type, true);
     if (this.#reach.blocked(from, to)) {
@@ -328,6 +336,7 @@ export class Network {
   calm(): void {
     this.#settings = { ...this.#settings, lossChance: 0, strayChance: 0, reorderChance: 0, gossipLossChance: 0 };
     this.#slow.clear();
+    for (const node of [...this.#uplinks.keys()]) this.throttle(node, undefined);
     this.#firstLosses = undefined;
   }
 
@@ -345,6 +354,13 @@ export class Network {
       if (times === 1) this.#slow.delete(key);
       else this.#slow.set(key, times);
     }
+  }
+
+  /** Limits the bandwidth with which a node sends direct messages; undefined lifts the limit. */
+  throttle(node: NodeId, bandwidth: Bandwidth | undefined): void {
+    this.#uplinks.get(node)?.flush();
+    if (bandwidth === undefined) this.#uplinks.delete(node);
+    else this.#uplinks.set(node, new Uplink(this.#timeline, bandwidth));
   }
 
   /** Resumes connections that are open at both ends and no longer blocked; closes half-open connections. */
@@ -447,15 +463,13 @@ export class Network {
   #carry(end: End, bytes: Uint8Array): void {
     const to = end.node;
     const from = end.other.node;
-    const leavesMs = this.#enqueue(end, bytes);
-    if (leavesMs === undefined) return;
     this.#count(bytes);
     const { strayChance, strayMsMax, reorderChance } = this.#settings;
     const arrive = (): void => {
       if (end.isOpen) this.#ports.get(to)?.frame(from, bytes);
     };
     const late = this.#random.chance(reorderChance) ? this.#random.between(0, strayMsMax) : undefined;
-    let atMs = leavesMs + this.#latencyMs(from, to) + (late ?? 0);
+    let atMs = this.#timeline.nowMs + this.#latencyMs(from, to) + (late ?? 0);
     if (late === undefined) {
       atMs = Math.max(atMs, end.arrivesMs);
       end.arrivesMs = atMs;
@@ -465,17 +479,6 @@ export class Network {
     this.#timeline.at(atMs + this.#random.between(0, strayMsMax), () => {
       if (end.isOpen) this.#ports.get(to)?.frame(from, bytes.slice());
     });
-  }
-
-  /** Returns when a message has left its sender, behind the earlier ones; undefined if the sender's queue is full. */
-  #enqueue(end: End, { byteLength }: Uint8Array): number | undefined {
-    const { nowMs } = this.#timeline;
-    const { bytesPerMs } = this.#settings;
-    if (bytesPerMs === undefined) return nowMs;
-    const waitsMs = Math.max(0, end.drainsMs - nowMs);
-    if (waitsMs * bytesPerMs + byteLength > queueBytesMax) return undefined;
-    end.drainsMs = nowMs + waitsMs + byteLength / bytesPerMs;
-    return end.drainsMs;
   }
 
   /** Closes each end of a blocked connection after a time of silence, unless the partition heals before. */
@@ -503,6 +506,7 @@ export class Network {
     if (!end.isOpen) return;
     end.isOpen = false;
     const { node, other } = end;
+    this.#uplinks.get(node)?.close(end);
     if (!other.isOpen && this.#end(node, other.node) === end) {
       this.#ends.get(node)?.delete(other.node);
       this.#ends.get(other.node)?.delete(node);

@@ -1,5 +1,11 @@
 import { decode, encode } from '../../node/core/interface/codec.ts';
-import { type Effect, type EffectOf, passesWrites, type Write } from '../../node/core/interface/effect.ts';
+import {
+  type Effect,
+  type EffectOf,
+  passesBacklog,
+  passesWrites,
+  type Write,
+} from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
@@ -434,7 +440,8 @@ export class Host {
     const bytes = encode(cluster, message, { found: this.#foundBatch, batch: this.disk.batch });
     trace.effect(timeline.nowMs, this.id, effect, hashBytes(bytes));
     events.sent(this.id, cluster, message, effect.type === 'send' ? effect.to : undefined);
-    if (effect.type === 'send') network.send(this.id, effect.to, bytes, message.type, effect.waits);
+    if (effect.type === 'send')
+      network.send(this.id, effect.to, bytes, message.type, effect.waits, passesBacklog(message));
     else {
       network.publish(this.id, effect.topic, bytes);
       if (this.#parts.processor !== undefined) this.#post(() => {}, workMs.signature);

@@ -29,6 +29,19 @@ function unplug(scene: Scene, node: NodeId): void {
   scene.mend(scene.lastsMs, () => world.mend(cut));
 }
 
+/** The bandwidths suit the small messages of a run: queues grow to seconds, and heartbeats overtake most of them. */
+function throttle(scene: Scene): void {
+  const { world, random } = scene;
+  const node = random.pick(world.nodes);
+  const bytesPerMs = random.pick([2, 10, 50]);
+  world.act('fault', node, `it sends only ${bytesPerMs} kB a second`);
+  world.network.throttle(node, { bytesPerMs, backlogBytesMin: bytesPerMs * random.pick([10, 100, 1_000]) });
+  scene.mend(scene.lastsMs, () => {
+    world.act('mend', node, 'it has its usual bandwidth');
+    world.network.throttle(node, undefined);
+  });
+}
+
 /** Faults between machines. Loss, duplication and delay of single messages are settings of a run's network. */
 export const networkFaults = {
   partition: fault('partition', 'the network splits in two, and connections stay open', (scene) => split(scene, 2)),
@@ -104,4 +117,5 @@ export const networkFaults = {
       scene.world.network.slow(...pair, 1);
     });
   }),
+  throttle: fault('network', 'one node has little bandwidth, and its heartbeats overtake its other messages', throttle),
 } satisfies Record<string, Fault>;

@@ -16,6 +16,7 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   reset: (stage) => stage.disconnections().length === 2 && stage.cuts().length === 0,
   halfReset: (stage) => stage.disconnections().length === 1,
   slowLink: (stage) => stage.cuts().length === 0 && stage.slowestFrameMs() >= 10,
+  throttle: (stage) => stage.cuts().length === 0 && stage.slowestFrameMs() >= 2,
   crash: (stage) => stage.states('off') === 1 && stage.disconnections().length === 4,
   powerLoss: (stage) => stage.states('off') === 1 && stage.disconnections().length === 0,
   blackout: (stage) => stage.states('off') >= 1,

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { backlogBytesMin } from '../../../../node/core/interface/effect.ts';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
@@ -11,7 +12,8 @@ const agents = Array.from({ length: 60 }, (_, at) => `grower-${at + 1}`);
 const programs = { grower: jsonProgram('', () => ({ state: 'x'.repeat(stepBytes), value: 0 })) };
 
 test('a burst of large steps crosses lines of 10 Mbit/s once, and no node is suspected meanwhile', () => {
-  const world = new World({ seed: 'narrow line', nodes: 3, programs, network: { bytesPerMs: 1_250 } });
+  const world = new World({ seed: 'narrow line', nodes: 3, programs });
+  for (const node of world.nodes) world.network.throttle(node, { bytesPerMs: 1_250, backlogBytesMin });
   awaitSettled(world, [], settleWithinMs);
   const what = { agentType: 'grower', source: 'simulated', strategy: 'round_robin', count: agents.length };
   world.request('n1', deployment('grower', what) as Operation);
