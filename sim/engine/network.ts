@@ -210,7 +210,7 @@ export class Network {
     const uplink = this.#uplinks.get(from);
     if (uplink === undefined) return this.#transmit(end, bytes, type);
     const leave = (): void => this.#transmit(end, bytes, type);
-    if (!uplink.send(end, { byteLength: bytes.byteLength, passes, leave })) this.onFrame?.(from, to, type, true);
+    if (!uplink.send(end, { byteLength: bytes.byteLength, leave }, passes)) this.onFrame?.(from, to, type, true);
   }
 
   /** Lets the faults act on a message that leaves through this end. */

@@ -170,9 +170,6 @@ export function passesWrites(effect: Effect): boolean {
   return promiseNothing.has(effect.type);
 }
 
-/** Queued bytes of a connection from which on some messages overtake the others. */
-export const backlogBytesMin = 256 * 1024;
-
 /**
  * Whether a message overtakes the backlog of its connection. Nodes take the delay of these for a failure, so a burst of
  * large answers would cost a healthy node its lead or its agents.

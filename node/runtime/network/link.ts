@@ -1,16 +1,12 @@
 import type { Connection, Stream } from '@libp2p/interface';
-import { backlogBytesMin } from '../../core/interface/effect.ts';
 import { briefBytesMax } from '../../core/wire/brief-bytes.ts';
+import { SendQueue } from '../../core/wire/send-queue.ts';
 import { AnswerCheck } from './answer-check.ts';
 import { encodeFrames, framedBytes } from './frame.ts';
 import type { SendTurns } from './send-turns.ts';
 
 export const directProtocol = '/conclave/direct/1';
 
-const queueFramesMax = 8_192;
-const queueBytesMax = 16 * 1024 * 1024;
-/** Factor on both limits for frames that pass the backlog. */
-const passingReserve = 1.125;
 /**
  * Small frames are combined into writes of up to this size, and a larger frame is split into such writes, because each
  * write is encrypted in one go.
@@ -39,10 +35,7 @@ export class Link {
   #connection: Connection | undefined;
   /** Checks the connection that carries the stream. */
   #check: AnswerCheck | undefined;
-  #queue: Uint8Array[] = [];
-  #queueBytes = 0;
-  /** The place behind the last queued frame that may pass a backlog. Such frames do not pass each other. */
-  #passingEnd = 0;
+  #queue = new SendQueue<Uint8Array>();
   /** The unsent part of a write that was split. */
   #rest: Uint8Array | undefined;
   #isDraining = false;
@@ -124,21 +117,15 @@ export class Link {
 
   /** While the link has no stream, the frame waits for the next one. `passes`: see `passesBacklog`. */
   send(bytes: Uint8Array, passes = false): void {
-    const room = passes ? passingReserve : 1;
-    const framesFull = this.#queue.length >= room * queueFramesMax;
-    if (framesFull || this.#queueBytes + bytes.byteLength > room * queueBytesMax) {
-      this.droppedCount += 1;
-      return;
-    }
-    this.#check?.onSent();
     // A small frame that has to wait for the peer is copied: it would keep the whole buffer alive that it shares with
     // others (`briefBytes`).
     const waits = this.#isDraining || this.#stream === undefined;
     const frame = waits && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes;
-    if (passes && this.#queueBytes >= backlogBytesMin) this.#queue.splice(this.#passingEnd++, 0, frame);
-    else if (passes) this.#passingEnd = this.#queue.push(frame);
-    else this.#queue.push(frame);
-    this.#queueBytes += bytes.byteLength;
+    if (!this.#queue.add(frame, passes)) {
+      this.droppedCount += 1;
+      return;
+    }
+    this.#check?.onSent();
     if (this.#isFlushing || waits) return;
     // Frames that are sent in the same tick of the event loop leave in one write.
     this.#isFlushing = true;
@@ -163,29 +150,13 @@ export class Link {
   };
 
   #hasMore(): boolean {
-    return this.#rest !== undefined || this.#queue.length > 0;
+    return this.#rest !== undefined || !this.#queue.isEmpty;
   }
 
   #nextWrite(): Uint8Array {
-    const framed = this.#rest ?? encodeFrames(this.#takeFrames());
+    const framed = this.#rest ?? encodeFrames(this.#queue.take(writeBytesMax, framedBytes));
     this.#rest = framed.byteLength > writeBytesMax ? framed.subarray(writeBytesMax) : undefined;
     return framed.subarray(0, writeBytesMax);
-  }
-
-  /** Takes as many frames from the queue as fit into one write, but at least one. */
-  #takeFrames(): Uint8Array[] {
-    let bytes = 0;
-    let frames = 0;
-    for (const frame of this.#queue) {
-      bytes += framedBytes(frame);
-      if (frames > 0 && bytes > writeBytesMax) break;
-      frames += 1;
-      this.#queueBytes -= frame.byteLength;
-    }
-    const leaving = this.#queue.slice(0, frames);
-    this.#queue = this.#queue.slice(frames);
-    this.#passingEnd = Math.max(0, this.#passingEnd - frames);
-    return leaving;
   }
 
   /** Detaches from the connection. Drops the queue if a stream was open; otherwise it is kept for the next attempt. */
@@ -195,9 +166,7 @@ export class Link {
     if (stream === undefined) return;
     this.#stream = undefined;
     this.#check = undefined;
-    this.#queue = [];
-    this.#queueBytes = 0;
-    this.#passingEnd = 0;
+    this.#queue = new SendQueue();
     this.#rest = undefined;
     this.#isDraining = false;
     stream.abort(new Error('the link is closed'));

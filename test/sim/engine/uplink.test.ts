@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { Timeline } from '../../../sim/engine/timeline.ts';
 import { Uplink } from '../../../sim/engine/uplink.ts';
 
-function uplinkOf(backlogBytesMin = 0) {
+function uplinkOf(backlogBytesMin = 1_000) {
   const timeline = new Timeline();
   const uplink = new Uplink<string>(timeline, { bytesPerMs: 100, backlogBytesMin });
   const left: [name: string, atMs: number][] = [];
   const send = (to: string, name: string, byteLength: number, passes = false): boolean =>
-    uplink.send(to, { byteLength, passes, leave: () => left.push([name, timeline.nowMs]) });
+    uplink.send(to, { byteLength, leave: () => left.push([name, timeline.nowMs]) }, passes);
   const drain = (): typeof left => {
     while (timeline.step());
     return left;
@@ -26,17 +26,16 @@ test('connections share the bandwidth equally, whatever the size of their frames
   ]);
 });
 
-test('passing frames overtake all but the frames that the kernel has, and keep their order', () => {
-  const { send, drain } = uplinkOf(1_500);
-  for (const name of ['one', 'two', 'three']) send('a', name, 1_000);
-  send('a', 'entries', 1_000, true);
+test('a heartbeat overtakes all but the frames that the kernel has', () => {
+  const { send, drain } = uplinkOf(2_000);
+  for (const name of ['one', 'two', 'three', 'four']) send('a', name, 1_000);
   send('a', 'heartbeat', 100, true);
 
-  expect(drain().map(([name]) => name)).toEqual(['one', 'two', 'entries', 'heartbeat', 'three']);
+  expect(drain().map(([name]) => name)).toEqual(['one', 'two', 'heartbeat', 'three', 'four']);
 });
 
 test('a frame that has begun to leave is not overtaken', () => {
-  const { send, drain } = uplinkOf(0);
+  const { send, drain } = uplinkOf();
   send('a', 'state', 5_000);
   send('a', 'heartbeat', 100, true);
 
@@ -48,6 +47,7 @@ test('a frame that has begun to leave is not overtaken', () => {
 
 test('a full queue drops frames, and still takes a heartbeat', () => {
   const { send } = uplinkOf();
+  send('a', 'in the kernel', 1_000);
 
   expect([send('a', 'state', 16 * 1024 * 1024), send('a', 'step', 1), send('a', 'heartbeat', 1, true)]).toEqual([
     true,

@@ -1,0 +1,67 @@
+/** Queued bytes of a connection from which on some messages overtake the others. */
+export const backlogBytesMin = 256 * 1024;
+
+const framesMax = 8_192;
+const bytesMax = 16 * 1024 * 1024;
+/** Factor on both limits for frames that pass the backlog. */
+const passingReserve = 1.125;
+
+/**
+ * The frames that wait for one connection. They stay in order, except that some pass a backlog (`passesBacklog`). These do
+ * not pass each other, and they take at most half of the line: a long transfer of the log must not stop everything else.
+ */
+export class SendQueue<Frame extends { byteLength: number }> {
+  readonly #backlogBytesMin: number;
+  #frames: Frame[] = [];
+  #bytes = 0;
+  /** The place from which on frames may be passed. */
+  #passingEnd = 0;
+  /** Bytes that have passed the frame at that place. */
+  #passedBytes = 0;
+
+  constructor(passedFromBytes = backlogBytesMin) {
+    this.#backlogBytesMin = passedFromBytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#frames.length === 0;
+  }
+
+  /** Returns false if the queue is full and the frame is dropped. */
+  add(frame: Frame, passes: boolean): boolean {
+    const room = passes ? passingReserve : 1;
+    if (this.#frames.length >= room * framesMax || this.#bytes + frame.byteLength > room * bytesMax) return false;
+    if (passes && this.#bytes >= this.#backlogBytesMin) this.#pass(frame);
+    else if (passes) this.#passingEnd = this.#frames.push(frame);
+    else this.#frames.push(frame);
+    if (this.#passingEnd === this.#frames.length) this.#passedBytes = 0;
+    this.#bytes += frame.byteLength;
+    return true;
+  }
+
+  #pass(frame: Frame): void {
+    for (let next = this.#frames[this.#passingEnd]; next !== undefined; next = this.#frames[++this.#passingEnd]) {
+      if (next.byteLength > this.#passedBytes) break;
+      this.#passedBytes -= next.byteLength;
+    }
+    this.#frames.splice(this.#passingEnd++, 0, frame);
+    this.#passedBytes += frame.byteLength;
+  }
+
+  /** Removes as many frames as fit into `roomBytes`, but at least one. `sizeOf`: the room that a frame takes. */
+  take(roomBytes: number, sizeOf: (frame: Frame) => number): Frame[] {
+    let bytes = 0;
+    let count = 0;
+    for (const frame of this.#frames) {
+      bytes += sizeOf(frame);
+      if (count > 0 && bytes > roomBytes) break;
+      count += 1;
+      this.#bytes -= frame.byteLength;
+    }
+    const leaving = this.#frames.slice(0, count);
+    this.#frames = this.#frames.slice(count);
+    if (count > this.#passingEnd) this.#passedBytes = 0;
+    this.#passingEnd = Math.max(0, this.#passingEnd - count);
+    return leaving;
+  }
+}
