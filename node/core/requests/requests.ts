@@ -23,6 +23,7 @@ import { whyRevoked } from './access/revoked-tokens.ts';
 import { refuseInLog } from './conclusion.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
+import { LineQueues } from './line-queues.ts';
 import {
   branchHostOf,
   changesLog,
@@ -104,6 +105,8 @@ interface PendingOperation {
   by: Omit<Serial, 'lowest'> | undefined;
   sentTo: NodeId | undefined;
   sentMs: number;
+  /** Size of the last attempt's operation or payload. */
+  sentBytes?: number;
   /** When a task was first sent, by whatever node. */
   firstSentMs: number | undefined;
   /** How often the operation was sent; before the first time it cannot have taken effect. */
@@ -159,6 +162,7 @@ export class Requests {
   /** The pending tasks, by agent and task id. */
   readonly #tasks = new Map<string, PendingOperation>();
   readonly #room: RequestRoom;
+  readonly #lineQueues = new LineQueues();
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
   #heldOperations: { operation: Operation; info: RequestInfo; done: Done }[] = [];
   /** Commands that have a serial number and no answer, by that number. Limited as all pending requests are. */
@@ -367,6 +371,7 @@ export class Requests {
       ...traceField(trace),
       ...(requester !== undefined && { requester }),
     };
+    pending.sentBytes = body.operation.byteLength;
     this.#context.out.sendUrgent(target, { type: 'forward', body });
   }
 
@@ -383,6 +388,10 @@ export class Requests {
     pending.firstSentMs ??= nowMs;
     pending.retryAtMs = undefined;
     pending.tries += 1;
+  }
+
+  #noteAnswered({ sentMs, sentBytes = 0 }: PendingOperation, node: NodeId, answerBytes: number): void {
+    this.#lineQueues.answered(node, sentBytes + answerBytes, sentMs, this.#context.nowMs);
   }
 
   /**
@@ -426,6 +435,7 @@ export class Requests {
       ...(branchHostOf(operation, this.#parts) !== undefined && { provisional: true }),
     };
     this.#noteSent(pending, host);
+    pending.sentBytes = payload.byteLength;
     if (host === self) this.#events.submitHere(ask);
     else out.sendUrgent(host, { type: 'taskAsk', body: ask });
   }
@@ -625,6 +635,7 @@ export class Requests {
     if (pending?.sentTo !== from || requestOf(pending) !== request) return;
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
+    this.#noteAnswered(pending, from, body.byteLength);
     this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
   }
 
@@ -637,6 +648,7 @@ export class Requests {
     if (answer.request !== undefined && answer.request !== pending.number) return;
     // That an earlier try has failed says nothing about this retry.
     if (answer.retry !== undefined && answer.retry !== ((pending.operation as TaskOperation).retry ?? '')) return;
+    if (pending.sentTo === from) this.#noteAnswered(pending, from, answer.value.byteLength);
     const over = outcomeOf(answer);
     if (over !== undefined) {
       // The result may belong to a different task with the same id, which arrived at another node.
@@ -679,6 +691,7 @@ export class Requests {
   onDisconnected(node: NodeId): void {
     for (const pending of this.#pendingOperations.values()) if (pending.sentTo === node) pending.sentTo = undefined;
     this.#entryNodes.onDisconnected(node);
+    this.#lineQueues.onDisconnected(node);
   }
 
   /** Called when there is another leader, or a leader at last. */
@@ -763,7 +776,8 @@ export class Requests {
     const { operation, sentTo, sentMs, retryAtMs, isToHost } = pending;
     if (retryAtMs !== undefined && this.#context.nowMs >= retryAtMs) return true;
     const sinceMs = this.#context.nowMs - sentMs;
-    if (sinceMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
+    const waitedMs = this.#context.nowMs - this.#lineQueues.waitsSinceMs(sentTo, sentMs);
+    if (waitedMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
     if (!isToHost) return sentTo === undefined && sinceMs >= this.#context.settings.retryIntervalMs / 4;
     return sentTo === undefined || sentTo !== taskHostOf(operation as TaskOperation, this.#parts);
   }
