@@ -163,7 +163,7 @@ export interface Settings extends TaskLimits {
    * nodes.
    */
   stateFetchBytesMax: number;
-  /** Bytes of unanswered steps to one holder, for all agents together, from which further steps wait. */
+  /** Smallest window of unanswered steps to one holder, for all agents together; see `StepWindows`. */
   stepWindowBytes: number;
   /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
   copyingBytesMax: number;
@@ -341,7 +341,7 @@ export const defaultSettings: Settings = {
   stateChunkBytes: 128 * 1024,
   resultsChunk: 256,
   stateFetchBytesMax: 128 * 1024,
-  stepWindowBytes: 512 * 1024,
+  stepWindowBytes: 64 * 1024,
   copyingBytesMax: 128 * 1024 * 1024,
   copyIdleMs: 10_000,
   migrationTimeoutMs: 60_000,

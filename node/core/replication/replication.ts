@@ -327,9 +327,7 @@ export class Replication {
     }
     // An answer about an earlier step does not end the copy of a later one.
     if (offered === undefined || progress.acked >= offered.sequence) progress.inFlight = undefined;
-    // Other agents have waited longer than this one's next step.
-    this.#holder.stepWindows.leave(from, progress);
-    this.#holder.stepWindows.serve(from);
+    this.#holder.stepWindows.answered(from, progress);
     this.#onProgress();
     this.pump();
   }

@@ -1,11 +1,15 @@
+import { Throughput } from '../../../consensus/throughput.ts';
 import type { Context } from '../interface/context.ts';
 import type { NodeId } from '../wire/message.ts';
 
-/** Steps up to this part of the window are sent at once: hundreds of them together are no burden for a line. */
-const smallShare = 1 / 512;
+/** Steps up to this part of the smallest window are sent at once: hundreds of them together are no burden for a line. */
+const smallShare = 1 / 64;
+/** The largest window, as a multiple of the smallest. */
+const growthMax = 64;
 
 interface Window {
   bytes: number;
+  throughput: Throughput;
   /** The unanswered step of each sender. */
   sent: Map<object, { bytes: number; atMs: number }>;
   /** The senders that found no room, the one that has waited longest first, each with the function that sends. */
@@ -15,7 +19,7 @@ interface Window {
 /**
  * Limits the bytes of unanswered steps that this node has sent to each holder, for all its agents together. Heartbeats
  * share the connection with the steps. Behind a burst of steps and their repetitions they would come too late, and a
- * healthy cluster would lose its leader.
+ * healthy cluster would lose its leader. So a window grows only with what the holder confirms.
  */
 export class StepWindows {
   readonly #context: Context;
@@ -33,9 +37,12 @@ export class StepWindows {
     this.leave(node, sender);
     if (bytes <= smallShare * settings.stepWindowBytes) return true;
     let window = this.#windows.get(node);
-    if (window === undefined) this.#windows.set(node, (window = { bytes: 0, sent: new Map(), waiting: new Map() }));
+    if (window === undefined) {
+      window = { bytes: 0, throughput: new Throughput(), sent: new Map(), waiting: new Map() };
+      this.#windows.set(node, window);
+    }
     // A repetition has just freed its own room, and must not take it back.
-    if (window.bytes >= settings.stepWindowBytes || (window.waiting.size > 0 && sender !== this.#served)) {
+    if (this.#isFull(window) || (window.waiting.size > 0 && sender !== this.#served)) {
       window.waiting.set(sender, send);
       return false;
     }
@@ -57,12 +64,31 @@ export class StepWindows {
     window.waiting.delete(sender);
   }
 
+  /** The holder has answered a sender. Other agents have waited longer than that one's next step, so they get the room. */
+  answered(node: NodeId, sender: object): void {
+    const window = this.#windows.get(node);
+    window?.throughput.confirmed(window.sent.get(sender)?.bytes ?? 0, this.#context.nowMs, this.#queueMsMax);
+    this.leave(node, sender);
+    this.#serve(node);
+  }
+
+  /** Time for which a step may wait on the line: well below the time after which it is repeated. */
+  get #queueMsMax(): number {
+    return this.#context.settings.holderRetryMs / 3;
+  }
+
+  #isFull({ bytes, throughput }: Window): boolean {
+    const { nowMs, settings } = this.#context;
+    const grownBytes = settings.stepWindowBytes + throughput.bytesAt(nowMs, this.#queueMsMax);
+    return bytes >= Math.min(grownBytes, growthMax * settings.stepWindowBytes);
+  }
+
   /** Gives free room to the waiting senders in their order. */
-  serve(node: NodeId): void {
+  #serve(node: NodeId): void {
     const window = this.#windows.get(node);
     if (window === undefined) return;
     for (const [sender, send] of window.waiting) {
-      if (window.bytes >= this.#context.settings.stepWindowBytes) return;
+      if (this.#isFull(window)) return;
       window.waiting.delete(sender);
       this.#served = sender;
       send();
@@ -73,10 +99,10 @@ export class StepWindows {
   /** A step without an answer counts as lost after the retry time. */
   tick(): void {
     const { nowMs, settings } = this.#context;
-    for (const [node, { sent, waiting }] of this.#windows) {
+    for (const [node, { sent, waiting, throughput }] of this.#windows) {
       for (const [sender, { atMs }] of sent) if (nowMs - atMs >= settings.holderRetryMs) this.leave(node, sender);
-      this.serve(node);
-      if (sent.size + waiting.size === 0) this.#windows.delete(node);
+      this.#serve(node);
+      if (sent.size + waiting.size + throughput.bytesAt(nowMs, this.#queueMsMax) === 0) this.#windows.delete(node);
     }
   }
 }

@@ -30,8 +30,7 @@ test('an answer gives the room to the sender that has waited longest, unless tha
   for (const name of ['a', 'b', 'c'] as const) send(name);
   expect(sent).toEqual(['a']);
   windows.leave('n2', senders.b);
-  windows.leave('n2', senders.a);
-  windows.serve('n2');
+  windows.answered('n2', senders.a);
   expect(sent).toEqual(['a', 'c']);
 });
 
@@ -45,4 +44,16 @@ test('a step without an answer loses its room, and its repetition waits behind t
     windows.tick();
   }
   expect(sent).toEqual(['a', 'b', 'c', 'a']);
+});
+
+test('a window grows with what the holder confirms, and shrinks when it is idle', () => {
+  const { context, windows, senders, sent, send } = stage();
+  for (const name of ['a', 'b', 'c'] as const) send(name);
+  windows.answered('n2', senders.a);
+  expect(sent.splice(0)).toEqual(['a', 'b', 'c']);
+
+  for (const name of ['b', 'c'] as const) windows.answered('n2', senders[name]);
+  context.nowMs += holderRetryMs;
+  for (const name of ['a', 'b', 'c'] as const) send(name);
+  expect(sent).toEqual(['a']);
 });
