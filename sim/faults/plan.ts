@@ -8,6 +8,7 @@ import { type AdmissionSettings, drawAdmissions } from '../clients/access/admiss
 import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
 import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
 import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
+import { type BurstSettings, drawBurst, withRealSizes } from '../clients/burst.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import { drawExtensions, type ExtensionSettings, installedAt } from '../clients/extensions/extensions.ts';
 import { drawGateways, type GatewaySettings, settingsForGateways } from '../clients/gateways.ts';
@@ -255,6 +256,8 @@ export interface Plan {
   noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
+  /** Large requests on narrow lines at the end; none when omitted. */
+  burst?: BurstSettings;
   /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
   disaster?: DisasterSettings;
   strikes: Strike[];
@@ -422,7 +425,15 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 /** Adds the parts that depend on the rest of the plan. */
 function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
-  return withQuotas(random, wishes, placed);
+  return withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
+}
+
+/** Adds a burst to some of the ordinary runs whose nodes have room for its agents and data. */
+function withBurst(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
+  const hasRoom = plan.agentsMax >= 100 && !plan.fillers && plan.settings?.agentQueueMax === undefined;
+  if (!isOrdinary || !hasRoom || plan.disaster || !random.chance(0.6)) return plan;
+  return { ...plan, settings: withRealSizes(plan.settings), burst: drawBurst(random) };
 }
 
 /** Lowers limits on queues, tables and kept states in some of the ordinary runs, and adds the clients that fill them. */

@@ -15,7 +15,7 @@ import {
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
   // Older programs cannot run flows. The other workloads would only take time.
-  const { picky: _p, extensions: _x, disaster: _e, ...ordinary } = withoutQuotas(drawPlan(seed, wishes));
+  const { picky: _p, extensions: _x, disaster: _e, burst: _s, ...ordinary } = withoutQuotas(drawPlan(seed, wishes));
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   const flows = drawFlows(random.fork('flows'), wishes);
   return {

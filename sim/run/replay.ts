@@ -1,4 +1,5 @@
 import { registrantProtocols } from '../../node/core/model/registrants/registrant.ts';
+import { isBurst } from '../clients/burst.ts';
 import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';
 import { areLateCommands } from '../clients/placement/late-commands.ts';
@@ -106,6 +107,7 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
   if (plan.registrants && !areRegistrants(plan.registrants)) return 'plan.registrants';
   if ((plan.inspector?.resends ?? true) !== true) return 'plan.inspector';
+  if (plan.burst !== undefined && !isBurst(plan.burst)) return 'plan.burst';
   if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
   if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
   if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';

@@ -30,6 +30,7 @@ import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
 import { BackupOperator } from '../clients/backup/backup-operator.ts';
 import type { Backup } from '../clients/backup/restorer.ts';
+import { Burst } from '../clients/burst.ts';
 import type { Demanding, MajorityWithStates } from '../clients/demand.ts';
 import { Desks } from '../clients/desks.ts';
 import { withCustomStrategies } from '../clients/extensions/custom-strategies.ts';
@@ -841,6 +842,7 @@ export class Simulation {
     this.#prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();
+    if (this.plan.burst) new Burst(world, this.ledger, this.plan.burst).run(this.patienceMs);
     if (this.plan.disaster) new Disaster(this, this.plan.disaster, settleWithinMs).run();
     world.act('phase', 'world', 'every promise held');
   }

@@ -71,6 +71,7 @@ export const leftOutWithSites = [
   'inspector',
   'keyChanges',
   'spreadAgents',
+  'burst',
   // The clusters would have to be given other addresses or keys before they could be linked again.
   'admissions',
   'disaster',

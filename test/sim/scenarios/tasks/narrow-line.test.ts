@@ -1,33 +1,23 @@
 import { expect, test } from 'vitest';
-import { backlogBytesMin } from '../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { Burst, type BurstSettings } from '../../../../sim/clients/burst.ts';
+import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { World } from '../../../../sim/world/world.ts';
-import { deployment, settleWithinMs } from '../../cluster.ts';
-import { jsonProgram } from '../../json-program.ts';
+import { settleWithinMs } from '../../cluster.ts';
 
-const stepBytes = 100_000;
-const agents = Array.from({ length: 60 }, (_, at) => `grower-${at + 1}`);
-const programs = { grower: jsonProgram('', () => ({ state: 'x'.repeat(stepBytes), value: 0 })) };
-
-test('a burst of large steps crosses lines of 10 Mbit/s once, and no node is suspected meanwhile', () => {
-  const world = new World({ seed: 'narrow line', nodes: 3, programs });
-  for (const node of world.nodes) world.network.throttle(node, { bytesPerMs: 1_250, backlogBytesMin });
+function burstOf(kind: BurstSettings['kind'], bytesPerMsPerPeer: number): () => void {
+  const world = new World({ seed: 'a', nodes: 3, programs: {} });
+  const ledger = new Ledger(() => world.instances());
+  world.watch(ledger);
   awaitSettled(world, [], settleWithinMs);
-  const what = { agentType: 'grower', source: 'simulated', strategy: 'round_robin', count: agents.length };
-  world.request('n1', deployment('grower', what) as Operation);
-  awaitSettled(world, agents, settleWithinMs);
-  const reported = new Set<string>();
-  world.watch({ reported: (_node, { kind }) => void reported.add(kind) });
-  const bytesBefore = world.network.traffic.bytes;
+  return () => new Burst(world, ledger, { kind, count: 96, bytesPerMsPerPeer }).run(settleWithinMs);
+}
 
-  const tasks = agents.map((agent) =>
-    world.request('n1', { type: 'task', agent, task: 't', payload: toBytes('1'), ttlMs: 60_000 }),
-  );
-  world.runUntil(() => tasks.every(({ outcome }) => outcome?.ok), settleWithinMs, 'the answers');
-  world.runFor(2_000);
+test.each(['command', 'step'] as const)(
+  'a burst of large requests (%s) crosses lines of 8 Mbit/s once, and no node is suspected meanwhile',
+  (kind) => expect(burstOf(kind, 1_000)).not.toThrow(),
+);
 
-  expect([...reported]).not.toContain('nodeSuspected');
-  expect(world.network.traffic.bytes - bytesBefore).toBeLessThan(1.25 * 2 * agents.length * stepBytes);
+test('a line that is too slow for the timeouts is reported', () => {
+  expect(burstOf('payload', 100)).toThrow('eventually-stable-under-load');
 });

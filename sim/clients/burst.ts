@@ -1,0 +1,141 @@
+import type { Operation } from '../../node/core/interface/operation.ts';
+import type { Settings } from '../../node/core/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { backlogBytesMin } from '../../node/core/wire/send-queue.ts';
+import { StableUnderLoad } from '../checkers/eventually-stable-under-load.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Program } from '../engine/program.ts';
+import type { Random } from '../engine/random.ts';
+import type { Ledger } from '../oracle/ledger.ts';
+import type { World } from '../world/world.ts';
+import { deploymentOf } from './deployment.ts';
+import { PatientClient } from './patient-client.ts';
+import { retried } from './retried.ts';
+
+/** What is large: a command for the log, a task's payload, its result, the state that it writes, or a state that is read. */
+const kinds = ['command', 'payload', 'result', 'step', 'read'] as const;
+
+export interface BurstSettings {
+  kind: (typeof kinds)[number];
+  /** Number of requests, which are all sent at once. */
+  count: number;
+  /** A node's bandwidth is this times the number of the other nodes. */
+  bytesPerMsPerPeer: number;
+}
+
+const type = 'heavy';
+const agentCount = 24;
+const holders = 3;
+/** Size of what is large; below the limits on values and results. */
+const largeBytes = 60_000;
+const countMax = 1_000;
+/** Time for the repairs after a deployment, and for the copies that no answer waits for, ms. */
+const settleMs = 2_000;
+
+export const drawBurst = (random: Random): BurstSettings => ({
+  kind: random.pick(kinds),
+  count: random.pick([48, 96]),
+  // 12 and 40 Mbit/s.
+  bytesPerMsPerPeer: random.pick([1_500, 1_500, 5_000]),
+});
+
+export const isBurst = (burst: BurstSettings | null): boolean =>
+  burst !== null &&
+  kinds.includes(burst.kind) &&
+  Number.isInteger(burst.count) &&
+  burst.count <= countMax &&
+  burst.bytesPerMsPerPeer > 0;
+
+/** The settings without those limits on sizes that suit small states only: large ones would take minutes. */
+export function withRealSizes(settings: Partial<Settings> = {}): Partial<Settings> {
+  const isSize = (name: string): boolean => /Bytes|^consensusLimits$|^operationTimeoutMs$/.test(name);
+  return Object.fromEntries(Object.entries(settings).filter(([name]) => !isSize(name)));
+}
+
+/** A large JSON text that has no part in common with that of another name. */
+function largeText(name: string): Uint8Array {
+  let text = '';
+  while (text.length < largeBytes) text += `${name} at ${text.length} `.repeat(20);
+  return toBytes(`"${text.slice(0, largeBytes - 2)}"`);
+}
+
+const nothing = toBytes('null');
+
+const programFor = (kind: BurstSettings['kind']): Program => ({
+  start({ agent }, stored) {
+    const state = stored ?? (kind === 'read' ? largeText(agent) : nothing);
+    return {
+      state,
+      handle: (payload) => ({
+        ok: true,
+        value: kind === 'result' ? largeText(fromBytes(payload)) : nothing,
+        state: kind === 'step' ? largeText(fromBytes(payload)) : state,
+      }),
+    };
+  },
+});
+
+/** Narrows the lines of the healthy cluster and sends it many large requests at once, at the end of a run. */
+export class Burst {
+  readonly #world: World;
+  readonly #ledger: Ledger;
+  readonly #settings: BurstSettings;
+  readonly #random: Random;
+  readonly #checker = new StableUnderLoad();
+
+  constructor(world: World, ledger: Ledger, settings: BurstSettings) {
+    this.#world = world;
+    this.#ledger = ledger;
+    this.#settings = settings;
+    this.#random = world.random.fork('burst');
+    world.install(type, programFor(settings.kind));
+    world.watch(this.#checker);
+  }
+
+  run(withinMs: number): void {
+    const world = this.#world;
+    const { kind, count, bytesPerMsPerPeer } = this.#settings;
+    const nodes = world.running.filter((node) => this.#ledger.members.has(node));
+    if (kind !== 'command') this.#deploy(withinMs);
+    const bytesPerMs = bytesPerMsPerPeer * Math.max(1, nodes.length - 1);
+    const entryNode = this.#random.pick(nodes);
+    world.act('phase', 'world', `${entryNode} gets ${count} large requests (${kind}); a node sends ${bytesPerMs} kB/s`);
+    for (const node of nodes) world.network.throttle(node, { bytesPerMs, backlogBytesMin });
+    const bytesBefore = world.network.traffic.bytes;
+    this.#checker.begin(this.#ledger.term);
+
+    const requests = Array.from({ length: count }, (_, at) => world.request(entryNode, this.#operation(at, withinMs)));
+    const isAnswered = (): boolean => requests.every(({ outcome }) => outcome !== undefined);
+    world.runUntil(isAnswered, withinMs, 'an answer to every request of the burst', this.#checker.name);
+    world.runFor(settleMs);
+
+    try {
+      for (const { outcome } of requests)
+        if (outcome?.ok === false) throw new Violation(this.#checker.name, `a large request: ${outcome.error.message}`);
+      const receivers = { command: nodes.length, payload: 1, result: holders, step: holders - 1, read: 1 }[kind];
+      this.#checker.end(world.network.traffic.bytes - bytesBefore, count * largeBytes * receivers);
+    } catch (error) {
+      throw world.failure(String(error), error);
+    }
+    for (const node of nodes) world.network.throttle(node, undefined);
+  }
+
+  #deploy(withinMs: number): void {
+    const world = this.#world;
+    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    client.ask(deploymentOf(type, agentCount, holders), () => {});
+    const areActive = (): boolean =>
+      [...this.#ledger.agents.values()].filter((agent) => agent.type === type && agent.active).length === agentCount;
+    world.runUntil(areActive, withinMs, 'that the agents of the burst run', this.#checker.name);
+    world.runFor(settleMs);
+  }
+
+  #operation(at: number, ttlMs: number): Operation {
+    const { kind } = this.#settings;
+    const agent = `${type}-${1 + (at % agentCount)}`;
+    if (kind === 'command') return { type: 'kvPut', key: type, value: largeText(String(at)) };
+    if (kind === 'read') return { type: 'state', agent, ttlMs };
+    const payload = kind === 'payload' ? largeText(String(at)) : toBytes(String(at));
+    return { type: 'task', agent, task: `burst-${at}`, payload, ttlMs };
+  }
+}
