@@ -7,6 +7,9 @@ export const jsonBytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(
 export function asLinePart(bytes: Uint8Array): string {
   const text = fromBytes(bytes);
   JSON.parse(text);
-  // Valid JSON has line breaks only between tokens, so they can become spaces.
-  return /[\n\r]/.test(text) ? text.replaceAll(/[\n\r]/g, ' ') : text;
+  // Valid JSON has \n and \r only between tokens, and the separators of Unicode only in strings. Node's `readline` ends
+  // a line at those, too.
+  return text.replaceAll(/[\n\r\u2028\u2029]/g, (end) =>
+    end === '\n' || end === '\r' ? ' ' : `\\u${end.charCodeAt(0).toString(16)}`,
+  );
 }

@@ -360,7 +360,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
       this.#change(instance, 'giveBack', change);
     },
     giveBack: (instance, answer) => {
-      if (!answer.ok || !instance.state.convertedBack(answer.result) || instance.order === undefined) {
+      if (!answer.ok || !instance.state.convertedBack(answer) || instance.order === undefined) {
         return this.#instances.fail(instance, instance.prefix + (answer.ok ? noState(instance) : answer.message));
       }
       this.#open(instance, instance.order, 'describe');
@@ -371,7 +371,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
       const step = exists ? `${instance.prefix}its state cannot be ${verb}` : 'init failed';
       if (!answer.ok) return this.#instances.fail(instance, `${step}: ${answer.message}`);
       const how = { isRestored: exists && instance.change === undefined, isNews: instance.startsAnew };
-      const state = instance.state.started(answer.result, how);
+      const state = instance.state.started(answer, how);
       if (state === undefined) return this.#instances.fail(instance, `${step}: ${noState(instance)}`);
       clearTimeout(instance.timer);
       instance.change = undefined;
@@ -380,7 +380,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
       this.#runNext(instance);
     },
     handle: (instance, answer) => {
-      const outcome = answer.ok ? instance.state.ran(answer.result) : undefined;
+      const outcome = answer.ok ? instance.state.ran(answer) : undefined;
       if (outcome !== undefined && 'tooLarge' in outcome) return this.#finish(instance, true, unkept(outcome.tooLarge));
       if (outcome !== undefined && answer.ok) {
         return this.#finish(instance, true, outcome.value, outcome.update, readOutputs(answer.result));

@@ -3,7 +3,7 @@ import { limits } from '../../core/model/settings.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
-import { type Part, readChange, readResult, readState, type StateForm } from './process-protocol.ts';
+import { type Part, readChange, readResult, readState, type StateForm, type Success } from './process-protocol.ts';
 
 /** Enough for a state and a result far above their limits, so that these are refused with their size. */
 const partsOfAnswerMax = 4_096;
@@ -100,7 +100,7 @@ export class LineState {
   }
 
   /** Takes the answer to `rollback`. False if it has no state. Throws if the state is too large. */
-  convertedBack(answer: unknown): boolean {
+  convertedBack(answer: Success): boolean {
     const whole = readState(this.form, answer);
     this.#views = whole === undefined ? this.#newParts(answer) : [whole];
     return this.#views !== undefined;
@@ -110,7 +110,7 @@ export class LineState {
    * Takes the answer that ends a start, and returns the state for the core; undefined if the answer has none. Throws if
    * the state is too large. `isNews`: the core keeps that state, as the first one or that of another version.
    */
-  started(answer: unknown, { isRestored, isNews }: { isRestored: boolean; isNews: boolean }): Uint8Array | undefined {
+  started(answer: Success, { isRestored, isNews }: { isRestored: boolean; isNews: boolean }): Uint8Array | undefined {
     const given = this.#views ?? [];
     if (isRestored && this.restoredInParts()) return isNews ? joined(given) : noBytes;
     const whole = readState(this.form, answer);
@@ -127,7 +127,7 @@ export class LineState {
   }
 
   /** Takes the answer to a task; undefined if it has no state. Throws if its change does not fit. */
-  ran(answer: unknown): TaskOutcome | undefined {
+  ran(answer: Success): TaskOutcome | undefined {
     const { bytes, kept } = this.#incoming;
     const whole = readState(this.form, answer);
     const change = whole === undefined && this.hasParts ? readChange(answer) : undefined;
@@ -159,7 +159,7 @@ export class LineState {
   }
 
   /** The parts of a whole state that are still here; undefined if the answer is not one in parts. */
-  #newParts(answer: unknown): Uint8Array[] | undefined {
+  #newParts(answer: Success): Uint8Array[] | undefined {
     const change = this.hasParts ? readChange(answer) : undefined;
     if (change === undefined || change.head + change.tail > 0) return undefined;
     const tooLarge = whatIsTooLarge(noBytes, this.#incoming.bytes.state);

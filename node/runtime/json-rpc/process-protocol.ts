@@ -2,9 +2,11 @@ import { decodeMerge } from '../../core/hosting/merge-payload.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
 import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
+import { toBytes } from '../../core/primitives/text.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { asLinePart, jsonBytes } from './json-line.ts';
+import { compacted, fieldTexts } from './json-text.ts';
 
 /**
  * The protocol is JSON-RPC 2.0 with one message per line. The node sends requests, and the agent responds.
@@ -15,7 +17,14 @@ export const protocolVersion = 1;
 /** How an agent encodes its state: as a JSON value, or as the base64 of bytes. */
 export type StateForm = 'json' | 'base64';
 
-export type Answer = { kind: 'answer'; id: number } & ({ ok: true; result: unknown } | { ok: false; message: string });
+/** What a response without an error has. */
+export interface Success {
+  result: unknown;
+  /** The fields of `result` as the agent wrote them. JavaScript would sort keys such as "7", and turn 100.0 into 100. */
+  texts: ReadonlyMap<string, string>;
+}
+
+export type Answer = { kind: 'answer'; id: number } & (({ ok: true } & Success) | { ok: false; message: string });
 
 /** A progress notification. `value` is undefined if it cannot be encoded. */
 export interface Progress {
@@ -116,7 +125,9 @@ export function readMessage(line: string): Answer | Progress | Part | undefined 
   const { result, error } = parsed;
   const id = plainNumber(parsed['id']);
   if (typeof id !== 'number' || 'result' in parsed === 'error' in parsed) return undefined;
-  if (!('error' in parsed)) return { kind: 'answer', id, ok: true, result };
+  if (!('error' in parsed)) {
+    return { kind: 'answer', id, ok: true, result, texts: fieldTexts(fieldTexts(line).get('result') ?? '') };
+  }
   if (!isObject(error) || typeof error['message'] !== 'string') return undefined;
   return { kind: 'answer', id, ok: false, message: error['message'].slice(0, messageLengthMax) };
 }
@@ -171,25 +182,25 @@ export function readDescription(result: unknown): Description | undefined {
 }
 
 /** Reads the state in a response, as bytes to store. Returns undefined if it is missing or has another form. */
-export function readState(form: StateForm, result: unknown): Uint8Array | undefined {
-  if (!isObject(result) || !('state' in result)) return undefined;
-  const { state } = result;
-  return form === 'json' ? jsonBytes(state) : fromBase64(state);
+export function readState(form: StateForm, { result, texts }: Success): Uint8Array | undefined {
+  if (form === 'base64') return isObject(result) ? fromBase64(result['state']) : undefined;
+  const text = texts.get('state');
+  return text === undefined ? undefined : toBytes(compacted(text));
 }
 
 /**
  * Reads what a response has in place of a large state: how many bytes at each end of the last state in parts stay. The
  * parts before the response lie between them.
  */
-export function readChange(result: unknown): { head: number; tail: number } | undefined {
+export function readChange({ result }: Success): { head: number; tail: number } | undefined {
   const { head, tail } = isObject(result) && isObject(result['change']) ? result['change'] : ({} as Fields);
   const isLength = (value: unknown) => isWhole(value, 0, Number.MAX_SAFE_INTEGER);
   return isLength(head) && isLength(tail) ? { head: Number(head), tail: Number(tail) } : undefined;
 }
 
 /** Reads the result in a response to `handle`; null if the agent gave none. */
-export function readResult(result: unknown): Uint8Array {
-  return jsonBytes((isObject(result) ? result['result'] : undefined) ?? null);
+export function readResult({ texts }: Success): Uint8Array {
+  return toBytes(compacted(texts.get('result') ?? 'null'));
 }
 
 /** Reads the messages and timers in a response to `handle`, unchecked. Returns undefined if there are neither. */
