@@ -4,20 +4,26 @@ import base64
 import json
 import os
 import queue
+import re
 import sys
 import threading
 import traceback
+from itertools import chain
 
 # A larger state or result travels in parts of this size, if the node offers that.
 PART_BYTES = 128 * 1024
+# How JSON writes a key that is a number, a bool or None.
+_CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.e0-9]*|true|false|null)":')
+_CONTAINERS = (dict, list, tuple)
 
 
 class Agent:
     """One agent. Overwrite `init` and `handle`; keep the state in `self.state`."""
 
-    # "json": the state is what json.dumps takes. "base64": overwrite `checkpoint` and `restore`.
+    # "json": the state is what json.dumps takes, with strings as keys. "base64": overwrite `checkpoint` and `restore`.
     state_form = "json"
     _has_parts = False
+    _is_warned_of_keys = False
 
     def __init__(self):
         self.state = None
@@ -163,11 +169,13 @@ class _Parts:
             answer["parts"] = agent._has_parts = True
         if method == "restore" and is_in_parts:
             return "{}"
-        if method in ("describe", "ping", "restore") or not agent._has_parts:
+        if method in ("describe", "ping", "restore"):
             return _dumps(answer)
+        if not agent._has_parts:
+            return _checked(agent, answer["state"], _dumps(answer))
         # Everything is encoded first: after an exception the node asks for the state before.
         state = answer.pop("state")
-        stored = state if agent.state_form == "base64" else _dumps(state).encode("ascii")
+        stored = state if agent.state_form == "base64" else _checked(agent, state, _dumps(state)).encode("ascii")
         fields = {name: _dumps(value) for name, value in answer.items()}
         if len(fields.get("result", "")) > PART_BYTES:
             self._send("result", fields.pop("result").encode("ascii"))
@@ -203,6 +211,40 @@ def _common(most, is_same):
 
 def _dumps(value):
     return json.dumps(value, allow_nan=False, separators=(",", ":"))
+
+
+def _checked(agent, state, text):
+    """
+    Returns `text`, JSON that contains `state`. Raises ValueError if two keys of a dict became the same there, since a
+    restore would drop one of their values. The state has no cycle, or there would be no text.
+    """
+    level = [state] if isinstance(state, _CONTAINERS) and _CONVERTED_KEY.search(text) else []
+    # Level by level, so that most loops run in C.
+    while level:
+        dicts = [each for each in level if isinstance(each, dict)]
+        if set(map(type, chain.from_iterable(dicts))) - {str}:
+            _check_keys(agent, dicts)
+        values = chain.from_iterable(each.values() if isinstance(each, dict) else each for each in level)
+        level = [each for each in values if isinstance(each, _CONTAINERS)]
+    return text
+
+
+def _check_keys(agent, dicts):
+    advice = "Use strings as keys, or convert the keys back in `restore`."
+    for each in dicts:
+        is_text = [issubclass(kind, str) for kind in set(map(type, each))]
+        if all(is_text):
+            continue
+        if not agent._is_warned_of_keys:
+            agent._is_warned_of_keys = True
+            key = next(key for key in each if not isinstance(key, str))
+            print(f"The state has the key {key!r}, which a restore turns into {_dumps(key)!r}. {advice}", file=sys.stderr)
+        if any(is_text):
+            others = [key for key in each if not isinstance(key, str)]
+            for key, written in zip(others, _dumps(others)[1:-1].split(",")):
+                if written in each:
+                    problem = f"a dict of the state has the keys {key!r} and {written!r}, which are the same in JSON"
+                    raise ValueError(f"{problem}. The state is unchanged. {advice}")
 
 
 def _base64(data):

@@ -20,7 +20,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from conclave_agent import _answer
+from conclave_agent import _answer, _checked
 
 MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 ENDED_SESSIONS_MAX = 10_000
@@ -53,7 +53,9 @@ class Session:
             self._last_id = message["id"]
             self.agent._write = lambda progress: write(_encode(progress))
             try:
-                line = _encode({**answer, "result": _answer(self.agent, message["method"], message["params"])})
+                result = _answer(self.agent, message["method"], message["params"])
+                line = _encode({**answer, "result": result})
+                _checked(self.agent, result.get("state"), line.decode())
             except Exception as error:
                 traceback.print_exc()
                 line = _encode({**answer, "error": {"code": -32000, "message": str(error) or type(error).__name__}})

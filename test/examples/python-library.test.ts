@@ -60,4 +60,27 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
       expect(await run('result = repr(self.state)')).toMatchObject({ value: given });
     }
   });
+
+  test.each([
+    ['parts', ''],
+    [
+      'no parts',
+      'import conclave_agent as c; a = c._Parts.answer; c._Parts.answer = lambda s, m, p, r: a(s, m, {**p, "parts": 0}, r)',
+    ],
+  ])('is warned once of keys that are no strings, and refuses two that collide (%s)', async (_, before) => {
+    await start(before);
+    await run('self.state = {"1": [({7: 100},)]}');
+    expect(await run('self.state["1"][0][0][7] += 100')).toMatchObject({ ok: true });
+    await refuse();
+    expect(await run('self.state["1"][0][0][7] = 1')).toMatchObject({
+      ok: false,
+      value: { reason: expect.stringMatching(/keys 7 and '7'.*Use strings as keys/) },
+      state: '{"1":[[{"7":200}]]}',
+    });
+    await stage.first('printed', ({ line }) => line.includes('keys 7 and'));
+    expect(stage.happened.filter((one) => one.kind === 'printed' && one.line.includes('the key 7'))).toHaveLength(1);
+    for (const keys of ['None: 1, "null": 2', 'True: 1, "true": 2', '-1e-07: 1, "-1e-07": 2']) {
+      expect(await run(`self.state = {${keys}}`)).toMatchObject({ ok: false });
+    }
+  });
 });
