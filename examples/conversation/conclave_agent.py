@@ -112,6 +112,10 @@ def run(agent):
     # A print in the agent, or in what it imports, must not be taken for an answer.
     os.dup2(2, 1)
     sys.stdout = sys.stderr
+    # A child process must not read requests. A forked one closes sys.stdin, and would wait for the reader's lock forever.
+    lines = os.fdopen(os.dup(0), "rb")
+    with open(os.devnull, "rb") as nothing:
+        os.dup2(nothing.fileno(), 0)
 
     def write(line):
         answers.write(line + "\n")
@@ -120,7 +124,7 @@ def run(agent):
     agent._write = lambda message: write(_dumps(message))
     parts = _Parts(agent)
     requests = queue.Queue()
-    threading.Thread(target=_read, args=(agent, requests), daemon=True).start()
+    threading.Thread(target=_read, args=(agent, lines, requests), daemon=True).start()
     for request, received in iter(requests.get, None):
         try:
             result = parts.answer(request["method"], request.get("params", {}), received)
@@ -131,10 +135,10 @@ def run(agent):
             agent._write({"jsonrpc": "2.0", "id": request["id"], "error": {"code": -32000, "message": message}})
 
 
-def _read(agent, requests):
+def _read(agent, lines, requests):
     """Beside the agent, so that a task hears that it is cancelled while it runs. Only one request waits at a time."""
     received = []
-    for line in sys.stdin.buffer:
+    for line in lines:
         request = json.loads(line)
         if "id" in request:
             requests.put((request, received))

@@ -83,4 +83,11 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
       expect(await run(`self.state = {${keys}}`)).toMatchObject({ ok: false });
     }
   });
+
+  test('keeps the requests of the node from its child processes', async () => {
+    await start('import multiprocessing, os');
+    expect(await run('result = os.path.samestat(os.fstat(0), os.stat(os.devnull))')).toMatchObject({ value: true });
+    const pooled = 'with multiprocessing.get_context("fork").Pool(2) as pool: result = pool.map(abs, [-1, -2])';
+    expect(await run(pooled)).toMatchObject({ value: [1, 2] });
+  });
 });
