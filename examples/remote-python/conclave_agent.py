@@ -7,11 +7,14 @@ import queue
 import re
 import sys
 import threading
+import time
 import traceback
 from itertools import chain
 
 # A larger state or result travels in parts of this size, if the node offers that.
 PART_BYTES = 128 * 1024
+# The node drops further values, and ends an agent that floods it with them.
+_PROGRESS_PER_S_MAX = 100
 # How JSON writes a key that is a number, a bool or None.
 _CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.e0-9]*|true|false|null)":')
 _CONTAINERS = (dict, list, tuple)
@@ -24,6 +27,8 @@ class Agent:
     state_form = "json"
     _has_parts = False
     _is_warned_of_keys = False
+    _progress_count = 0
+    _progress_until_s = float("-inf")
 
     def __init__(self):
         self.state = None
@@ -46,10 +51,16 @@ class Agent:
         return self.task_id is not None and self._cancelled == self.task_id
 
     def progress(self, value):
-        """Reports progress to the callers that wait for the task; at most 64 KiB, 100 times a second."""
+        """Reports progress to the callers that wait for the task. Values above 64 KiB, or beyond 100 a second, are dropped."""
         # Once: a thread of the agent may tell something while its task ends.
         task_id = self.task_id
-        if task_id is not None:
+        if task_id is None:
+            return
+        now_s = time.monotonic()
+        if now_s >= self._progress_until_s:
+            self._progress_count, self._progress_until_s = 0, now_s + 1
+        self._progress_count += 1
+        if self._progress_count <= _PROGRESS_PER_S_MAX:
             self._write({"jsonrpc": "2.0", "method": "progress", "params": {"task": task_id, "value": value}})
 
     def send(self, to, task, **more):

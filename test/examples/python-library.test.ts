@@ -1,7 +1,7 @@
 import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
 import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
 import { findPython } from '../python.ts';
@@ -47,6 +47,7 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
   });
 
   afterEach(async () => {
+    vi.restoreAllMocks();
     await stage.runner.stopAll();
     await rm(directory, { recursive: true, force: true });
   });
@@ -89,5 +90,24 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     expect(await run('result = os.path.samestat(os.fstat(0), os.stat(os.devnull))')).toMatchObject({ value: true });
     const pooled = 'with multiprocessing.get_context("fork").Pool(2) as pool: result = pool.map(abs, [-1, -2])';
     expect(await run(pooled)).toMatchObject({ value: [1, 2] });
+  });
+
+  test('drops surplus progress before the node counts it as a flood', async () => {
+    await start();
+    // All values arrive within one second of the node, however slow the machine is.
+    vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+    expect(await run('for at in range(10000): self.progress(at)')).toMatchObject({ ok: true });
+    const values = stage.happened.flatMap((one) => (one.kind === 'progress' ? [one.value] : []));
+    expect(values).toEqual(Array.from({ length: 100 }, (_, at) => at));
+  });
+
+  test('reports progress again in the next second', async () => {
+    await start('import time; now = [0]; time.monotonic = lambda: now[0]');
+    await run(
+      'sent = []; self._write, write = sent.append, self._write\n' +
+        'for at in range(300): now[0] = at // 150; self.progress(at)\n' +
+        'self._write = write; self.state = len(sent)',
+    );
+    expect(await run('result = self.state')).toMatchObject({ value: 200 });
   });
 });
