@@ -110,4 +110,9 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     );
     expect(await run('result = self.state')).toMatchObject({ value: 200 });
   });
+
+  test('can pickle the classes of its agent.py', async () => {
+    await start('import pickle\nclass Book: pass\n_modules = _run = None');
+    expect(await run('result = type(pickle.loads(pickle.dumps(Book()))) is Book')).toMatchObject({ value: true });
+  });
 });

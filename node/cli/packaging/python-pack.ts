@@ -7,7 +7,10 @@ export const pythonFile = 'agent.py';
 const modulesMax = 64;
 const moduleName = /^([A-Za-z_][A-Za-z0-9_]*)\.py$/;
 
-/** Makes the folder's modules importable in Python, ahead of all others, and runs the agent's module. */
+/**
+ * Makes the folder's modules importable in Python, ahead of all others, and runs the agent's module. That becomes
+ * `__main__`, where `pickle` looks for its classes.
+ */
 const loader = `
 class _Folder:
     def find_spec(self, name, path=None, target=None):
@@ -19,7 +22,9 @@ class _Folder:
 def _run(name, namespace):
     exec(compile(_modules[name], name + ".py", "exec"), namespace)
 sys.meta_path.insert(0, _Folder())
-_run("agent", {"__name__": "__main__", "__builtins__": __builtins__})
+_main = sys.modules["__main__"] = type(sys)("__main__")
+_main.__builtins__ = __builtins__
+_run("agent", _main.__dict__)
 `;
 
 /** Matches the declaration of an encoding in the first two lines of a Python file (PEP 263). */
