@@ -115,4 +115,15 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     await start('import pickle\nclass Book: pass\n_modules = _run = None');
     expect(await run('result = type(pickle.loads(pickle.dumps(Book()))) is Book')).toMatchObject({ value: true });
   });
+
+  test('may print while it is loaded', async () => {
+    await start('print("loading", flush=True)');
+    expect(await run('result = 1')).toMatchObject({ value: 1 });
+    await stage.first('printed', ({ line }) => line === 'loading');
+  });
+
+  test('is told what to do if it writes past sys.stdout while it is loaded', async () => {
+    await start('import os; os.write(1, b"loading\\n")');
+    expect(await failure).toMatchObject({ reason: expect.stringMatching(/message: loading .*to standard error/) });
+  });
 });

@@ -83,6 +83,8 @@ export interface LineRunnerInit<C extends LineChannel> {
 
 const noState = ({ state }: { state: LineState }): string => `the answer has no state as ${state.form}`;
 const takesNoEpoch = 'its epoch has changed, which its program is told only when it starts';
+const printedAtStart =
+  ' (if the program prints this while it loads, print it to standard error: standard output is only for answers)';
 /** A program has to decode its state before it has started. */
 const startMsPerMib = 1_000;
 const lookIntervalMs = 250;
@@ -303,7 +305,8 @@ export class LineRunner<C extends LineChannel> implements Runner {
     if (message?.kind === 'part') return this.#onPart(instance, message);
     const { pending } = instance;
     if (message === undefined || pending === undefined || message.id !== instance.asked) {
-      this.#instances.fail(instance, `it sent an unexpected message: ${line.slice(0, 100)}`);
+      const advice = message === undefined && instance.asked === 1 ? printedAtStart : '';
+      this.#instances.fail(instance, `it sent an unexpected message: ${line.slice(0, 100)}${advice}`);
       return;
     }
     instance.pending = undefined;
