@@ -230,6 +230,10 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(cluster.printed.join('\n')).not.toContain('The executor of the flows has ended');
   });
 
+  test('SIGTERM ends a child that a step has forked, as multiprocessing.Pool expects', async () => {
+    expect(await result('forks')).toBe(-15);
+  });
+
   test('pings are answered while a function blocks, and its run fails after 30 of them', async () => {
     const run = await start('blocks');
     await printed(/^the function blocks/);

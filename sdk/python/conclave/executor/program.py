@@ -143,10 +143,32 @@ def _take_standard_streams() -> tuple[BinaryIO, BinaryIO]:
     return orders, reports
 
 
+def _ignore_sigterm() -> None:
+    """The node ends the input first. Children must not ignore the signal: multiprocessing ends its workers with it."""
+
+    def ignore(*_: object) -> None:
+        pass
+
+    def restore_default() -> None:
+        if signal.getsignal(signal.SIGTERM) is ignore:
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+    # A handler, unlike SIG_IGN, is not inherited by the programs that steps start.
+    signal.signal(signal.SIGTERM, ignore)
+    # Windows, where a client may load the flows, has no fork.
+    if hasattr(os, "register_at_fork"):
+        # The signal is blocked during the fork, or one that arrives before the child's first instruction would be lost.
+        os.register_at_fork(
+            before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]),
+            after_in_parent=lambda: signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM]),
+            after_in_child=restore_default,
+        )
+
+
 def main() -> NoReturn:
     orders, reports = _take_standard_streams()
-    # The node ends the input first. A handler, unlike SIG_IGN, is not inherited by the programs that steps start.
-    signal.signal(signal.SIGTERM, lambda *_: None)
+    _ignore_sigterm()
     threading.stack_size(_STACK_BYTES)
     there = Surroundings(reports)
     executor = _Executor(there)

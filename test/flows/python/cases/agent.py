@@ -1,6 +1,7 @@
 """The flows of executor.test.ts. What a step prints is how the test sees that it ran."""
 
 import asyncio
+import multiprocessing
 import os
 import subprocess
 import sys
@@ -261,6 +262,18 @@ def misuses(run, how):
         "long": lambda: run.approval("?" * 2_001),
         "exit": lambda: sys.exit(3),
     }[how]()
+
+
+@flow
+def forks(run):
+    def terminate_at_once():
+        child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(10,))
+        child.start()
+        child.terminate()
+        child.join()
+        return child.exitcode
+
+    return run.step("fork", terminate_at_once)
 
 
 @flow
