@@ -9,8 +9,9 @@ import { GuardedClient } from '../../node/runtime/registrants/guarded-client.ts'
 import { earlierDialect } from '../../node/runtime/remote/earlier-dialect.ts';
 
 let container: Server;
-/** The container's answers by path, as a status or a body. Any other path gets 404. */
-let answers: Record<string, object | number>;
+type Answer = object | number;
+/** The container's answers by path, as a status or a body, or a function that gives one. Any other path gets 404. */
+let answers: Record<string, Answer | (() => Answer | Promise<Answer>)>;
 let calls: { path: string; body: unknown; headers: string[] }[];
 
 beforeEach(async () => {
@@ -19,7 +20,8 @@ beforeEach(async () => {
   container = createServer(async (request, response) => {
     const { url: path = '', headers } = request;
     calls.push({ path, body: JSON.parse((await text(request)) || 'null'), headers: Object.keys(headers) });
-    const answer = answers[path] ?? 404;
+    const given = answers[path] ?? 404;
+    const answer = typeof given === 'function' ? await given() : given;
     response.writeHead(typeof answer === 'number' ? answer : 200).end(JSON.stringify(answer));
   }).listen(0, '127.0.0.1');
   await once(container, 'listening');
@@ -108,7 +110,36 @@ describe("the dialect of the earlier system's agent container", () => {
       result: { state: { agent_state: null } },
     });
     expect(paths().filter((path) => path === '/task')).toHaveLength(1);
-    expect(await stateAfter({}, 500)).toHaveProperty('error');
+    expect(await stateAfter(checkpointTasks.fetch, 500)).toHaveProperty('error');
+  });
+
+  it.each([404, 503])('a task is acknowledged with its state although one request for that gets %i', async (status) => {
+    const { ask } = open();
+    const states = [{ n: 1 }, status, { n: 2 }, { n: 3 }];
+    answers['/agents/a/state'] = () => states.shift() ?? 500;
+    await ask('init');
+    for (const n of [1, 2, 3]) {
+      expect(await ask('handle', { id: `t${n}`, task: {} })).toMatchObject({
+        result: { state: { agent_state: { n } } },
+      });
+    }
+  });
+
+  it.each([
+    [404, { n: 1 }],
+    [503, null],
+  ])('the status %i for the state after a task breaks the channel, with the checkpoint %j', async (status, state) => {
+    const { ask } = open();
+    await ask('restore', { state: { container_id: 'there', agent_state: state } });
+    answers['/agents/a/state'] = status;
+    expect(await ask('handle', { id: 't', task: {} })).toEqual({ broken: expect.stringContaining(`status ${status}`) });
+  });
+
+  it('an agent whose state was dropped needs no route for it', async () => {
+    const { ask } = open();
+    await ask('restore', { state: { container_id: 'there', agent_state: { n: 1 } } });
+    await ask('handle', { id: 'u', task: checkpointTasks.drop });
+    expect(await ask('handle', { id: 'v', task: {} })).toMatchObject({ result: { state: { agent_state: null } } });
   });
 
   it('an agent that stays in its container under another host is not stopped', async () => {

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   checkpointTasks,
   type EarlierConfig,
@@ -17,8 +18,10 @@ import { Session } from './session.ts';
 const callTimeoutMs = 3_600_000;
 const stopTimeoutMs = 2_000;
 const reasonLengthMax = 300;
+const stateTriesMax = 3;
+const statePauseMs = 100;
 
-/** The container has answered, and refused. Any other error means that it is out of reach. */
+/** The container has answered, and refused. Any other error ends the instance. */
 class Refused extends Error {}
 
 interface Answer {
@@ -48,7 +51,8 @@ class EarlierChannel implements LineChannel {
   readonly #isNeededAt: IsNeededAt;
   /** Undefined until the container has taken the agent. */
   #state: EarlierState | undefined;
-  #hasStateRoute = true;
+  /** Undefined until an answer of the container has shown it. */
+  #hasStateRoute: boolean | undefined;
 
   constructor(client: GuardedClient, isNeededAt: IsNeededAt, order: RemoteOrder, events: LineChannelEvents) {
     this.#client = client;
@@ -100,8 +104,9 @@ class EarlierChannel implements LineChannel {
 
   async #handle(id: string, task: unknown): Promise<object> {
     const before = this.#state as EarlierState;
-    const result = task === checkpointTasks.fetch || task === checkpointTasks.drop ? null : await this.#run(id, task);
-    const state = task === checkpointTasks.drop ? null : ((await this.#fetchState()) ?? before.agent_state);
+    const runs = task !== checkpointTasks.fetch && task !== checkpointTasks.drop;
+    const result = runs ? await this.#run(id, task) : null;
+    const state = task === checkpointTasks.drop ? null : await this.#fetchState(before, runs);
     this.#state = { ...before, agent_state: state };
     return { state: this.#state, result };
   }
@@ -114,14 +119,26 @@ class EarlierChannel implements LineChannel {
     return answer.fields;
   }
 
-  /** Returns undefined if the container has no route for the state, like the standard one. */
-  async #fetchState(): Promise<Fields | undefined> {
-    if (!this.#hasStateRoute) return undefined;
-    const answer = await this.#call('GET', `/agents/${this.#order.agent}/state`);
-    this.#hasStateRoute = ![404, 405, 501].includes(answer.status);
-    // An acknowledged task whose effect is not in the checkpoint would be lost with the container.
-    if (this.#hasStateRoute && answer.fields === undefined) throw refusal('request for the state', answer);
-    return answer.fields;
+  /** Returns null if the container has no route for the state, like the standard one. */
+  async #fetchState(before: EarlierState, isAfterTask: boolean): Promise<Fields | null> {
+    for (let tries = 1; this.#hasStateRoute !== false; tries++) {
+      const answer = await this.#call('GET', `/agents/${this.#order.agent}/state`);
+      if (answer.fields !== undefined) {
+        this.#hasStateRoute = true;
+        return answer.fields;
+      }
+      // For an agent that has had a state, these statuses may also come from a proxy or a restarted container.
+      const neverHadState = this.#hasStateRoute === undefined && before.agent_state === null;
+      if (neverHadState && [404, 405, 501].includes(answer.status)) this.#hasStateRoute = false;
+      else if (tries < stateTriesMax) await sleep(statePauseMs);
+      else {
+        const refused = refusal('request for the state', answer);
+        // A task that has run can neither be acknowledged without its effect in the checkpoint, nor be reported as
+        // failed. The instance ends, so that the checkpoint is deployed again and the task is repeated.
+        throw isAfterTask ? new Error(refused.message) : refused;
+      }
+    }
+    return null;
   }
 
   async #call(method: string, path: string, body?: object): Promise<Answer> {
