@@ -142,6 +142,31 @@ describe("the dialect of the earlier system's agent container", () => {
     expect(await ask('handle', { id: 'v', task: {} })).toMatchObject({ result: { state: { agent_state: null } } });
   });
 
+  it('an agent that is stopped during its deployment is stopped in the container after that', async () => {
+    const { ask, end } = open();
+    const ended = Promise.withResolvers<void>();
+    let pathsDuringDeployment: string[] = [];
+    answers['/agents/deploy'] = async () => {
+      ended.resolve(end());
+      // A stop that was sent at once would arrive before this later request.
+      await open().ask('ping');
+      pathsDuringDeployment = paths();
+      return { success: true };
+    };
+    void ask('init');
+    await ended.promise;
+    expect(paths()).toEqual(['/agents/deploy', '/health', '/agents/a/stop']);
+    expect(pathsDuringDeployment).toEqual(['/agents/deploy', '/health']);
+  });
+
+  it('an agent whose deployment was refused is not stopped', async () => {
+    const { ask, end } = open();
+    answers['/agents/deploy'] = { success: false };
+    await ask('init');
+    await end();
+    expect(paths()).toEqual(['/agents/deploy']);
+  });
+
   it('an agent that stays in its container under another host is not stopped', async () => {
     const { ask, end } = open({ isNeeded: true });
     await ask('init');

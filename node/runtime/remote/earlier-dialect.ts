@@ -53,6 +53,10 @@ class EarlierChannel implements LineChannel {
   #state: EarlierState | undefined;
   /** Undefined until an answer of the container has shown it. */
   #hasStateRoute: boolean | undefined;
+  /** Resolves when the deployment is over, with whether the container may have the agent. */
+  #mayBeDeployed = Promise.resolve(false);
+  /** A deployment outlasts the session, because the container goes on with it when its request is aborted. */
+  readonly #deployment = new AbortController();
 
   constructor(client: GuardedClient, isNeededAt: IsNeededAt, order: RemoteOrder, events: LineChannelEvents) {
     this.#client = client;
@@ -85,19 +89,27 @@ class EarlierChannel implements LineChannel {
       return {};
     }
     // A `restore` also follows a failed task. The container has no route to undo one, and keeps the agent as it is.
-    this.#state ??= await this.#deploy(params['state'] as EarlierState | undefined);
+    if (this.#state === undefined) {
+      const deployed = this.#deploy(params['state'] as EarlierState | undefined);
+      this.#mayBeDeployed = deployed.then(
+        () => true,
+        (error) => !(error instanceof Refused),
+      );
+      this.#state = await deployed;
+    }
     return { state: this.#state };
   }
 
   async #deploy(before: EarlierState | undefined): Promise<EarlierState> {
     const { agent, target } = this.#order;
     const { agent_state: state = null } = before ?? {};
-    const answer = await this.#call('POST', '/agents/deploy', {
+    const body = {
       ...configOf(this.#order),
       agent_id: agent,
       deployment_timestamp: new Date().toISOString().slice(0, -1),
       ...(before && { migration: true, previous_container: before.container_id, agent_state: state }),
-    });
+    };
+    const answer = await this.#call('POST', '/agents/deploy', body, this.#deployment.signal);
     if (answer.fields?.['success'] !== true) throw refusal('deployment', answer);
     return { container_id: target.registrant.id, deployment_details: answer.fields, agent_state: state };
   }
@@ -141,13 +153,13 @@ class EarlierChannel implements LineChannel {
     return null;
   }
 
-  async #call(method: string, path: string, body?: object): Promise<Answer> {
+  async #call(method: string, path: string, body?: object, signal = this.#session.signal): Promise<Answer> {
     const { status, body: bytes } = await this.#client.request(this.#order.target.registrant.url + path, {
       method,
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
       timeoutMs: callTimeoutMs,
       bytesMax: defaultLineLimits.lineBytesMax / 2,
-      signal: this.#session.signal,
+      signal,
     });
     return { status, fields: status === 200 ? objectIn(bytes, parseExactly) : undefined };
   }
@@ -157,7 +169,11 @@ class EarlierChannel implements LineChannel {
     this.#session.end();
     const { agent, target } = this.#order;
     const { url } = target.registrant;
-    if (this.#state === undefined || this.#isNeededAt(agent, url)) return;
+    // A stop that overtook the deployment would leave the agent in the container.
+    const timer = setTimeout(() => this.#deployment.abort(), this.#isNeededAt(agent, url) ? 0 : stopTimeoutMs);
+    const mayBeDeployed = await this.#mayBeDeployed;
+    clearTimeout(timer);
+    if (!mayBeDeployed || this.#isNeededAt(agent, url)) return;
     const call = { method: 'POST', timeoutMs: stopTimeoutMs };
     await this.#client.request(`${url}/agents/${agent}/stop`, call).catch(() => {});
   }
