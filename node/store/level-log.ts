@@ -1,9 +1,9 @@
-import { crc32c, hasPrefixWith, masked } from './crc32c.ts';
+import { crc32c, flippedByte, hasPrefixWith, masked } from './crc32c.ts';
 
 const blockBytes = 32 * 1024;
 const headerBytes = 7;
-/** Size of a page: the unit in which the system writes a file to the disk. */
-const pageBytes = 4_096;
+/** Size of a sector: the smallest unit that a disk writes completely or not at all. */
+const sectorBytes = 512;
 const types = { full: 1, first: 2, middle: 3, last: 4 };
 
 /** A record of a LevelDB log differs from what was written. */
@@ -60,7 +60,8 @@ function readFragment(file: Uint8Array, at: number, blockEnd: number): { type: n
     // The checksum does not cover the length. If it fits another length, the record is whole, whatever follows it.
     if (hasPrefixWith(file.subarray(at + 6, blockEnd), crc))
       throw new LogDamaged(`the length at byte ${at} is not what was written`);
-    if (isUnwritten(file, end) || (hasHole(file, at, end) && isLastRecord(file, end))) return undefined;
+    const looksTorn = isUnwritten(file, end) || (hasHole(file, at, end) && isInLastBatch(file, at, end));
+    if (looksTorn && !hasFlippedBit(file, at, end, crc)) return undefined;
     throw new LogDamaged(`the checksum at byte ${at} is wrong`);
   }
   return { type: body[0] as number, data: body.subarray(1) };
@@ -87,12 +88,37 @@ function isZero(file: Uint8Array, from: number, to = file.length): boolean {
   return true;
 }
 
-/** Whether the range has only zeros within one of its pages: that page was not written to the disk. */
+/** Whether the range has only zeros within one of its sectors: that sector may not have been written to the disk. */
 function hasHole(file: Uint8Array, from: number, to: number): boolean {
-  for (let at = from - (from % pageBytes); at < to; at += pageBytes) {
-    if (isZero(file, Math.max(at, from), Math.min(at + pageBytes, to))) return true;
+  for (let at = from - (from % sectorBytes); at < to; at += sectorBytes) {
+    if (isZero(file, Math.max(at, from), Math.min(at + sectorBytes, to))) return true;
   }
   return false;
+}
+
+/**
+ * Whether no later batch follows a fragment. A batch is begun only when the one before it is durable, so any byte behind
+ * the end of a batch proves that. Only an intact header tells where that end is.
+ */
+function isInLastBatch(file: Uint8Array, at: number, end: number): boolean {
+  const type = file[at + 6];
+  const endsBatch = (type === types.full || type === types.last) && !hasHole(file, at, at + headerBytes);
+  return endsBatch ? isZero(file, end) : isLastRecord(file, end);
+}
+
+/**
+ * Whether one bit outside the holes of a fragment explains its wrong checksum. The fragment was written completely then,
+ * and its zeros are part of its values.
+ */
+function hasFlippedBit(file: Uint8Array, at: number, end: number, crc: number): boolean {
+  const body = file.subarray(at + 6, end);
+  const difference = masked(crc32c(body)) ^ crc;
+  const isInChecksum = (difference & (difference - 1)) === 0;
+  const offset = isInChecksum ? (31 - Math.clz32(difference)) >> 3 : flippedByte(body, crc);
+  if (offset === undefined) return false;
+  const flipped = at + offset + (isInChecksum ? 0 : 6);
+  const sector = flipped - (flipped % sectorBytes);
+  return !isZero(file, Math.max(sector, at), Math.min(sector + sectorBytes, end));
 }
 
 /** Whether no complete record begins at or after an offset. The remaining bytes then belong to the record before it. */

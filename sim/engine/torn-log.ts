@@ -7,6 +7,7 @@ import type { Random } from './random.ts';
 const blockBytes = 32 * 1024;
 const headerBytes = 7;
 const pageBytes = 4_096;
+const sectorBytes = 512;
 
 const varint = (value: number): number[] => (value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >>> 7)]);
 
@@ -54,22 +55,24 @@ export function encodeLog(batches: readonly (readonly Operation[])[]): Buffer {
 
 /**
  * Returns a log as a power failure leaves it while its end, from byte `from` on, is being written: cut off, or with
- * its new length but without some of its pages.
+ * its new length but without some of its pages or sectors.
  */
 export function tear(log: Buffer, from: number, random: Random): Buffer {
   if (random.chance(0.5)) return log.subarray(0, from + random.below(log.length - from));
   const torn = Buffer.from(log);
-  const first = Math.floor(from / pageBytes);
-  const pages = Array.from({ length: Math.ceil(log.length / pageBytes) - first }, (_, page) => first + page);
-  const unwritten = random.shuffle(pages).slice(0, 1 + random.below(pages.length));
-  for (const page of unwritten)
-    torn.fill(0, Math.max(page * pageBytes, from), Math.min((page + 1) * pageBytes, log.length));
+  const unitBytes = random.pick([pageBytes, sectorBytes]);
+  const first = Math.floor(from / unitBytes);
+  const units = Array.from({ length: Math.ceil(log.length / unitBytes) - first }, (_, unit) => first + unit);
+  // Among many missing sectors there is nearly always a whole page, or the end of the log.
+  const count = random.chance(0.5) ? 1 : 1 + random.below(units.length);
+  for (const unit of random.shuffle(units).slice(0, count))
+    torn.fill(0, Math.max(unit * unitBytes, from), Math.min((unit + 1) * unitBytes, log.length));
   return torn;
 }
 
 /**
  * Returns a log of these batches with one flipped bit, and the offset of its byte. The damage is always such that no
- * torn write could explain it. Returns undefined if the log has no such place.
+ * torn write could explain it. Returns undefined if the log is empty.
  */
 export function rottenLog(
   batches: readonly (readonly Write[])[],
@@ -79,18 +82,15 @@ export function rottenLog(
   const encoded = batches.map((batch) => ledger.add(batch));
   const log = encodeLog(encoded);
   const starts = encoded.map((_, count) => encodeLog(encoded.slice(0, count)).length);
-  const lastStart = starts.at(-1) ?? 0;
-  // A last batch on several pages may have only zeros on one of them, as a torn one has.
-  const end = Math.floor(lastStart / pageBytes) === Math.floor((log.length - 1) / pageBytes) ? log.length : lastStart;
-  if (end === 0) return undefined;
+  if (log.length === 0) return undefined;
   // Headers are a small part of a log, and most of what its reader decides depends on them.
   const isInHeader = random.chance(0.5);
-  const drawn = isInHeader
-    ? random.pick(starts.filter((start) => start < end)) + random.below(headerBytes)
-    : random.below(end);
+  const drawn = isInHeader ? random.pick(starts) + random.below(headerBytes) : random.below(log.length);
   // The last bytes of a block may be padding, which is never read.
   const at = blockBytes - (drawn % blockBytes) < headerBytes ? drawn - headerBytes : drawn;
-  log[at] = (log[at] as number) ^ (1 << random.below(8));
+  const flipped = (log[at] as number) ^ (1 << random.below(8));
+  // Clearing the only bit of a byte may leave a sector of the last batch as a torn write does, so another bit is set.
+  log[at] = flipped === 0 && at >= (starts.at(-1) ?? 0) ? (log[at] as number) | (log[at] === 1 ? 2 : 1) : flipped;
   return { log, at };
 }
 
@@ -105,7 +105,7 @@ export function misreadTornWrite(batch: readonly Write[], random: Random): strin
   const before: Operation = { type: 'put', key: 'before', value: Buffer.alloc(pageBytes - onFirstPage - 40, 1) };
   const whole = encodeLog([[before], torn]);
   const log = tear(whole, encodeLog([[before]]).length, random);
-  // Nothing is missing if the unwritten pages would have been zeros anyway.
+  // Nothing is missing if the unwritten parts would have been zeros anyway.
   if (log.equals(whole)) return undefined;
   try {
     const { length } = readLog(log);

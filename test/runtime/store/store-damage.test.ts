@@ -158,8 +158,9 @@ describe('an incomplete last write', () => {
       await copy.restoreTo(target, { [log]: Buffer.concat([bytes.subarray(0, cut), Buffer.alloc(9_000)]) });
       expect(await contents(target), `zeros from ${cut}`).toEqual({ a: '1' });
     }
-    // Pages reach the disk in any order.
+    // Pages and sectors reach the disk in any order.
     for (const [from, to] of [
+      [4_608, 5_120],
       [4_096, 8_192],
       [28_672, 36_864],
       [32_768, 65_536],
@@ -203,6 +204,17 @@ describe('an incomplete last write', () => {
     await expect(contents(target)).rejects.toThrow(/it ends with batch 4, but batch 5 was acknowledged/);
     await copy.restoreTo(target, { mark });
     expect(await contents(target)).toEqual(after);
+  });
+
+  test('a zeroed sector in the last batch is damage if the mark names the batch as durable', async () => {
+    const directory = join(await newDirectory(), 'store');
+    const store = await openStore(directory);
+    await store.write([put('a', '1')]);
+    await store.write([put('b', 'b'.repeat(2_000))]);
+    await store.close();
+    const log = join(directory, logOf((await copyOf(directory)).files));
+    await writeFile(log, (await readFile(log)).fill(0, 512, 1_024));
+    await expect(contents(directory)).rejects.toThrow(/it ends with batch 1, but batch 2 was acknowledged/);
   });
 
   test('the mark follows each batch within a second or so', async () => {

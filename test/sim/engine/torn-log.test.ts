@@ -34,6 +34,47 @@ test('a torn write is detected as such by the production store', () => {
   }
 });
 
+/** A log of batches with one value each, and the offset of the last batch. */
+function logOf(...values: Uint8Array[]): { log: Buffer; last: number } {
+  const ledger = new Ledger();
+  const batches = values.map((value) => ledger.add([{ key: 'a', value }]));
+  return { log: encodeLog(batches), last: encodeLog(batches.slice(0, -1)).length };
+}
+
+const filled = (bytes: number): Buffer => Buffer.alloc(bytes, 7);
+
+test('any one unwritten sector of the last batch is a torn write, wherever its header lies', () => {
+  const overhead = logOf(filled(300), filled(1)).last - 300;
+  for (let start = 500; start <= 513; start++) {
+    const { log, last } = logOf(filled(start - overhead), filled(2_000));
+    for (let at = last - (last % 512); at < log.length; at += 512) {
+      const torn = Buffer.from(log).fill(0, Math.max(at, last), Math.min(at + 512, log.length));
+      expect(readLog(torn), `batch at ${last}, sector at ${at}`).toHaveLength(1);
+    }
+  }
+});
+
+test('a zeroed sector of an earlier batch is damage, even if the header of the last batch is in it', () => {
+  const { log, last } = logOf(filled(1_500), filled(1_500), filled(1_500));
+  for (let at = 0; at < last; at += 512) {
+    expect(() => readLog(Buffer.from(log).fill(0, at, at + 512)), `sector at ${at}`).toThrow(LogDamaged);
+  }
+});
+
+test('a flipped bit in the last batch is damage, even if its value has a sector of zeros', () => {
+  const { log, last } = logOf(filled(1), Buffer.alloc(1_100));
+  for (let at = last; at < log.length; at++) {
+    const flipped = Buffer.from(log);
+    flipped[at] = (log[at] as number) ^ (1 << (at % 8));
+    expect(() => readLog(flipped), `byte ${at}`).toThrow(LogDamaged);
+  }
+});
+
+test('an unwritten sector that should have had a single bit is a torn write', () => {
+  const { log } = logOf(filled(1), Buffer.alloc(2_000).fill(1, 1_000, 1_001));
+  expect(readLog(log.fill(0, 1_024, 1_536))).toHaveLength(1);
+});
+
 test('a damaged length that reaches over the later batches and a page of zeros is not taken for a torn write', () => {
   const ledger = new Ledger();
   const log = encodeLog([1, 10_000].map((bytes) => ledger.add([{ key: 'a', value: new Uint8Array(bytes) }])));
