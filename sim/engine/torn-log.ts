@@ -14,7 +14,7 @@ const varint = (value: number): number[] => (value < 0x80 ? [value] : [(value & 
 /** Encodes a batch as LevelDB does (db/write_batch.cc of LevelDB). */
 function encodeBatch(operations: readonly Operation[], sequence: number): Buffer {
   const header = Buffer.alloc(12);
-  header.writeDoubleLE(sequence, 0);
+  header.writeBigUInt64LE(BigInt(sequence), 0);
   header.writeUInt32LE(operations.length, 8);
   const parts: Uint8Array[] = [header];
   for (const operation of operations) {
@@ -26,15 +26,17 @@ function encodeBatch(operations: readonly Operation[], sequence: number): Buffer
 }
 
 /** Encodes batches as a log of LevelDB: in blocks, with a checksum for each fragment (doc/log_format.md of LevelDB). */
-export function encodeLog(batches: readonly (readonly Operation[])[]): Buffer {
+export function encodeLog(batches: readonly (readonly Operation[])[], firstSequence = 1): Buffer {
   const parts: Uint8Array[] = [];
   let size = 0;
   const add = (bytes: Uint8Array): void => {
     parts.push(bytes);
     size += bytes.length;
   };
-  for (const [at, batch] of batches.entries()) {
-    let rest = encodeBatch(batch, at);
+  let sequence = firstSequence;
+  for (const batch of batches) {
+    let rest = encodeBatch(batch, sequence);
+    sequence += batch.length;
     for (let isFirst = true; isFirst || rest.length > 0; isFirst = false) {
       const left = blockBytes - (size % blockBytes);
       if (left < headerBytes) add(Buffer.alloc(left));

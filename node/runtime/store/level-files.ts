@@ -31,7 +31,7 @@ export async function checkLevelFiles(directory: string): Promise<void> {
   };
   const current = await checked('CURRENT', (bytes) => Buffer.from(bytes).toString('latin1'));
   if (!/^MANIFEST-\d{6,}\n$/.test(current)) throw damaged('CURRENT', 'it does not name a manifest');
-  const manifest = await checked(current.trim(), (bytes) => readManifest(readLog(bytes)));
+  const manifest = await checked(current.trim(), (bytes) => readManifest(readLog(bytes, 'manifest')));
   for (const file of files.filter((name) => name.endsWith('.log'))) await checked(file, readLog);
   if (manifest.logNumber > 0 && !files.includes(`${padded(manifest.logNumber)}.log`)) {
     throw damaged(`${padded(manifest.logNumber)}.log`, 'it is missing');

@@ -97,3 +97,24 @@ test('a torn write is not taken for damage if its value contains a log', () => {
   const log = encodeLog(values.map((value) => ledger.add([{ key: 'a', value }])));
   expect(readLog(log.fill(0, 4_096, 8_192))).toHaveLength(1);
 });
+
+test.each([1, 3, 1_000_000])('a log may be cut inside a value that contains a log from sequence %i on', (sequence) => {
+  const inner = encodeLog([new Ledger().add([{ key: 'k', value: filled(1) }])], sequence);
+  const { log } = logOf(filled(1), Buffer.concat([inner, filled(3_000)]));
+  expect(readLog(log.subarray(0, 2_048))).toHaveLength(1);
+});
+
+test.each([1, 2 ** 40])(
+  'a destroyed header before a later batch is damage, in a log from sequence %i on',
+  (sequence) => {
+    const ledger = new Ledger();
+    const batches = [1, 2, 3].map(() => ledger.add([{ key: 'a', value: filled(50) }]));
+    for (const before of [0, 1]) {
+      const at = encodeLog(batches.slice(0, before)).length;
+      // A length beyond the end of the file, or none. The sequence behind the header is destroyed as well.
+      for (const byte of [0x11, 0]) {
+        expect(() => readLog(encodeLog(batches, sequence).fill(byte, at, at + 20))).toThrow(LogDamaged);
+      }
+    }
+  },
+);
