@@ -14,12 +14,16 @@ export class LogDamaged extends Error {
 }
 
 /**
- * Reads and checks a LevelDB log or manifest (doc/log_format.md of LevelDB) and returns its complete records. LevelDB
+ * Reads and checks a LevelDB log (doc/log_format.md of LevelDB) and returns its complete records. LevelDB
  * itself skips damaged records without an error. A torn tail is dropped: a power failure during a write can truncate
  * the last record or leave any part of it unwritten. Throws `LogDamaged` for any other damage.
  */
-export function readLog(file: Uint8Array, kind: 'log' | 'manifest' = 'log'): Uint8Array[] {
+export const readLog = (file: Uint8Array): Uint8Array[] => scanLog(file, 'log').records;
+
+/** Reads a log or a manifest as `readLog` does, and also returns its length without a torn tail. */
+export function scanLog(file: Uint8Array, kind: 'log' | 'manifest'): { records: Uint8Array[]; intactBytes: number } {
   const records: Uint8Array[] = [];
+  let intactBytes = 0;
   let parts: Uint8Array[] = [];
   for (let at = 0; at < file.length; ) {
     const blockEnd = at - (at % blockBytes) + blockBytes;
@@ -40,8 +44,9 @@ export function readLog(file: Uint8Array, kind: 'log' | 'manifest' = 'log'): Uin
       parts = [];
     }
     at += headerBytes + data.length;
+    if (parts.length === 0) intactBytes = at;
   }
-  return records;
+  return { records, intactBytes };
 }
 
 /** Reads the fragment at an offset, behind the last complete batch if there is one. Returns undefined for a torn tail. */

@@ -1,6 +1,6 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readLog } from '../../store/level-log.ts';
+import { readLog, scanLog } from '../../store/level-log.ts';
 import { readManifest } from './level-manifest.ts';
 import { checkTable } from './level-table.ts';
 import { StoreDamaged, StoreUnavailable } from './store-errors.ts';
@@ -14,9 +14,10 @@ export const isUnmade = (files: readonly string[]): boolean =>
 /**
  * Checks the files of a LevelDB directory before the database is opened. With its default settings LevelDB opens a
  * damaged database without an error and omits the damaged records. Only reads. Throws `StoreDamaged`, or
- * `StoreUnavailable` if this process cannot read a file.
+ * `StoreUnavailable` if this process cannot read a file. If the manifest has a torn tail, and all files that it names
+ * without that tail are intact, returns where to cut it.
  */
-export async function checkLevelFiles(directory: string): Promise<void> {
+export async function checkLevelFiles(directory: string): Promise<{ path: string; bytes: number } | undefined> {
   const files = await readdir(directory).catch((): string[] => []);
   if (isUnmade(files) || !files.some((file) => /^(CURRENT|MANIFEST-|\d+\.(log|ldb|sst))/.test(file))) return;
   const damaged = (file: string, what: string) => new StoreDamaged(directory, `${file}: ${what}`);
@@ -31,7 +32,10 @@ export async function checkLevelFiles(directory: string): Promise<void> {
   };
   const current = await checked('CURRENT', (bytes) => Buffer.from(bytes).toString('latin1'));
   if (!/^MANIFEST-\d{6,}\n$/.test(current)) throw damaged('CURRENT', 'it does not name a manifest');
-  const manifest = await checked(current.trim(), (bytes) => readManifest(readLog(bytes, 'manifest')));
+  const manifest = await checked(current.trim(), (bytes) => {
+    const { records, intactBytes } = scanLog(bytes, 'manifest');
+    return { ...readManifest(records), intactBytes, isTorn: intactBytes < bytes.length };
+  });
   for (const file of files.filter((name) => name.endsWith('.log'))) await checked(file, readLog);
   if (manifest.logNumber > 0 && !files.includes(`${padded(manifest.logNumber)}.log`)) {
     throw damaged(`${padded(manifest.logNumber)}.log`, 'it is missing');
@@ -42,4 +46,7 @@ export async function checkLevelFiles(directory: string): Promise<void> {
     if ((await stat(join(directory, file))).size !== size) throw damaged(file, `it does not have its ${size} bytes`);
     await checked(file, checkTable);
   }
+  // The edit that names the first log was durable before `CURRENT` named the manifest, so it cannot be torn.
+  const canBeCut = manifest.isTorn && manifest.logNumber > 0;
+  return canBeCut ? { path: join(directory, current.trim()), bytes: manifest.intactBytes } : undefined;
 }

@@ -1,3 +1,4 @@
+import { truncate } from 'node:fs/promises';
 import { setTimeout as later } from 'node:timers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Level } from 'level';
@@ -222,15 +223,24 @@ export async function openStore(directory: string, options: StoreOptions = {}): 
 /**
  * Checks the database files. Files that another process is writing can look damaged, so damage is only reported after a
  * second check under the lock.
+ *
+ * A torn tail of the manifest is cut off, because LevelDB accepts an edit that is too short, but not one with unwritten
+ * parts. LevelDB deletes the files that an edit replaces only when the edit is durable. So either those files are still
+ * there with all their records, or the check misses them.
  */
 async function checkFiles(directory: string): Promise<void> {
   try {
-    await checkLevelFiles(directory);
+    if ((await checkLevelFiles(directory)) === undefined) return;
   } catch (error) {
     if (!(error instanceof StoreDamaged)) throw error;
-    const judged = await withStoreLocked(directory, () => checkLevelFiles(directory).then(() => true));
-    if (judged === undefined) throw new StoreBusy(directory);
   }
+  const judged = await withStoreLocked(directory, async () => {
+    const cut = await checkLevelFiles(directory);
+    if (cut !== undefined)
+      await truncate(cut.path, cut.bytes).catch((error) => Promise.reject(diskError(directory, error)));
+    return true;
+  });
+  if (judged === undefined) throw new StoreBusy(directory);
 }
 
 function createLevel(directory: string, { writeBufferBytes }: StoreOptions): Database {

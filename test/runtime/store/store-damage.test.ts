@@ -229,6 +229,39 @@ describe('an incomplete last write', () => {
   });
 });
 
+describe('a manifest whose last edit ends in zeros', () => {
+  /** A closed store without its mark, whose last edit has replaced a log by a table. */
+  async function flushed() {
+    const directory = join(await newDirectory(), 'store');
+    const store = await openStore(directory, { writeBufferBytes: 65_536 });
+    const manifest = join(directory, (await readFile(join(directory, 'CURRENT'), 'latin1')).trim());
+    const before = await copyOf(directory);
+    const { length } = await readFile(manifest);
+    await store.write([put('a', 'a'.repeat(70_000))]);
+    const oldLog = logOf(before.files);
+    const oldBytes = await readFile(join(directory, oldLog));
+    await store.write([put('b', '2')]);
+    await expect.poll(() => readdir(directory), { timeout: 60_000 }).not.toContain(oldLog);
+    await store.close();
+    await rm(join(directory, 'mark'));
+    await writeFile(manifest, (await readFile(manifest)).fill(0, length + 9));
+    return { directory, manifest, restoreOldLog: () => writeFile(join(directory, oldLog), oldBytes) };
+  }
+
+  test('an edit that was never durable is dropped, and no batch with it', async () => {
+    const { directory, restoreOldLog } = await flushed();
+    await restoreOldLog();
+    expect(await contents(directory)).toEqual({ a: 'a'.repeat(70_000), b: '2' });
+  });
+
+  test('an edit that took effect is damage, and the manifest stays as it is', async () => {
+    const { directory, manifest } = await flushed();
+    const bytes = await readFile(manifest);
+    await expect(contents(directory)).rejects.toThrow(/log: it is missing/);
+    expect(await readFile(manifest)).toEqual(bytes);
+  });
+});
+
 describe('a damaged store', () => {
   test('any changed byte of any file gives the last state or StoreDamaged', { timeout: 240_000 }, async () => {
     const root = await newDirectory();
