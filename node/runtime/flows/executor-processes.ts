@@ -3,7 +3,7 @@ import { flowLimits } from '../../flows/model/limits.ts';
 import type { Code } from '../../flows/model/manifest.ts';
 import { AgentProcess } from '../processes/agent-process.ts';
 import { defaultLineLimits } from '../runner/line-limits.ts';
-import { ProcessTable, usageBySession } from '../runner/process-table.ts';
+import { filesMaxOf, ProcessTable, usageBySession } from '../runner/process-table.ts';
 import { Scratch } from '../runner/scratch.ts';
 
 export interface ExecutorProcessesInit {
@@ -40,6 +40,11 @@ interface Watched {
 const memoryMbMax = 1_024;
 /** The system's limit stops a process that grows faster than the watch notices, and allows for what V8 only reserves. */
 const dataMbMax = 3_072;
+/**
+ * Limit of open files, by which the programs that an executor has left behind are also recognized. It is an odd number,
+ * because any program may have 4,096, the default of Linux.
+ */
+const filesMax = 4_091;
 const roundMs = 2_000;
 const silentRoundsMax = 15;
 /** Time for the last orders to arrive, and then from SIGTERM to SIGKILL. */
@@ -63,7 +68,7 @@ export class ExecutorProcesses {
 
   constructor(init: ExecutorProcessesInit) {
     this.#init = init;
-    this.#table = new ProcessTable(join(init.directory, 'running'));
+    this.#table = new ProcessTable(join(init.directory, 'running'), (pid) => filesMaxOf(pid) === filesMax);
     this.#scratch = new Scratch({ directory: join(init.directory, 'scratch'), trouble: init.warn });
   }
 
@@ -119,7 +124,7 @@ export class ExecutorProcesses {
       warn: (why) => watched.events?.broken(why),
       table: this.#table,
       dataMbMax,
-      filesMax: 4_096,
+      filesMax,
       graceMs,
       // A value is JSON inside a JSON string, and Python escapes all but ASCII.
       lineBytesMax: 4 * flowLimits.valueBytesMax,

@@ -149,17 +149,16 @@ export function killPrograms(pids: readonly number[]): void {
 }
 
 /**
- * Whether a process has the limit of open files that agents have. Children inherit it, and only root can raise it
- * again.
+ * The hard limit of open files of a process; undefined if there is none, or no such process. Children inherit it, and only
+ * root can raise it again.
  */
-function isLimited(pid: number): boolean {
-  try {
-    const [, most] = /^Max open files +\S+ +(\d+)/m.exec(readFileSync(`/proc/${pid}/limits`, 'utf8')) ?? [];
-    return most !== undefined && Number(most) <= openFilesMax;
-  } catch {
-    return false;
-  }
+export function filesMaxOf(pid: number): number | undefined {
+  const [, most] = /^Max open files +\S+ +(\d+)/m.exec(textOf(`/proc/${pid}/limits`)) ?? [];
+  return most === undefined ? undefined : Number(most);
 }
+
+/** Whether a process has the limit of open files that agents have. */
+const isLimited = (pid: number): boolean => (filesMaxOf(pid) ?? Infinity) <= openFilesMax;
 
 /**
  * Whether the system's out-of-memory killer takes a process first, as it does the process of the threads. Children
