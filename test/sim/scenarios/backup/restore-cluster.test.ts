@@ -234,6 +234,18 @@ describe('the restore of a whole cluster', () => {
     expect(homeOf(cluster)).toMatchObject(kept);
   });
 
+  test('gives home the agents that its group has got between the restore and the take-over', () => {
+    const cluster = newCluster('group grew');
+    const unfilled = backupWith(({ groups }) => {
+      for (const [name, group] of groups) groups.set(name, { ...group, replicas: 3 });
+    });
+    expect(restore(cluster, unfilled)).toBeUndefined();
+    awaitSettled(cluster.world, ['counter', 'team-1', 'team-2', 'team-3'], 30_000);
+    const ties = [homeTie({ agents: ['team-1', 'team-2'], groups: ['team'], types: [] })];
+    result(cluster, { type: 'restoreTies', id, ties });
+    expect(homeOf(cluster)?.agents).toEqual(['team-1', 'team-2', 'team-3']);
+  });
+
   test.each([[{}], [[null]]])('refuses a site whose list of agents is %j', (named) => {
     const ties = tieBatches(backup)
       .flat()
