@@ -87,6 +87,9 @@ class Stage {
       const { agent, epoch, known } = message.body;
       holder.seal(agent, epoch, known, (sealed) => context.out.sendUrgent(from, { type: 'sealed', body: sealed }));
     }
+    if (message.type === 'confirm')
+      context.out.sendUrgent(from, { type: 'confirmed', body: holder.confirm(message.body) });
+    if (message.type === 'confirmed') instance.onConfirmed(from, message.body);
     if (message.type === 'replicated') instance.onReplicated(from, message.body);
     if (message.type === 'sealed') instance.recovery?.onSealed(from, message.body);
   }
@@ -266,6 +269,26 @@ describe('an agent whose holders change', () => {
     stage.activate();
     expect(stage.instance.hasEnded).toBe(false);
     expect(stage.answers.map(({ task, value }) => `${task} ${value}`)).toEqual(['t1 1', 't2 2']);
+  });
+
+  test('a repeated task is answered in the new epoch, although others waited for a confirmation of the old one', () => {
+    const stage = new Stage().begin();
+    for (const task of ['t1', 't2', 't3']) {
+      stage.submit(task);
+      stage.run(task);
+      stage.settle();
+    }
+    // The confirmation for t1 gets no answer, and that for t2 begins when it fails.
+    stage.deaf.add('n2').add('n3');
+    stage.submit('t1');
+    stage.submit('t2');
+    stage.deaf.clear();
+    stage.instance.changeHolders(next());
+    stage.settle();
+    stage.activate();
+    stage.answers.length = 0;
+    stage.submit('t3');
+    expect(stage.answers).toEqual([{ task: 't3', value: '3', refusal: '' }]);
   });
 
   test('a second change of holders before the end of the first continues from the newest epoch', () => {
