@@ -24,6 +24,8 @@ class Scene {
   readonly having: Set<string>;
   /** Nodes without room for the state. */
   readonly full = new Set<string>();
+  /** Nodes that the next pass of the leader finds silent. */
+  readonly unheard = new Set<string>();
   isTold = true;
   agent: AgentRecord;
   readonly links = new BrokenLinks(this.context, this.state);
@@ -47,7 +49,7 @@ class Scene {
     this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
       deadForMs: () => 0,
       uncertain: () => [],
-      silent: () => [],
+      silent: () => [...this.unheard],
       board,
       links: this.links,
     });
@@ -151,6 +153,15 @@ describe('replacement of the holders of an agent that stays', () => {
     scene.links.add({ host: 'n1', epoch: 1 }, ['n4']);
     expect(scene.need()).toBeUndefined();
     expect(scene.pass(45_000).need()).toBe('its holders can be on more sites now');
+  });
+
+  test('a holder moves to another site as soon as a node there answers again, whose silence looked like a broken link', () => {
+    const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
+    scene.unheard.add('n4');
+    scene.links.add({ host: 'n1', epoch: 1 }, ['n4']);
+    expect(scene.need()).toBeUndefined();
+    scene.unheard.clear();
+    expect(scene.need()).toBe('its holders can be on more sites now');
   });
 
   test('a holder moves to another site once a node there has room again, although the log is unchanged', () => {
