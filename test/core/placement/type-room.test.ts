@@ -42,6 +42,13 @@ test('no room is made for a type that is in use', () => {
   expect(needsRoom({ state, proposedDrafts: () => [deployOf('a')].values() }, { wanted: ['t0'] })).toBe(false);
 });
 
+test('room is made for a type in use if one proposal may end that use and the next may replace the type', () => {
+  const state = stateWith(0);
+  state.groups.set('g', { agentType: 't0' } as never);
+  const drafts = [{ kind: 'groupSet', group: 'g', agentType: 't1' } as Draft, deployOf('a')];
+  expect(needsRoom({ state, proposedDrafts: () => drafts.values() }, { wanted: ['t0'] })).toBe(true);
+});
+
 test.each<[number, TypeRoom, string[]]>([
   [1, { wanted: ['a'] }, []],
   [1, { wanted: ['a', 'b', 'c'] }, ['t0', 't1']],
