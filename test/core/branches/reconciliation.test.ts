@@ -12,25 +12,29 @@ const copy = {
 };
 
 /** The host of an agent with one open branch, which k1 and k2 keep. */
-function stage() {
+function stage({ ended = [] as object[], branchesBelow = -1 } = {}) {
   const context = { self: 'host', nowMs: 0, random: () => 0, settings: defaultSettings };
   const alive = new Set<string>();
   const request = vi.fn<(keeper: string, wanted: unknown, take: (from: string, copy: unknown) => void) => void>();
   const begin = vi.fn<(copy: unknown, done: (answer: unknown) => void) => void>();
   const reportEnd = vi.fn<(done: { reason: string }) => void>();
-  const branches = [{ id: 'b', number: 1, keepers: ['k1', 'k2'], base: { epoch: 1, sequence: 0 } }];
+  const branches = [{ id: 'b', number: 1, keepers: ['k1', 'k2'], base: { epoch: 1, sequence: 0 } }, ...ended];
+  const agent = { id: 'a', branches, branchesBelow };
   const merges = {
     sequence: 1,
     version: 1,
     has: () => true,
     result: () => undefined,
     mayFastForward: () => false,
+    knowsAllOf: () => false,
+    remembersSince: (_sequence: number) => true,
+    afterStep: vi.fn<(sequence: number, done: () => void) => void>(),
     begin,
   };
   const instance = { assignment: { partition: 'autonomous', agent: 'a' }, isActive: true, merges };
   const parts = {
     context,
-    state: { isAlive: (node: string) => alive.has(node), agents: new Map([['a', { id: 'a', branches }]]) },
+    state: { isAlive: (node: string) => alive.has(node), agents: new Map([['a', agent]]) },
     hosting: { own: () => [instance] },
     store: { get: () => undefined },
     fetches: { request, forget: () => {} },
@@ -39,7 +43,13 @@ function stage() {
   const runFor = (ms: number): void => {
     for (const endMs = context.nowMs + ms; context.nowMs < endMs; context.nowMs += 100) reconciliation.tick();
   };
-  return { alive, request, begin, reportEnd, runFor };
+  const handOver = (checkpoint: Partial<typeof copy.checkpoint> = {}): void => {
+    alive.add('k1');
+    runFor(2_000);
+    request.mock.lastCall?.[2]('k1', { ...copy, checkpoint: { ...copy.checkpoint, ...checkpoint } });
+    runFor(1_000);
+  };
+  return { alive, request, begin, merges, reportEnd, runFor, handOver };
 }
 
 test.each([
@@ -68,11 +78,34 @@ test('a branch is merged at once although its keeper dies again after handing it
 });
 
 test('the reason why a merge function crashed is cut so that it fits into a message', () => {
-  const { alive, request, begin, reportEnd, runFor } = stage();
-  alive.add('k1');
-  runFor(2_000);
-  request.mock.lastCall?.[2]('k1', copy);
-  runFor(1_000);
+  const { begin, reportEnd, handOver } = stage();
+  handOver();
   begin.mock.lastCall?.[1]({ ok: false, refusal: 'taskSetAside', value: reasonBytes('x'.repeat(1_500)) });
   expect(reportEnd.mock.lastCall?.[0].reason.length).toBe(limits.reasonLengthMax);
+});
+
+test('a branch without steps ends only once a majority of the holders has its base, from which it may have answered', () => {
+  const { merges, reportEnd, handOver } = stage();
+  handOver({ sequence: copy.record.baseSequence, results: [] });
+  expect(reportEnd).not.toHaveBeenCalled();
+  const [sequence, onDurable] = merges.afterStep.mock.lastCall ?? [];
+  expect(sequence).toBe(copy.record.baseSequence);
+  onDurable?.();
+  expect(reportEnd).toHaveBeenCalledWith(expect.objectContaining({ outcome: 'contained' }));
+});
+
+test.each([
+  { why: 'the agent has forgotten its tasks', remembersFrom: 5, steps: 2, reason: 'no longer known' },
+  { why: 'the late part is too long', remembersFrom: 0, steps: defaultSettings.resultsMax + 1, reason: 'too long' },
+])('a late part is forked if the log lists one merged part, may have dropped another, and $why', (row) => {
+  const base = { epoch: 1, sequence: 5 };
+  const listed = { id: 'b', number: 3, base, sequence: base.sequence, end: { outcome: 'contained', steps: 0 } };
+  const { begin, merges, reportEnd, handOver } = stage({ ended: [listed], branchesBelow: 0 });
+  merges.remembersSince = (sequence) => sequence >= row.remembersFrom;
+  handOver({ sequence: row.steps });
+  expect(begin, 'a merge could count the tasks of the dropped part twice').not.toHaveBeenCalled();
+  expect(reportEnd.mock.lastCall?.[0]).toMatchObject({
+    outcome: 'forked',
+    reason: expect.stringContaining(row.reason),
+  });
 });
