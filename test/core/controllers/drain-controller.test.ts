@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { DrainController } from '../../../node/core/controllers/drain-controller.ts';
+import type { HolderBoard } from '../../../node/core/controllers/holder-board.ts';
+import type { Decisions } from '../../../node/core/log/decisions.ts';
+import type { Placer } from '../../../node/core/placement/placer.ts';
+import type { Draft } from '../../../node/core/state-machine/command.ts';
+import { nodeContext } from '../node-context.ts';
+import { proposals } from '../proposals.ts';
+import { ThreeHolders } from '../three-holders.ts';
+
+test.each([
+  { ending: 'is applied', isApplied: true, proposed: [] },
+  { ending: 'is refused', isApplied: false, proposed: ['drainDone'] },
+])('a drain waits for the proposal that another holder is dead, which then $ending', ({ isApplied, proposed }) => {
+  const log = new ThreeHolders();
+  const pending: { draft: Draft; done: () => void }[] = [];
+  const raft = { configuration: () => ({ voters: ['n1'] }) };
+  const proposing = proposals((draft, done: () => void) => void pending.push({ draft, done }));
+  const decisions = { state: log.state, raft, leader: 'n1', ...proposing } as unknown as Decisions;
+  const holders = { lacking: () => [], withoutRoom: () => new Set() } as unknown as HolderBoard;
+  const drains = new DrainController(nodeContext(), decisions, {} as Placer, holders, { branchesAt: () => [] });
+  const kindsAfterTick = (): string[] => {
+    drains.tick();
+    return pending.map(({ draft }) => draft.kind);
+  };
+  log.commit({ kind: 'drainBegin', node: 'n2', boot: undefined, deadlineMs: undefined });
+
+  const death: Draft = { kind: 'memberDead', node: 'n3', boot: 1, accusers: ['n1'] };
+  proposing.proposeOnce('memberDead', 'n3', death);
+  expect(kindsAfterTick()).toEqual(['memberDead']);
+  // Without n3, the drained node has one of the last two copies.
+  if (isApplied) log.commit(death);
+  pending.pop()?.done();
+  expect(kindsAfterTick()).toEqual(proposed);
+});
