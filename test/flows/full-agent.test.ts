@@ -84,3 +84,36 @@ test('a full agent takes no further call while it cannot forget the calls that i
   await cluster.pass(5_000);
   expect(await failedCount()).toBe(2);
 });
+
+test('what a called run streams while the agent of its caller is full reaches the readers', async () => {
+  const cluster = new SmallCluster({ limits });
+  const pieces = [...'abcdef'].map((letter) => letter.repeat(1_500));
+  const part = flow('part', (run) =>
+    run.stream('text', async function* () {
+      for (const piece of pieces) yield await cluster.pause(500).then(() => piece);
+    }),
+  );
+  cluster.deploy('part', [part]);
+  const hoard = flow('hoard', (run) =>
+    run
+      .step('pages', () => page.repeat(7))
+      .then(() => run.event('end'))
+      .then(() => 'done'),
+  );
+  cluster.deploy('team', [flow('team', (run) => run.call('part').then(() => 'done')), hoard]);
+  const run = await cluster.start('team');
+  const other = await cluster.start('hoard', null, 'other');
+  // The called run ends before it learns of its caller's failure, so the retry does not repeat its stream.
+  await cluster.pass(100);
+  cluster.loses = (what) => what === 'message';
+  await cluster.pass(4_000);
+  cluster.loses = () => false;
+  await cluster.pass(10_000);
+  const failed = await cluster.detail(run);
+  expect(failed.error?.message).toContain('The unfinished runs of team-1');
+  await cluster.settle(cluster.service.cancel(other, 'test'));
+  await cluster.settle(cluster.service.retry({ ...failed, ...run }));
+  expect(await cluster.end(run)).toBe('done');
+  const letters = (await cluster.events(run)).flatMap((event) => ('text' in event ? event.text.charAt(0) : []));
+  expect(letters.join('')).toBe('abcdef');
+});
