@@ -4,8 +4,9 @@ import { RolloutController } from '../../../node/core/controllers/rollout-contro
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { noWayBack } from '../../../node/core/model/version-change.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
-import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { type AgentRecord, ClusterState, type TypeRecord } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { proposals } from '../proposals.ts';
 
@@ -22,12 +23,14 @@ class Scene {
   readonly rollouts: RolloutController;
   /** The agents for which a change of version was begun. */
   readonly begun: string[] = [];
+  /** Why hosts have given their placements up. */
+  whyGivenUp: string | undefined;
 
   constructor({ lastHost = 'n2', beingRemoved = new Set<string>(), goesBack = true } = {}) {
     const { state } = this;
     const begin = ({ id }: AgentRecord): number => this.begun.push(id);
     const migrations = { isProposed: () => false, mayBegin: () => true, begin } as unknown as MigrationController;
-    const reasons = { isStuck: () => false, whyGivenUp: () => undefined };
+    const reasons = { isStuck: () => false, whyGivenUp: () => this.whyGivenUp };
     const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
     this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, (node) =>
       beingRemoved.has(node),
@@ -135,6 +138,17 @@ test('an agent stays on the newer version after no node could take it for long',
   context.nowMs += 1;
   expect(rollouts.overrideOf(agent)).toMatchObject({ version: 2, stays: 'no node can take it with version 1' });
   expect(rollouts.overrideOf(agent)).toMatchObject({ isHostFit: true });
+});
+
+test('after a rollout, an agent whose state has no way back gets the version that wrote it', () => {
+  const scene = new Scene({ lastHost: 'n1', goesBack: false });
+  const { rollout: _, ...ended } = scene.state.types.get('t') as TypeRecord;
+  scene.state.types.set('t', ended);
+  const left = { ...scene.agent('a'), writtenBy: 2 };
+  scene.whyGivenUp = 'it crashed';
+  expect(scene.rollouts.overrideOf(left)).toBeUndefined();
+  scene.whyGivenUp = `${noWayBack}: version 2 has no rollback`;
+  expect(scene.rollouts.overrideOf(left)).toMatchObject({ version: 2 });
 });
 
 test('no change of version begins on a host while its removal is under way', () => {

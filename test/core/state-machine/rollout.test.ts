@@ -182,6 +182,22 @@ describe('a rollout in the log', () => {
     expect([log.versions(), codeOf(log.type, 2)?.source, log.type.version ?? 1]).toEqual(['a2 b1 c1', 'v2', 1]);
   });
 
+  test('an agent that stays on the new version is not taken back, even by a way back that was being prepared', () => {
+    const log = new Log();
+    log.begin('v2');
+    log.upgrade('a', 2);
+    log.turn();
+    log.prepare('a', 1);
+    expect(log.agent('a').migration).toMatchObject({ version: 1 });
+    log.place('a', { version: 2, stays: 'there is no way back: it is lost' });
+    expect(log.agent('a').migration).toBeUndefined();
+    expect([log.prepare('a', 1), log.place('a', { version: 1 })].map(codeIn)).toEqual([
+      'commandInvalid',
+      'commandInvalid',
+    ]);
+    expect(log.versions()).toBe('a2 b1 c1');
+  });
+
   test('a rollout counts agents that could not be prepared, and no other failures', () => {
     const log = new Log();
     log.begin('v2');
