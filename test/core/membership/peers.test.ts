@@ -7,6 +7,7 @@ import { keys, writeJson } from '../../../node/core/log/records.ts';
 import { Peers } from '../../../node/core/membership/peers.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
+import { nodeContext } from '../node-context.ts';
 
 const join = ['/dns4/node-1/tcp/7000', '/dns4/node-2/tcp/7000'];
 const [first = '', second = ''] = join;
@@ -250,6 +251,25 @@ describe('join addresses in a cluster of twenty', () => {
     if (whenMet === 'afterwards') meet(2);
     peers.tick();
     expect(out.take().flatMap((effect) => (effect.type === 'dialAddress' ? [effect.address] : []))).toEqual(dialled);
+  });
+
+  test.each([
+    { who: 'a node without a cluster', cluster: '', boot: 1 },
+    { who: 'a restarted member', cluster: 'c', boot: 2 },
+  ])('$who dials one address at a time after its dials have timed out', ({ cluster, boot }) => {
+    const context = nodeContext({ boot, profile: profileOf(1) });
+    context.out.cluster = cluster;
+    const addresses = Array.from({ length: 20 }, (_, at) => addressOf(at + 1));
+    const peers = new Peers(context, addresses, facts);
+    const dials = (): string[] => {
+      peers.tick();
+      return context.out.take().flatMap((effect) => (effect.type === 'dialAddress' ? [effect.address] : []));
+    };
+    const unanswered = dials();
+    expect(unanswered.length).toBeGreaterThan(1);
+    context.nowMs += defaultSettings.connectWithinMs;
+    for (const address of unanswered) peers.onDialFailed(address);
+    expect(dials()).toHaveLength(1);
   });
 
   test('a member with any connection dials no join address', () => {
