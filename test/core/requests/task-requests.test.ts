@@ -177,6 +177,18 @@ test('a repeated message that finds no room returns to its sender, which knows w
   expect(outcomes).toMatchObject([{ error: { code: 'backlogFull', details: { mayHaveHappened: true } } }]);
 });
 
+test('a task whose pauses have grown is sent again after the shortest pause once a client repeats it', () => {
+  const entry = new EntryNode();
+  const { taskRetryMs } = defaultSettings;
+  entry.ask('t', { ttlMs: 100 * taskRetryMs });
+  // The pauses double, so the third attempt is followed by the longest one.
+  entry.pass(3 * taskRetryMs);
+  expect(entry.take()).toHaveLength(3);
+  entry.ask('again', { task: 't' });
+  entry.pass(taskRetryMs);
+  expect(entry.take()).toEqual(['taskAsk to host']);
+});
+
 test('a task whose host cannot be reached goes to the leader', () => {
   const entry = new EntryNode();
   entry.away.add('host');
