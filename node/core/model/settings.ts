@@ -245,6 +245,7 @@ export type ConsensusLimits = Partial<
     RaftOptions,
     | 'entriesPerMessageMax'
     | 'messagesInFlightMax'
+    | 'bytesInFlightMin'
     | 'backlogEntriesMax'
     | 'committedPerOutputMax'
     | 'snapshotChunkBytes'
