@@ -38,7 +38,7 @@ export interface RaftOptions {
   /** Maximum number of unanswered append requests with entries per follower, and the bytes that these carry. */
   messagesInFlightMax: number;
   bytesInFlightMax: number;
-  /** Bytes of entries or snapshot chunks that may be unanswered beyond what the follower has lately confirmed. */
+  /** Bytes of entries or snapshot chunks that may be unanswered beyond the follower's `Throughput`. */
   bytesInFlightMin: number;
   /** Maximum number and size of the leader's uncommitted entries; above it, proposals are refused. */
   backlogEntriesMax: number;

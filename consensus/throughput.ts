@@ -1,16 +1,23 @@
 /**
- * The bytes that a peer has confirmed within about one period. A sender that has no more than these in flight, plus a fixed
- * minimum, keeps the queue of a slow line about one period long. On a fast line its window doubles with each round trip.
+ * Samples are this many times shorter than the period, and are scaled up. A slow disk confirms in bursts with long pauses
+ * between them, and a whole period would take it for a slow line.
+ */
+const samplesPerPeriod = 3;
+
+/**
+ * Estimates the bytes that a peer can confirm within one period. A sender that has no more than these in flight, plus a fixed
+ * minimum, keeps the queue of a slow line about one period long. On a fast line its window grows with each round trip.
  */
 export class Throughput {
-  #periodStartMs = Number.NEGATIVE_INFINITY;
-  /** Confirmed bytes in the current period, and in the one before it. */
+  #sampleStartMs = Number.NEGATIVE_INFINITY;
+  /** The estimates of the current sample, and of the one before it. */
   #bytes = 0;
   #previousBytes = 0;
 
   confirmed(bytes: number, nowMs: number, periodMs: number): void {
     this.#advance(nowMs, periodMs);
-    this.#bytes += bytes;
+    // The first message may have been on the line for much longer than the sample.
+    this.#bytes += this.#bytes === 0 ? bytes : samplesPerPeriod * bytes;
   }
 
   bytesAt(nowMs: number, periodMs: number): number {
@@ -19,10 +26,10 @@ export class Throughput {
   }
 
   #advance(nowMs: number, periodMs: number): void {
-    const periods = (nowMs - this.#periodStartMs) / periodMs;
-    if (periods < 1) return;
-    this.#previousBytes = periods < 2 ? this.#bytes : 0;
+    const sinceMs = nowMs - this.#sampleStartMs;
+    if (sinceMs < periodMs / samplesPerPeriod) return;
+    this.#previousBytes = sinceMs < 2 * periodMs ? this.#bytes : 0;
     this.#bytes = 0;
-    this.#periodStartMs = nowMs;
+    this.#sampleStartMs = nowMs;
   }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Entry, entryKinds, type Raft, type RaftMessage } from '../../consensus/raft.ts';
+import { Throughput } from '../../consensus/throughput.ts';
 import { Cluster } from './cluster.ts';
 import { append, elect, logOf, saidTo, settle, single, success } from './single.ts';
 
@@ -359,36 +360,44 @@ describe('a leader', () => {
 });
 
 describe('the send window', () => {
-  const entryBytes = 1_000;
-
-  /** A leader with a long backlog. `exchange` answers its requests after some time, and counts the entries that follow. */
-  function backlogged() {
+  it('the window begins at its minimum, and grows with each quick round trip', () => {
+    const entryBytes = 1_000;
     const leader = single('a', logOf(abc, []), 1, { bytesInFlightMin: 2.5 * entryBytes });
-    let nowMs = leader.deadlineMs();
+    const nowMs = leader.deadlineMs();
     leader.receive('b', success(elect(leader, ['b']), 'b', leader.lastIndex), nowMs);
     settle(leader);
     for (let entry = 0; entry < 100; entry += 1) leader.propose(new Uint8Array(entryBytes), nowMs);
-    let sent = settle(leader);
-    const exchange = (afterMs: number): number => {
-      nowMs += afterMs;
-      for (const { term, round, previousIndex, entries } of saidTo(sent, 'b', 'appendRequest')) {
+
+    const roundTrip = (): number => {
+      const requests = saidTo(settle(leader), 'b', 'appendRequest');
+      for (const { term, round, previousIndex, entries } of requests) {
         const matchIndex = previousIndex + entries.length;
         const body = { term, success: true, matchIndex, conflictIndex: 0, conflictTerm: 0, round };
         leader.receive('b', { type: 'appendReply', body }, nowMs);
       }
-      sent = settle(leader);
-      return saidTo(sent, 'b', 'appendRequest').flatMap(({ entries }) => entries).length;
+      return requests.flatMap(({ entries }) => entries).length;
     };
-    return { exchange };
-  }
-
-  it('the window doubles with each quick round trip', () => {
-    const { exchange } = backlogged();
-    expect([1, 1, 1, 1].map(exchange)).toEqual([6, 12, 24, 48]);
+    expect([roundTrip(), roundTrip(), roundTrip()]).toEqual([3, 12, 48]);
   });
 
-  it('the window forgets what was confirmed before a slow round trip', () => {
-    const { exchange } = backlogged();
-    expect([1, 1, 1, 500].map(exchange)).toEqual([6, 12, 24, 27]);
+  const periodMs = 300;
+  /** The estimate after ten rounds, in each of which `count` messages of 1,000 bytes are confirmed at once. */
+  function throughputOf(everyMs: number, count: number, idleMs = 0): number {
+    const throughput = new Throughput();
+    for (let message = 0; message < 10 * count; message += 1)
+      throughput.confirmed(1_000, everyMs * Math.floor(message / count), periodMs);
+    return throughput.bytesAt(9 * everyMs + idleMs, periodMs);
+  }
+
+  it('a slow line is allowed what it carries in a period, and one message if that takes longer', () => {
+    expect([throughputOf(50, 1), throughputOf(1_000, 1)]).toEqual([4_000, 1_000]);
+  });
+
+  it('a slow disk is allowed more than it confirms at once, so that its next write can be on the way', () => {
+    expect(throughputOf(500, 10)).toBeGreaterThan(20_000);
+  });
+
+  it('an idle peer loses its allowance', () => {
+    expect(throughputOf(50, 1, 2 * periodMs)).toBe(0);
   });
 });
