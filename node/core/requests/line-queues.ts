@@ -16,10 +16,10 @@ export class LineQueues {
     if (bytes >= largeBytesMin) this.#answers.set(node, { sentMs, answeredMs: nowMs });
   }
 
-  /** The time from which the wait for the answer to a request counts. */
-  waitsSinceMs(node: NodeId | undefined, sentMs: number): number {
+  /** The time for which a request was probably queued. It does not count as a wait for the answer. */
+  queuedMs(node: NodeId | undefined, sentMs: number): number {
     const last = node === undefined ? undefined : this.#answers.get(node);
-    return last !== undefined && last.sentMs <= sentMs ? Math.max(sentMs, last.answeredMs) : sentMs;
+    return last !== undefined && last.sentMs <= sentMs ? Math.max(0, last.answeredMs - sentMs) : 0;
   }
 
   onDisconnected(node: NodeId): void {

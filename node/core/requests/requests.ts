@@ -776,8 +776,9 @@ export class Requests {
     const { operation, sentTo, sentMs, retryAtMs, isToHost } = pending;
     if (retryAtMs !== undefined && this.#context.nowMs >= retryAtMs) return true;
     const sinceMs = this.#context.nowMs - sentMs;
-    const waitedMs = this.#context.nowMs - this.#lineQueues.waitsSinceMs(sentTo, sentMs);
-    if (waitedMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
+    // The earlier requests may have waited for their agents and not for the line, so the delay has a limit.
+    const queuedMs = Math.min(this.#lineQueues.queuedMs(sentTo, sentMs), this.#answerWithinMsMax);
+    if (sinceMs - queuedMs >= this.#answerWithinMs(pending) || this.#isRerouted(pending)) return true;
     if (!isToHost) return sentTo === undefined && sinceMs >= this.#context.settings.retryIntervalMs / 4;
     return sentTo === undefined || sentTo !== taskHostOf(operation as TaskOperation, this.#parts);
   }
