@@ -5,10 +5,12 @@ const framesMax = 8_192;
 const bytesMax = 16 * 1024 * 1024;
 /** Factor on both limits for frames that pass the backlog. */
 const passingReserve = 1.125;
+/** A passing frame up to this size, such as a heartbeat, never waits for the share of the others. */
+const smallBytesMax = 1024;
 
 /**
  * The frames that wait for one connection. They stay in order, except that some pass a backlog (`passesBacklog`). These do
- * not pass each other, and they take at most half of the line: a long transfer of the log must not stop everything else.
+ * not pass each other, and they take about half of the line: a long transfer of the log must not stop everything else.
  */
 export class SendQueue<Frame extends { byteLength: number }> {
   readonly #backlogBytesMin: number;
@@ -41,7 +43,7 @@ export class SendQueue<Frame extends { byteLength: number }> {
 
   #pass(frame: Frame): void {
     for (let next = this.#frames[this.#passingEnd]; next !== undefined; next = this.#frames[++this.#passingEnd]) {
-      if (next.byteLength > this.#passedBytes) break;
+      if (frame.byteLength <= smallBytesMax || next.byteLength > this.#passedBytes) break;
       this.#passedBytes -= next.byteLength;
     }
     this.#frames.splice(this.#passingEnd++, 0, frame);

@@ -4,7 +4,7 @@ import { SendQueue } from '../../../node/core/wire/send-queue.ts';
 function backlogOf(...names: string[]) {
   const queue = new SendQueue<{ name: string; byteLength: number }>(1_000);
   const add = (name: string, byteLength: number, passes = false): boolean => queue.add({ name, byteLength }, passes);
-  for (const name of names) add(name, 1_000);
+  for (const name of names) add(name, 4_000);
   const takeAll = (): string[] => queue.take(Number.POSITIVE_INFINITY, () => 0).map(({ name }) => name);
   return { add, takeAll };
 }
@@ -18,17 +18,25 @@ test('heartbeats pass a backlog, and keep their order', () => {
 
 test('a stream of log entries shares the line with the backlog', () => {
   const { add, takeAll } = backlogOf('step 1', 'step 2', 'step 3');
-  for (let number = 1; number <= 5; number++) add(`log ${number}`, 500, true);
+  for (let number = 1; number <= 5; number++) add(`log ${number}`, 2_000, true);
 
   expect(takeAll()).toEqual(['log 1', 'log 2', 'step 1', 'log 3', 'log 4', 'step 2', 'log 5', 'step 3']);
 });
 
-test('log entries that have passed an earlier backlog do not delay a heartbeat in the next one', () => {
-  const { add, takeAll } = backlogOf('step 1');
+test('a heartbeat follows a large log entry at once', () => {
+  const { add, takeAll } = backlogOf('step');
   add('log', 5_000, true);
-  takeAll();
-  add('step 2', 1_000);
   add('heartbeat', 10, true);
 
-  expect(takeAll()).toEqual(['heartbeat', 'step 2']);
+  expect(takeAll()).toEqual(['log', 'heartbeat', 'step']);
+});
+
+test('log entries that have passed an earlier backlog do not count against the next ones', () => {
+  const { add, takeAll } = backlogOf('step 1');
+  add('log 1', 5_000, true);
+  takeAll();
+  add('step 2', 4_000);
+  add('log 2', 2_000, true);
+
+  expect(takeAll()).toEqual(['log 2', 'step 2']);
 });
