@@ -82,7 +82,8 @@ export async function perform(job: Job, onProgress: (progress: Progress) => void
     if (job.type === 'run') return { type: 'run', outcome: runOne(job, onProgress) };
     const { default: scenario } = (await import(job.url)) as { default: unknown };
     const wrong = whyNotScenario(scenario);
-    if (wrong !== undefined) throw new ScenarioMistake(`This is no scenario: ${wrong}.`);
+    const remedy = 'Export by default an object with a title, the number of its nodes, and a function story(stage).';
+    if (wrong !== undefined) throw new ScenarioMistake(`This is no scenario: ${wrong}. ${remedy}`);
     return { type: 'run', outcome: runScenario(job, scenario as Scenario) };
   } catch (error) {
     if (error instanceof ScenarioMistake) return { type: 'mistake', message: error.message };
