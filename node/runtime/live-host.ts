@@ -282,17 +282,18 @@ export class LiveHost {
    * the queue, so only one call at a time goes through it.
    */
   #pump(): void {
-    if (this.#isWriting || this.#isPumping) return;
+    if (this.#isWriting || this.#isPumping || this.#isStopped) return;
     this.#isPumping = true;
     try {
       for (let next = this.#effects[0]; next !== undefined && next.type !== 'persist'; next = this.#effects[0]) {
         this.#effects.shift();
         this.#run(next);
+        if (this.#isStopped) return;
       }
     } finally {
       this.#isPumping = false;
     }
-    if (this.#effects.length > 0 && !this.#isStopped) this.#write();
+    if (this.#effects.length > 0) this.#write();
   }
 
   /** Writes the queued batches together, then carries out the effects that waited for them. */
@@ -313,7 +314,10 @@ export class LiveHost {
       const due = this.#effects.slice(0, through);
       this.#effects = this.#effects.slice(through);
       // Effects that follow from a durable batch are queued behind those that already wait.
-      for (const effect of due) if (effect.type !== 'persist') this.#run(effect);
+      for (const effect of due) {
+        if (this.#isStopped) return;
+        if (effect.type !== 'persist') this.#run(effect);
+      }
       const last = due.findLast((effect) => effect.type === 'persist');
       if (last !== undefined) this.dispatch({ type: 'persisted', id: last.id, batch: this.#init.store.batch });
       this.#isWriting = false;

@@ -85,6 +85,7 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
 
 const persist = (id: number): Effect => ({ type: 'persist', id, writes: [{ key: `k${id}`, value: undefined }] });
 const mark = (address: string): Effect => ({ type: 'dialAddress', address });
+const exit: Effect = { type: 'exit', code: 65, reason: 'its disk is an older copy' };
 const metricOf = (host: LiveHost, wanted: string) =>
   host.metrics({ cpuMs: 0, residentBytes: 0 }).find(({ name }) => name === wanted);
 
@@ -102,6 +103,23 @@ describe('the live host', () => {
     finishWrite();
     await vi.waitFor(() => expect(transport.done).toEqual(['a', 'b', 'c', 'd']), 60_000);
     expect(seen.flatMap((event) => (event.type === 'persisted' ? [event.id] : []))).toEqual([1, 2]);
+  });
+
+  test('no effect behind an exit is carried out', async () => {
+    const { host, transport, exits } = await hosting({ connected: [mark('a'), exit, mark('b')] });
+    host.dispatch({ type: 'connected', node: 'n2' });
+    expect(exits).toEqual([65]);
+    expect(transport.done).toEqual(['a']);
+  });
+
+  test('no effect behind an exit is carried out if both waited for the same write', async () => {
+    const { host, transport, exits, finishWrite } = await hosting({
+      connected: [persist(1), exit, mark('a'), persist(2), mark('b')],
+    });
+    host.dispatch({ type: 'connected', node: 'n2' });
+    finishWrite();
+    await vi.waitFor(() => expect(exits).toEqual([65]), 60_000);
+    expect(transport.done).toEqual([]);
   });
 
   test('writes that wait for a running one are combined', async () => {
