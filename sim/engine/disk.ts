@@ -41,6 +41,10 @@ function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
+const bytesOf = (writes: readonly Write[]): number => writes.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+
+/** Speed of a disk: 200 MB a second. */
+const bytesPerMs = 200_000;
 /** Number of bytes of a mark that reach the disk if a crash interrupts the write. */
 const markTornBytes = 20;
 /** Probability that the start of an intact store is also tried with damage that costs the node nothing. */
@@ -174,7 +178,9 @@ export class Disk {
     const { syncMsMin, syncMsMax, stallChance, stallMsMax } = this.#settings;
     const stalls = this.#random.chance(stallChance);
     const tookMs = stalls ? this.#random.between(syncMsMax, stallMsMax) : this.#random.between(syncMsMin, syncMsMax);
-    return Math.max(tookMs * this.slowness, this.syncMsLeast);
+    // Whole milliseconds, so that a few more bytes in a record do not change the course of every stored plan.
+    const transferMs = Math.floor(bytesOf(writes) / bytesPerMs);
+    return Math.max((tookMs + transferMs) * this.slowness, this.syncMsLeast);
   }
 
   /**

@@ -29,6 +29,12 @@ describe('a batch', () => {
     ]);
   });
 
+  test('a large batch takes longer, as on a disk that writes 200 MB a second', () => {
+    const syncMs = (size: number): number => newDisk().begin([{ key: 'a', value: new Uint8Array(size) }]);
+    expect(syncMs(100)).toBe(syncMs(0));
+    expect(syncMs(2_000_000)).toBeCloseTo(syncMs(0) + 10);
+  });
+
   test('the operations of a batch take effect in order', () => {
     const disk = filled(put('a', 1), put('b', 1), put('a', 2), drop('b'));
     expect([...disk.load()]).toEqual([['a', bytes(2)]]);
