@@ -400,7 +400,7 @@ export class Host {
     this.#isWriting = true;
     const synced = (): void => {
       const written = disk.sync();
-      if (written === undefined) return this.#exit('diskFailed', exitCodes.diskFailed, `the disk: ${disk.trouble}`);
+      if (written === undefined) return this.#onWriteFailed();
       events.durable(this.id, written);
       this.#afterSync(through);
     };
@@ -495,12 +495,17 @@ export class Host {
 
   /** The ring is in use at once, and a crash before the end of its write loses it. */
   #keepKeys(effect: EffectOf<'keepKeys'>): void {
-    const { keys } = this.#parts;
+    const { keys, disk } = this.#parts;
     keys.use(this.id, effect);
     this.#later(ringWriteMs, () => {
+      if (disk.trouble !== undefined) return this.#onWriteFailed();
       keys.store(this.id, effect.ring);
       this.feed({ type: 'keysKept', ring: effect.ring });
     });
+  }
+
+  #onWriteFailed(): void {
+    this.#exit('diskFailed', exitCodes.diskFailed, `the disk: ${this.disk.trouble}`);
   }
 
   #exit(why: Parameters<HostEvents['exited']>[1], code: number, reason: string): void {

@@ -210,6 +210,18 @@ describe('the answers of a node', () => {
 });
 
 describe('a process with a faulty disk', () => {
+  test.each(['error', 'full'] as const)('a node that cannot write its keys ends with code 74 (%s)', (trouble) => {
+    const { world, seen } = scriptedWorld((event, _at, { keys }) =>
+      event.type === 'request' && keys ? [{ type: 'keepKeys', ring: keys.ring, members: [] }] : [],
+    );
+    world.run(1_000);
+    world.setDiskTrouble('n1', trouble);
+    world.request('n1', { type: 'status' });
+    world.run(2_000);
+    expect(world.exits).toEqual([{ node: 'n1', why: 'diskFailed', code: 74, reason: `the disk: ${trouble}` }]);
+    expect(seen.filter(({ event }) => event.type === 'keysKept')).toEqual([]);
+  });
+
   test.each(['error', 'full'] as const)(
     'a node ends with code 74, and announces nothing that was not written (%s)',
     (trouble) => {
