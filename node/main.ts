@@ -402,7 +402,7 @@ function createHost(
       return runner;
     },
     createNode: (at) => {
-      return new Node({
+      const node = new Node({
         id: transport.self,
         start: randomUUID(),
         builtinTypes: parts.builtinTypes,
@@ -418,6 +418,9 @@ function createHost(
         at,
         settings: settingsOf(environment, parts),
       });
+      // `parts` lives as long as the process, and would keep every record that was on the disk at the start.
+      records.clear();
+      return node;
     },
     onReport: (report) => {
       reports.append(report);

@@ -41,7 +41,8 @@ interface AutonomyInit {
 export class Autonomy {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #init: AutonomyInit;
+  /** Without `restored`, which would keep all that the node read at its start. */
+  readonly #init: Pick<AutonomyInit, 'peers' | 'holder' | 'hosting' | 'events'>;
   readonly board: AutonomyBoard;
   readonly store: BranchStore;
   readonly fetches: BranchFetches;
@@ -62,7 +63,7 @@ export class Autonomy {
     const { state } = decisions;
     this.#context = context;
     this.#decisions = decisions;
-    this.#init = init;
+    this.#init = { peers, holder, hosting, events };
     const mayKeep = (): boolean => !decisions.hearsQuorum();
     this.store = new BranchStore(context, holder, state, { records: init.restored.branches, mayKeep, send });
     this.fetches = new BranchFetches(context.out);
