@@ -18,8 +18,8 @@ export interface DiskSettings {
 
 export const defaultDisk: DiskSettings = { syncMsMin: 0.2, syncMsMax: 1.5, stallChance: 0.005, stallMsMax: 80 };
 
-/** Current fault of a disk: every write fails, or the disk is full. */
-export type DiskTrouble = 'error' | 'full';
+/** Current fault of a disk: every write fails, the disk is full, or no sync ends. */
+export type DiskTrouble = 'error' | 'full' | 'hung';
 
 /** Fate of the batch that was being written when the process or the power failed. */
 export type Unsynced = 'none' | 'kept' | 'lost' | 'torn';

@@ -102,22 +102,27 @@ export class Healing {
     }
   }
 
-  /** Fails nodes permanently: each is off, paused, isolated, isolated in one direction, or isolated from the leader. */
+  /**
+   * Fails nodes permanently: each is off, paused, isolated, isolated in one direction, or isolated from the leader, or
+   * its disk goes on hanging.
+   */
   leave(nodes: readonly NodeId[]): void {
     const world = this.#world;
     const random = world.random.fork('permanent');
     for (const node of nodes) {
       const draw = random.next();
+      const host = world.host(node);
+      if (host.disk.trouble === 'hung' && host.state === 'running') continue;
       // A node that is about to find its store damaged would go on under another id, with no fault.
-      if (draw < 0.4 || world.host(node).disk.isDamaged) {
+      if (draw < 0.4 || host.disk.isDamaged) {
         world.callOff(node);
         world.crash(node, 'silent');
-      } else if (draw < 0.6 && world.host(node).state === 'running') world.pause(node);
+      } else if (draw < 0.6 && host.state === 'running') world.pause(node);
       else if (draw < 0.8) {
         const { node: leader } = this.#leader;
         const isLed = leader !== undefined && !nodes.includes(leader);
         // In place of a drained node, the unheard one may be the only node that can take a replica.
-        const mayBeUnheard = isLed && this.#drainedNodes.size === 0 && world.host(node).state === 'running';
+        const mayBeUnheard = isLed && this.#drainedNodes.size === 0 && host.state === 'running';
         if (mayBeUnheard && random.fork(`unheard ${node}`).chance(0.6)) this.#unheardNodes.set(node, leader);
         else this.#cutOff.push(node);
       } else this.#oneWay.set(node, draw < 0.9 ? 'deaf' : 'mute');

@@ -96,6 +96,8 @@ type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
 const loadIntervalMs = 1_000;
 const dismissedAfterMs = 50;
 const ringWriteMs = 20;
+/** A write ends within this time after its disk has ceased to hang, ms. */
+const hungPollMs = 100;
 /** Timers of a real process fire late by up to this time, ms. */
 const timerLateMsMax = 1.5;
 const batchWritesMax = 4_096;
@@ -347,7 +349,8 @@ export class Host {
       events.happened(this.id, event);
     }
     const effects = effectsOf(node, gathered, this.#instant());
-    for (let i = 0; i < effects.length; i++) {
+    // An urgent exit ends this process and drops the remaining effects.
+    for (let i = 0; i < effects.length && this.#node === node; i++) {
       const effect = effects[i] as Effect;
       const { type } = effect;
       if (type === 'wakeAt') {
@@ -404,7 +407,13 @@ export class Host {
       events.durable(this.id, written);
       this.#afterSync(through);
     };
-    this.#later(disk.begin(writes), synced, workMs.sync);
+    this.#afterWrite(disk.begin(writes), synced, workMs.sync);
+  }
+
+  /** Like `#later`, for the end of a write, which does not come while the disk hangs. */
+  #afterWrite(delayMs: number, ended: () => void, ms = 0): void {
+    const look = (): void => (this.disk.trouble === 'hung' ? this.#afterWrite(hungPollMs, ended) : ended());
+    this.#later(delayMs, look, ms);
   }
 
   #afterSync(through: number): void {
@@ -497,7 +506,7 @@ export class Host {
   #keepKeys(effect: EffectOf<'keepKeys'>): void {
     const { keys, disk } = this.#parts;
     keys.use(this.id, effect);
-    this.#later(ringWriteMs, () => {
+    this.#afterWrite(ringWriteMs, () => {
       if (disk.trouble !== undefined) return this.#onWriteFailed();
       keys.store(this.id, effect.ring);
       this.feed({ type: 'keysKept', ring: effect.ring });

@@ -399,7 +399,7 @@ export class World {
   setDiskTrouble(node: NodeId, trouble: DiskTrouble | undefined): void {
     const { disk } = this.host(node);
     if (disk.trouble === trouble) return;
-    const text = { error: 'every write to its disk fails', full: 'its disk is full' };
+    const text = { error: 'every write to its disk fails', full: 'its disk is full', hung: 'its disk hangs' };
     this.act(trouble ? 'fault' : 'mend', node, trouble ? text[trouble] : 'its disk works again');
     disk.trouble = trouble;
   }

@@ -213,6 +213,12 @@ export const diskFaults = {
   }),
   diskError: fault('disk', 'every write to one disk fails, which ends the process', (scene) => trouble(scene, 'error')),
   diskFull: fault('disk', 'one disk is full, which ends the process', (scene) => trouble(scene, 'full')),
+  diskHangs: fault(
+    'disk',
+    'no write to one disk ends, which ends the process after a minute',
+    (scene) => trouble(scene, 'hung'),
+    { everyMsMin: 20_000, everyMsMax: 90_000, lastsMsMax: 90_000 },
+  ),
   bitRot: fault(
     'disk',
     'a bit of a record or of the write-ahead log turns while the machine is off; it is replaced by a new one',

@@ -31,6 +31,8 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   slowHost: ({ world }) => world.nodes.some((node) => world.host(node).disk.slowness >= 20),
   diskError: (stage) => stage.exits(74, 'the disk: error'),
   diskFull: (stage) => stage.exits(74, 'the disk: full'),
+  diskHangs: ({ world }) =>
+    world.nodes.some((node) => world.host(node).disk.trouble === 'hung' && world.host(node).effectsWaiting > 10),
   bitRot: (stage) => stage.exits(65, 'not what was written') && stage.world.gone.size === 1,
   lostWrites: (stage) => stage.exits(65, '') && stage.world.gone.size === 1,
   mixedStore: (stage) => stage.exits(65, '') && stage.world.gone.size === 1,
