@@ -18,6 +18,7 @@ import type { StoredLog } from './log/log-records.ts';
 import { keys, writeJson } from './log/records.ts';
 import { Connections } from './membership/connections.ts';
 import { Detector, type DetectorEvents } from './membership/detector.ts';
+import { DiskWatchdog } from './membership/disk-watchdog.ts';
 import { ExitReasons } from './membership/exit-reasons.ts';
 import { Fitness } from './membership/fitness.ts';
 import { Founding, type FoundingEvents } from './membership/founding.ts';
@@ -165,6 +166,7 @@ export class Node {
   readonly #peers: Peers;
   readonly #connections: Connections;
   readonly #disks: KnownDisks;
+  readonly #watchdog: DiskWatchdog;
   readonly #founding: Founding;
   readonly #decisions: Decisions;
   readonly #detector: Detector;
@@ -205,6 +207,7 @@ export class Node {
     const context = contextOf(init, restored.boot + 1, out);
     this.#context = context;
     this.#reportedEvents = new ReportedEvents(context, this.#ask);
+    this.#watchdog = new DiskWatchdog(context);
     out.cluster = restored.cluster;
     out.persist([writeJson(keys.boot, context.boot)]);
 
@@ -314,7 +317,7 @@ export class Node {
 
   /** Whether this node can serve users, and if not, why. */
   readiness(): { ready: boolean; reason: string } {
-    const reason = this.#membership.whyNotReady() ?? '';
+    const reason = this.#watchdog.whyNotReady() ?? this.#membership.whyNotReady() ?? '';
     return { ready: reason === '', reason };
   }
 
@@ -325,6 +328,7 @@ export class Node {
 
   /** What this node waits for before it can serve users; undefined when it waits for nothing. */
   waitsFor(): string | undefined {
+    if (this.#watchdog.whyNotReady() !== undefined) return 'its disk to finish a write';
     return this.#cluster === '' ? this.#founding.waitsFor() : this.#membership.awaited();
   }
 
@@ -452,6 +456,7 @@ export class Node {
     this.#peers.tick();
     this.#connections.tick();
     this.#disks.tick();
+    this.#watchdog.tick(this.#hasQuorum && this.#decisions.leader !== this.#context.self);
     if (this.#cluster === '') this.#founding.tick();
     this.#detector.tick();
     this.#fitness.tick();

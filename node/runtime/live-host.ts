@@ -12,6 +12,7 @@ import {
 import type { Event } from '../core/interface/event.ts';
 import type { Metric } from '../core/interface/metric.ts';
 import type { Operation, Outcome } from '../core/interface/operation.ts';
+import { exitCodeDiskHangs } from '../core/membership/disk-watchdog.ts';
 import type { RequesterLine } from '../core/model/access/requester.ts';
 import { errors, refusal } from '../core/model/errors.ts';
 import type { ReachFailure, Registrant } from '../core/model/registrants/registrant.ts';
@@ -65,8 +66,6 @@ const askedMax = 20_000;
  * disk hangs when it is reached, and the write would never end.
  */
 const orderedMax = 200_000;
-/** `EX_IOERR` of sysexits.h: an error of input or output. */
-const exitCodeDiskHangs = 74;
 const invalidLoggedMax = 100;
 
 /**
@@ -271,6 +270,7 @@ export class LiveHost {
 
   /** Carries out an effect at once if it need not wait for the disk. Otherwise the effect is queued. */
   #take(effect: Effect): void {
+    if (this.#isStopped) return;
     if (effect.type === 'wakeAt') this.#wakeAt(effect.atMs);
     else if (passesWrites(effect)) this.#run(effect);
     else if (this.#effects.length < orderedMax) this.#effects.push(effect);

@@ -85,7 +85,7 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
 
 const persist = (id: number): Effect => ({ type: 'persist', id, writes: [{ key: `k${id}`, value: undefined }] });
 const mark = (address: string): Effect => ({ type: 'dialAddress', address });
-const exit: Effect = { type: 'exit', code: 65, reason: 'its disk is an older copy' };
+const exit = { type: 'exit', code: 65, reason: 'its disk is an older copy' } as const;
 const metricOf = (host: LiveHost, wanted: string) =>
   host.metrics({ cpuMs: 0, residentBytes: 0 }).find(({ name }) => name === wanted);
 
@@ -120,6 +120,13 @@ describe('the live host', () => {
     finishWrite();
     await vi.waitFor(() => expect(exits).toEqual([65]), 60_000);
     expect(transport.done).toEqual([]);
+  });
+
+  test('an urgent exit waits for no write, and nothing follows it', async () => {
+    const task: Effect = { type: 'runTask', agent: 'a', epoch: 1, task: 't', payload: new Uint8Array(), deadlineMs: 1 };
+    const { host, exits, begun } = await hosting({ connected: [persist(1), { ...exit, urgent: true }, task] });
+    host.dispatch({ type: 'connected', node: 'n2' });
+    expect([exits, begun]).toEqual([[65], []]);
   });
 
   test('writes that wait for a running one are combined', async () => {

@@ -136,8 +136,11 @@ export type Effect =
   | { type: 'closeLink'; link: string }
   /** Requests a `wake` event at this time at the latest; replaces the previous request. */
   | { type: 'wakeAt'; atMs: number }
-  /** Ends the process with this exit code: the node has left the cluster, or cannot continue. */
-  | { type: 'exit'; code: number; reason: string };
+  /**
+   * Ends the process with this exit code: the node has left the cluster, or cannot continue. `urgent`: without waiting
+   * for pending writes. No effect behind it is carried out.
+   */
+  | { type: 'exit'; code: number; reason: string; urgent?: boolean };
 
 export type EffectType = Effect['type'];
 export type EffectOf<T extends EffectType> = Extract<Effect, { type: T }>;
@@ -166,7 +169,7 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
 
 /** Whether the host runs an effect at once, even while a write is pending. */
 export function passesWrites(effect: Effect): boolean {
-  if (effect.type === 'send' || effect.type === 'reply') return effect.urgent === true;
+  if (effect.type === 'send' || effect.type === 'reply' || effect.type === 'exit') return effect.urgent === true;
   return promiseNothing.has(effect.type);
 }
 

@@ -47,6 +47,8 @@ export class Outbox {
   readonly #onDurable = new Map<number, Durable>();
   /** This batch and all earlier ones are durable. */
   #durableId = 0;
+  /** The host limits the effects that wait for the disk, and so the length of this list. */
+  readonly #pendingBytes: number[] = [];
   #withheldEffects: Effect[] | undefined;
 
   /** `onReport` is called for reports that only this node saw. */
@@ -63,14 +65,25 @@ export class Outbox {
     const id = ++this.#persistId;
     if (onDurable !== undefined) this.#onDurable.set(id, { run: onDurable, isAlways });
     this.writeDelay.begun(id, this.nowMs);
+    this.#pendingBytes.push(writes.reduce((sum, { value }) => sum + (value?.length ?? 0), 0));
     this.#effects.push({ type: 'persist', id, writes });
   }
 
   /** Called when the host reports batch `id` durable; all earlier batches are durable then, too. */
   persisted(id: number): void {
     this.writeDelay.ended(id, this.nowMs);
+    this.#pendingBytes.splice(0, id - this.#durableId);
     this.#durableId = Math.max(this.#durableId, id);
     this.#runDurable();
+  }
+
+  get durableId(): number {
+    return this.#durableId;
+  }
+
+  /** The size of each batch that is not durable yet, oldest first. */
+  get pendingBytes(): readonly number[] {
+    return this.#pendingBytes;
   }
 
   #runDurable(): void {

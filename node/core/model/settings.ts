@@ -39,6 +39,8 @@ export interface Settings extends TaskLimits {
   rumorRepeatMs: number;
   /** An event that comes this much later than requested means that the process was paused. */
   pauseMs: number;
+  /** A node ends when its disk has finished no write for this long, while the others go on. */
+  writeTimeoutMs: number;
   /** A process that was idle for longer than this may have been paused while its disk was copied. */
   standstillMs: number;
   /**
@@ -302,6 +304,7 @@ export const defaultSettings: Settings = {
   rumorTtlMs: 5_000,
   rumorRepeatMs: 1_000,
   pauseMs: 1_500,
+  writeTimeoutMs: 60_000,
   standstillMs: 500,
   diskUntoldMsMax: 500,
   diskUnconfirmedMsMax: 25_000,
