@@ -1,5 +1,5 @@
 import type { Operation } from '../../node/core/interface/operation.ts';
-import type { Settings } from '../../node/core/model/settings.ts';
+import { limits, type Settings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { backlogBytesMin } from '../../node/core/wire/send-queue.ts';
 import { StableUnderLoad } from '../checkers/eventually-stable-under-load.ts';
@@ -19,6 +19,8 @@ export interface BurstSettings {
   kind: (typeof kinds)[number];
   /** Number of requests, which are all sent at once. */
   count: number;
+  /** Size of what is large. */
+  bytes: number;
   /** A node's bandwidth is this times the number of the other nodes. */
   bytesPerMsPerPeer: number;
 }
@@ -26,24 +28,25 @@ export interface BurstSettings {
 const type = 'heavy';
 const agentCount = 24;
 const holders = 3;
-/** Size of what is large; below the limits on values and results. */
-const largeBytes = 60_000;
 const countMax = 1_000;
 /** Time for the repairs after a deployment, and for the copies that no answer waits for, ms. */
 const settleMs = 2_000;
 
-export const drawBurst = (random: Random): BurstSettings => ({
-  kind: random.pick(kinds),
-  count: random.pick([48, 96]),
+export function drawBurst(random: Random): BurstSettings {
+  const kind = random.pick(kinds);
+  // The smaller size is within the limits on values and results. A holder fetches a state of the larger one in chunks.
+  const isChunked = kind === 'step' && random.chance(0.5);
+  const size = isChunked ? { count: agentCount, bytes: 400_000 } : { count: random.pick([48, 96]), bytes: 60_000 };
   // 12 and 40 Mbit/s.
-  bytesPerMsPerPeer: random.pick([1_500, 1_500, 5_000]),
-});
+  return { kind, ...size, bytesPerMsPerPeer: random.pick([1_500, 1_500, 5_000]) };
+}
 
 export const isBurst = (burst: BurstSettings | null): boolean =>
   burst !== null &&
   kinds.includes(burst.kind) &&
   Number.isInteger(burst.count) &&
   burst.count <= countMax &&
+  burst.bytes <= limits.stateMessageBytesMax &&
   burst.bytesPerMsPerPeer > 0;
 
 /** The settings without those limits on sizes that suit small states only: large ones would take minutes. */
@@ -53,23 +56,23 @@ export function withRealSizes(settings: Partial<Settings> = {}): Partial<Setting
 }
 
 /** A large JSON text that has no part in common with that of another name. */
-function largeText(name: string): Uint8Array {
+function largeText(name: string, bytes: number): Uint8Array {
   let text = '';
-  while (text.length < largeBytes) text += `${name} at ${text.length} `.repeat(20);
-  return toBytes(`"${text.slice(0, largeBytes - 2)}"`);
+  while (text.length < bytes) text += `${name} at ${text.length} `.repeat(20);
+  return toBytes(`"${text.slice(0, bytes - 2)}"`);
 }
 
 const nothing = toBytes('null');
 
-const programFor = (kind: BurstSettings['kind']): Program => ({
+const programFor = ({ kind, bytes }: BurstSettings): Program => ({
   start({ agent }, stored) {
-    const state = stored ?? (kind === 'read' ? largeText(agent) : nothing);
+    const state = stored ?? (kind === 'read' ? largeText(agent, bytes) : nothing);
     return {
       state,
       handle: (payload) => ({
         ok: true,
-        value: kind === 'result' ? largeText(fromBytes(payload)) : nothing,
-        state: kind === 'step' ? largeText(fromBytes(payload)) : state,
+        value: kind === 'result' ? largeText(fromBytes(payload), bytes) : nothing,
+        state: kind === 'step' ? largeText(fromBytes(payload), bytes) : state,
       }),
     };
   },
@@ -88,13 +91,13 @@ export class Burst {
     this.#ledger = ledger;
     this.#settings = settings;
     this.#random = world.random.fork('burst');
-    world.install(type, programFor(settings.kind));
+    world.install(type, programFor(settings));
     world.watch(this.#checker);
   }
 
   run(withinMs: number): void {
     const world = this.#world;
-    const { kind, count, bytesPerMsPerPeer } = this.#settings;
+    const { kind, count, bytes, bytesPerMsPerPeer } = this.#settings;
     const nodes = world.running.filter((node) => this.#ledger.members.has(node));
     if (kind !== 'command') this.#deploy(withinMs);
     const bytesPerMs = bytesPerMsPerPeer * Math.max(1, nodes.length - 1);
@@ -113,7 +116,7 @@ export class Burst {
       for (const { outcome } of requests)
         if (outcome?.ok === false) throw new Violation(this.#checker.name, `a large request: ${outcome.error.message}`);
       const receivers = { command: nodes.length, payload: 1, result: holders, step: holders - 1, read: 1 }[kind];
-      this.#checker.end(world.network.traffic.bytes - bytesBefore, count * largeBytes * receivers);
+      this.#checker.end(world.network.traffic.bytes - bytesBefore, count * bytes * receivers);
     } catch (error) {
       throw world.failure(String(error), error);
     }
@@ -131,11 +134,11 @@ export class Burst {
   }
 
   #operation(at: number, ttlMs: number): Operation {
-    const { kind } = this.#settings;
+    const { kind, bytes } = this.#settings;
     const agent = `${type}-${1 + (at % agentCount)}`;
-    if (kind === 'command') return { type: 'kvPut', key: type, value: largeText(String(at)) };
+    if (kind === 'command') return { type: 'kvPut', key: type, value: largeText(String(at), bytes) };
     if (kind === 'read') return { type: 'state', agent, ttlMs };
-    const payload = kind === 'payload' ? largeText(String(at)) : toBytes(String(at));
+    const payload = kind === 'payload' ? largeText(String(at), bytes) : toBytes(String(at));
     return { type: 'task', agent, task: `burst-${at}`, payload, ttlMs };
   }
 }

@@ -10,7 +10,7 @@ function burstOf(kind: BurstSettings['kind'], bytesPerMsPerPeer: number): () => 
   const ledger = new Ledger(() => world.instances());
   world.watch(ledger);
   awaitSettled(world, [], settleWithinMs);
-  return () => new Burst(world, ledger, { kind, count: 96, bytesPerMsPerPeer }).run(settleWithinMs);
+  return () => new Burst(world, ledger, { kind, count: 96, bytes: 60_000, bytesPerMsPerPeer }).run(settleWithinMs);
 }
 
 test.each(['command', 'step'] as const)(
