@@ -118,15 +118,20 @@ class Agent:
 
 
 def run(agent):
-    """Talks with the node until it closes the input. What is printed goes to the log, never between the answers."""
+    """Talks with the node until it closes the input. From this call on, what is printed goes to the log."""
     answers = os.fdopen(os.dup(1), "w", encoding="utf-8", newline="\n")
-    # A print in the agent, or in what it imports, must not be taken for an answer.
+    # A print must not be taken for an answer. Code that runs before this, such as an import, has to print to sys.stderr.
     os.dup2(2, 1)
     sys.stdout = sys.stderr
     # A child process must not read requests. A forked one closes sys.stdin, and would wait for the reader's lock forever.
     lines = os.fdopen(os.dup(0), "rb")
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
+    # pickle looks for the classes of agent.py in the module __main__, which on a node is the program that loads agent.py.
+    caller = sys._getframe(1).f_globals
+    if caller.get("__name__") == "__main__":
+        for name, value in list(caller.items()):
+            vars(sys.modules["__main__"]).setdefault(name, value)
 
     def write(line):
         answers.write(line + "\n")

@@ -116,14 +116,13 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     expect(await run('result = type(pickle.loads(pickle.dumps(Book()))) is Book')).toMatchObject({ value: true });
   });
 
-  test('may print while it is loaded', async () => {
-    await start('print("loading", flush=True)');
-    expect(await run('result = 1')).toMatchObject({ value: 1 });
-    await stage.first('printed', ({ line }) => line === 'loading');
+  test('may wrap sys.stdout anew while it is loaded', async () => {
+    await start('import io, sys; sys.stdout = io.TextIOWrapper(sys.stdout.buffer, encoding="utf-8")');
+    expect(await run('print("working"); result = 1')).toMatchObject({ value: 1 });
   });
 
-  test('is told what to do if it writes past sys.stdout while it is loaded', async () => {
-    await start('import os; os.write(1, b"loading\\n")');
+  test('is told what to do if it prints while it is loaded', async () => {
+    await start('print("loading", flush=True)');
     expect(await failure).toMatchObject({ reason: expect.stringMatching(/message: loading .*to standard error/) });
   });
 });

@@ -8,9 +8,8 @@ const modulesMax = 64;
 const moduleName = /^([A-Za-z_][A-Za-z0-9_]*)\.py$/;
 
 /**
- * Makes the folder's modules importable in Python, ahead of all others, and runs the agent's module. That becomes
- * `__main__`, where `pickle` looks for its classes. `conclave_agent.py` answers on the file descriptor, so with it
- * `sys.stdout` can go to the log from the start; another program may need `sys.stdout` for its answers.
+ * Makes the folder's modules importable in Python, ahead of all others, and runs the agent's module. This text is part
+ * of the deployed code, so any change of it would make every unchanged folder a new version.
  */
 const loader = `
 class _Folder:
@@ -23,11 +22,7 @@ class _Folder:
 def _run(name, namespace):
     exec(compile(_modules[name], name + ".py", "exec"), namespace)
 sys.meta_path.insert(0, _Folder())
-if "conclave_agent" in _modules and "conclave_agent" in _modules["agent"]:
-    sys.stdout = sys.stderr
-_main = sys.modules["__main__"] = type(sys)("__main__")
-_main.__builtins__ = __builtins__
-_run("agent", _main.__dict__)
+_run("agent", {"__name__": "__main__", "__builtins__": __builtins__})
 `;
 
 /** Matches the declaration of an encoding in the first two lines of a Python file (PEP 263). */
