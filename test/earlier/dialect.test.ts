@@ -84,12 +84,13 @@ describe("the dialect of the earlier system's agent container", () => {
     expect(calls.slice(1)).toMatchObject([{ path: '/task', body: { id: 't', type: 'buy', agent_id: 'a' } }]);
   });
 
-  it('the standard container is asked for a state only once, gets no credentials, and is never told to exit (fault 10)', async () => {
+  it('the standard container is asked for a state once after each task, gets no credentials, and is never told to exit (fault 10)', async () => {
     const { ask, end } = open();
     await ask('init');
     for (const id of ['t', 'u']) await ask('handle', { id, task: 7 });
     await end();
-    expect(paths()).toEqual(['/agents/deploy', '/task', '/agents/a/state', '/task', '/agents/a/stop']);
+    const task = ['/task', '/agents/a/state'];
+    expect(paths()).toEqual(['/agents/deploy', ...task, ...task, '/agents/a/stop']);
     expect(new Set(calls.flatMap(({ headers }) => headers))).toEqual(
       new Set(['host', 'connection', 'content-type', 'content-length']),
     );
@@ -125,21 +126,37 @@ describe("the dialect of the earlier system's agent container", () => {
     }
   });
 
-  it.each([
-    [404, { n: 1 }],
-    [503, null],
-  ])('the status %i for the state after a task breaks the channel, with the checkpoint %j', async (status, state) => {
+  it('a state route that has answered and then gives only 404 breaks the channel', async () => {
     const { ask } = open();
-    await ask('restore', { state: { container_id: 'there', agent_state: state } });
-    answers['/agents/a/state'] = status;
-    expect(await ask('handle', { id: 't', task: {} })).toEqual({ broken: expect.stringContaining(`status ${status}`) });
+    const states = [{ n: 1 }];
+    answers['/agents/a/state'] = () => states.shift() ?? 404;
+    await ask('init');
+    await ask('handle', { id: 't', task: {} });
+    expect(await ask('handle', { id: 'u', task: {} })).toEqual({ broken: expect.stringContaining('status 404') });
   });
 
-  it('an agent whose state was dropped needs no route for it', async () => {
+  it('a state route that gives only 503 after a task breaks the channel', async () => {
     const { ask } = open();
+    answers['/agents/a/state'] = 503;
+    await ask('init');
+    expect(await ask('handle', { id: 't', task: {} })).toEqual({ broken: expect.stringContaining('status 503') });
+  });
+
+  it.each([404, 405, 501])('an agent keeps its state in a container without a state route (%i)', async (status) => {
+    const { ask } = open();
+    answers['/agents/a/state'] = status;
     await ask('restore', { state: { container_id: 'there', agent_state: { n: 1 } } });
-    await ask('handle', { id: 'u', task: checkpointTasks.drop });
-    expect(await ask('handle', { id: 'v', task: {} })).toMatchObject({ result: { state: { agent_state: null } } });
+    for (const task of [{}, checkpointTasks.fetch]) {
+      expect(await ask('handle', { id: 't', task })).toMatchObject({ result: { state: { agent_state: { n: 1 } } } });
+    }
+  });
+
+  it('a 404 for the first state of an agent does not keep later states from being taken', async () => {
+    const { ask } = open();
+    await ask('init');
+    await ask('handle', { id: 't', task: {} });
+    answers['/agents/a/state'] = { n: 2 };
+    expect(await ask('handle', { id: 'u', task: {} })).toMatchObject({ result: { state: { agent_state: { n: 2 } } } });
   });
 
   it('an agent that is stopped during its deployment is stopped in the container after that', async () => {

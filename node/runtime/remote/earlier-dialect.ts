@@ -51,8 +51,8 @@ class EarlierChannel implements LineChannel {
   readonly #isNeededAt: IsNeededAt;
   /** Undefined until the container has taken the agent. */
   #state: EarlierState | undefined;
-  /** Undefined until an answer of the container has shown it. */
-  #hasStateRoute: boolean | undefined;
+  /** The route for the state has answered with 200 in this session, so a later 404 does not mean that it is missing. */
+  #hasStateRouteAnswered = false;
   /** Resolves when the deployment is over, with whether the container may have the agent. */
   #mayBeDeployed = Promise.resolve(false);
   /** A deployment outlasts the session, because the container goes on with it when its request is aborted. */
@@ -131,26 +131,24 @@ class EarlierChannel implements LineChannel {
     return answer.fields;
   }
 
-  /** Returns null if the container has no route for the state, like the standard one. */
-  async #fetchState(before: EarlierState, isAfterTask: boolean): Promise<Fields | null> {
-    for (let tries = 1; this.#hasStateRoute !== false; tries++) {
+  /**
+   * Returns the state from before if the container has no route for it, like the standard one. The next task asks again,
+   * because the same statuses may come from a proxy, or for an agent that has no state yet.
+   */
+  async #fetchState(before: EarlierState, isAfterTask: boolean): Promise<unknown> {
+    for (let tries = 1; ; tries++) {
       const answer = await this.#call('GET', `/agents/${this.#order.agent}/state`);
-      if (answer.fields !== undefined) {
-        this.#hasStateRoute = true;
-        return answer.fields;
-      }
-      // For an agent that has had a state, these statuses may also come from a proxy or a restarted container.
-      const neverHadState = this.#hasStateRoute === undefined && before.agent_state === null;
-      if (neverHadState && [404, 405, 501].includes(answer.status)) this.#hasStateRoute = false;
-      else if (tries < stateTriesMax) await sleep(statePauseMs);
-      else {
+      this.#hasStateRouteAnswered ||= answer.status === 200;
+      if (answer.fields !== undefined) return answer.fields;
+      if (!this.#hasStateRouteAnswered && [404, 405, 501].includes(answer.status)) return before.agent_state;
+      if (tries === stateTriesMax) {
         const refused = refusal('request for the state', answer);
         // A task that has run can neither be acknowledged without its effect in the checkpoint, nor be reported as
         // failed. The instance ends, so that the checkpoint is deployed again and the task is repeated.
         throw isAfterTask ? new Error(refused.message) : refused;
       }
+      await sleep(statePauseMs);
     }
-    return null;
   }
 
   async #call(method: string, path: string, body?: object, signal = this.#session.signal): Promise<Answer> {
