@@ -1,4 +1,5 @@
 import { decodeMerge } from '../../core/hosting/merge-payload.ts';
+import { limits } from '../../core/model/settings.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
 import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
@@ -20,8 +21,11 @@ export type StateForm = 'json' | 'base64';
 /** What a response without an error has. */
 export interface Success {
   result: unknown;
-  /** The fields of `result` as the agent wrote them. JavaScript would sort keys such as "7", and turn 100.0 into 100. */
-  texts: ReadonlyMap<string, string>;
+  /**
+   * A field of `result` as the agent wrote it. JavaScript would sort keys such as "7", and turn 100.0 into 100. The first
+   * call scans the line.
+   */
+  textOf(field: string): string | undefined;
 }
 
 export type Answer = { kind: 'answer'; id: number } & (({ ok: true } & Success) | { ok: false; message: string });
@@ -125,11 +129,17 @@ export function readMessage(line: string): Answer | Progress | Part | undefined 
   const { result, error } = parsed;
   const id = plainNumber(parsed['id']);
   if (typeof id !== 'number' || 'result' in parsed === 'error' in parsed) return undefined;
-  if (!('error' in parsed)) {
-    return { kind: 'answer', id, ok: true, result, texts: fieldTexts(fieldTexts(line).get('result') ?? '') };
-  }
+  if (!('error' in parsed)) return { kind: 'answer', id, ok: true, result, textOf: lazyTexts(line) };
   if (!isObject(error) || typeof error['message'] !== 'string') return undefined;
   return { kind: 'answer', id, ok: false, message: error['message'].slice(0, messageLengthMax) };
+}
+
+function lazyTexts(line: string): Success['textOf'] {
+  let texts: Map<string, string> | undefined;
+  return (field) => {
+    texts ??= fieldTexts(fieldTexts(line).get('result') ?? '');
+    return texts.get(field);
+  };
 }
 
 function readPart({ id, params }: Record<string, unknown>): Part | undefined {
@@ -181,11 +191,23 @@ export function readDescription(result: unknown): Description | undefined {
   return { form: state, merge: merge === true, ...takesOver, epochs: epochs === true, parts: parts === true };
 }
 
+/**
+ * Reads a field of a response as the agent wrote it, or in the normal form of `JSON.stringify` if only that fits the limit:
+ * a list of 0.0 takes twice the bytes of a list of 0, and programs rely on what has fitted in earlier releases.
+ */
+function readJson({ result, textOf }: Success, field: string, bytesMax: number): Uint8Array | undefined {
+  const text = textOf(field);
+  if (text === undefined) return undefined;
+  const written = toBytes(compacted(text));
+  if (written.byteLength <= bytesMax) return written;
+  const normal = jsonBytes((result as Fields)[field]);
+  return normal.byteLength <= bytesMax ? normal : written;
+}
+
 /** Reads the state in a response, as bytes to store. Returns undefined if it is missing or has another form. */
-export function readState(form: StateForm, { result, texts }: Success): Uint8Array | undefined {
-  if (form === 'base64') return isObject(result) ? fromBase64(result['state']) : undefined;
-  const text = texts.get('state');
-  return text === undefined ? undefined : toBytes(compacted(text));
+export function readState(form: StateForm, answer: Success): Uint8Array | undefined {
+  if (form === 'json') return readJson(answer, 'state', limits.lineStateBytesMax);
+  return isObject(answer.result) ? fromBase64(answer.result['state']) : undefined;
 }
 
 /**
@@ -199,8 +221,9 @@ export function readChange({ result }: Success): { head: number; tail: number } 
 }
 
 /** Reads the result in a response to `handle`; null if the agent gave none. */
-export function readResult({ texts }: Success): Uint8Array {
-  return toBytes(compacted(texts.get('result') ?? 'null'));
+export function readResult(answer: Success): Uint8Array {
+  // A larger result needs a blob, which a branch or a full store cannot give. No line reaches the limit of a blob.
+  return readJson(answer, 'result', limits.resultBytesMax) ?? jsonBytes(null);
 }
 
 /** Reads the messages and timers in a response to `handle`, unchecked. Returns undefined if there are neither. */

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { limits } from '../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { readMessage, readResult, readState, restoreLine } from '../../../node/runtime/json-rpc/process-protocol.ts';
 
@@ -48,6 +49,25 @@ test('a state and a result keep their numbers and their order of keys, without w
 
 test.each(['{}', 'null', '"state"', '["state",{"state":1}]'])('the answer %s has no state and no result', (result) => {
   expect(read(result)).toEqual([undefined, 'null']);
+});
+
+test.each([
+  ['state', 0, limits.lineStateBytesMax],
+  ['result', 1, limits.resultBytesMax],
+])('a %s gets the normal form of JSON if only that fits its limit', (name, at, bytesMax) => {
+  // Bytes count, not characters.
+  const textOf = (bytes: number): string => `[1.0,"é${'x'.repeat(bytes - 10)}"]`;
+  const startOf = (bytes: number) => read(`{"${name}":${textOf(bytes)}}`)[at]?.slice(0, 4);
+  expect([0, 1, 2, 3].map((more) => startOf(bytesMax + more))).toEqual(['[1.0', '[1,"', '[1,"', '[1.0']);
+});
+
+test('an answer is not scanned for its fields unless one of them is read as JSON', () => {
+  // The scan parses the name of each field.
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+  const answer = readMessage('{"jsonrpc":"2.0","id":1,"result":{"state":"AQ=="}}');
+  expect(answer?.kind === 'answer' && answer.ok && readState('base64', answer)).toEqual(Uint8Array.of(1));
+  expect(parse).toHaveBeenCalledOnce();
 });
 
 test('a stored state with line breaks is restored in one line', () => {
