@@ -52,7 +52,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .command('recover')
     .argument('<directory...>', 'data directories of stopped nodes')
     .description('create a new cluster after a lost majority, or from snapshots of the machines')
-    .option('--inspect', 'show the best survivor, without changing anything on disk')
+    .option('--inspect', 'show the best survivor; changes no stored data, but LevelDB rewrites its files')
     .option('--force-new-cluster', 'create the new cluster from the log in this one directory')
     .option('--and <directory...>', 'other survivors, which join the new cluster and keep their replicas of agents')
     .option('--confirm <cluster-id>', 'id of the lost cluster, as a confirmation')
