@@ -1,4 +1,4 @@
-import type { Effect, EffectOf, Write } from '../../../node/core/interface/effect.ts';
+import type { Effect, EffectOf, Report, Write } from '../../../node/core/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
@@ -35,8 +35,8 @@ const stepsIn = (copies: Copies): Map<number, number> => new Map([...copies.valu
 
 /**
  * An answer to a task leaves only from the host that the log named, and only when the result is on the disks of a
- * majority of the holders that the log named with that host. So no older epoch acknowledges a task that a newer
- * epoch does not know.
+ * majority of the holders of an epoch that the log has activated: a recovery seals no others. So no older epoch
+ * acknowledges a task that a newer epoch does not know.
  */
 export class AcknowledgedByMajority implements Checker {
   readonly name = 'anytime-acknowledged-by-majority';
@@ -44,6 +44,8 @@ export class AcknowledgedByMajority implements Checker {
   others: readonly AcknowledgedByMajority[] = [];
   readonly #ledger: Ledger;
   readonly #hostedEpochs = new HostedEpochs();
+  /** The epochs whose activation is committed, as `<agent>#<epoch>`. */
+  readonly #activeEpochs = new Set<string>();
   readonly #resultsMax: number;
   /** By agent, and by task with its outcome. */
   readonly #copies = new Map<string, Map<string, Copies>>();
@@ -64,6 +66,15 @@ export class AcknowledgedByMajority implements Checker {
 
   did(node: NodeId, effect: Effect): void {
     this.#hostedEpochs.did(node, effect);
+  }
+
+  /** A report waits for the disk of its node, and an answer may overtake it. */
+  queued(node: NodeId, effect: Effect): void {
+    if (effect.type === 'report') this.reported(node, effect.report);
+  }
+
+  reported(_node: NodeId, { kind, details }: Report): void {
+    if (kind === 'agentActive') this.#activeEpochs.add(`${details['agent']}#${details['epoch']}`);
   }
 
   decided(node: NodeId, { agent, task, epoch }: EffectOf<'runTask'>): void {
@@ -132,21 +143,22 @@ export class AcknowledgedByMajority implements Checker {
     throw new Violation(this.name, `${node} acknowledged ${task} of ${agent}, whose result is ${where}`);
   }
 
-  /** Whether a majority of the holders of an epoch has the step in which a task was done. */
+  /** Whether a majority of the holders of an active epoch has the step in which a task was done. */
   isDurable(agent: string, task: string): boolean {
     return this.#whereInsteadOfMajority(agent, task, 'over') === undefined;
   }
 
-  /** Where a result is; undefined if a majority of the holders of an epoch has it. */
+  /** Where a result is; undefined if a majority of the holders of an active epoch has it. */
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);
     const found: string[] = [];
     const count = (epoch: number, has: (holder: NodeId) => boolean | undefined) => {
       const holders = this.#ledger.placement(agent, epoch)?.holders ?? [];
       const having = holders.filter(has).length;
+      const isActive = this.#activeEpochs.has(`${agent}#${epoch}`);
       return {
-        isMajority: having > holders.length / 2,
-        text: `in epoch ${epoch} on ${having} of ${holders.length} holders`,
+        isMajority: isActive && having > holders.length / 2,
+        text: `in ${isActive ? '' : 'inactive '}epoch ${epoch} on ${having} of ${holders.length} holders`,
       };
     };
     for (const epoch of stepsIn(kept).keys()) {

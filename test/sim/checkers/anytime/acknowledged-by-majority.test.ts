@@ -3,7 +3,7 @@ import type { Operation, Outcome } from '../../../../node/core/interface/operati
 import { writeResult } from '../../../../node/core/log/records.ts';
 import { taskLimits } from '../../../../node/core/model/task-limits.ts';
 import { AcknowledgedByMajority } from '../../../../sim/checkers/anytime/acknowledged-by-majority.ts';
-import { bytes, created, ledgerOf, message, placed, putHolder, putResult } from '../planted.ts';
+import { activated, bytes, created, ledgerOf, message, placed, putHolder, putResult } from '../planted.ts';
 
 const holders = ['n1', 'n2', 'n3'];
 const task: Operation = { type: 'task', agent: 'a', task: 't', payload: bytes('{}'), ttlMs: 1_000 };
@@ -12,10 +12,11 @@ const start = (epoch: number) =>
   ({ type: 'startAgent', agent: 'a', agentType: 'counter', epoch, source: '', state: undefined }) as const;
 
 /** The log placed agent a on n1 in epoch 3 and on n2 in epoch 4; n1 runs it. */
-function watching(): AcknowledgedByMajority {
+function watching(activeEpochs = [3, 4]): AcknowledgedByMajority {
   const checker = new AcknowledgedByMajority(
     ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 3, holders), placed(3, 'a', 'n2', 4, holders)),
   );
+  for (const epoch of activeEpochs) checker.reported('n1', activated(epoch + 1, 'a', epoch));
   checker.did('n1', start(3));
   return checker;
 }
@@ -57,6 +58,15 @@ test('an answer whose result too few holders of one epoch have is a violation', 
     `n1 acknowledged t of a, whose result is ${what}`,
   );
   expect(() => checker.answered('n9', 'q1', task, done)).toThrow(`n9 acknowledged t of a, whose result is ${what}`);
+});
+
+test('an answer is a violation until some node has applied the activation of its epoch', () => {
+  const checker = watching([]);
+  const answer = (): void => checker.sent('n1', 'c', message('taskAnswer'));
+  keep(checker, 3, ...holders);
+  expect(answer).toThrow('whose result is in inactive epoch 3 on 3 of 3 holders');
+  checker.queued('n2', { type: 'report', report: activated(4, 'a', 3) });
+  answer();
 });
 
 test('a holder without the result counts only if it is so many steps ahead that it has forgotten it', () => {
