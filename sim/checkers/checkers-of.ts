@@ -63,6 +63,7 @@ import { SameRegistrant } from './anytime/registrants/same-registrant.ts';
 import { SameLog } from './anytime/same-log.ts';
 import { SoundPlacement } from './anytime/sound-placement.ts';
 import { SoundRelay } from './anytime/sound-relay.ts';
+import { clusterStateIndexOf, SoundSnapshot } from './anytime/sound-snapshot.ts';
 import { Startable } from './anytime/startable.ts';
 import { MessageInTime } from './anytime/tasks/message-in-time.ts';
 import { MessagesInOrder } from './anytime/tasks/messages-in-order.ts';
@@ -118,6 +119,7 @@ export function checkersOf(judged: Judged): Checker[] {
     }),
     ...(plan.isKeyless ? [] : [new SoundKeys(world.keys)]),
     new SameLog(),
+    new SoundSnapshot(clusterStateIndexOf),
     new CommittedByMajority(),
     new SoundRelay(),
     new MatchedReply(),

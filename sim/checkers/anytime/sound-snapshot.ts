@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
 import { keys } from '../../../node/core/log/records.ts';
+import { fromBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { entryOf, logWritesIn } from '../../oracle/written.ts';
@@ -54,4 +55,11 @@ export class SoundSnapshot implements Checker {
     if (applied !== index)
       throw new Violation(this.name, `${node} has the state of ${applied} as a snapshot of ${index}`);
   }
+}
+
+/** Raft's index of the last entry in a snapshot of the cluster state, whose head is JSON after its length. */
+export function clusterStateIndexOf(data: Uint8Array): number {
+  const headBytes = new DataView(data.buffer, data.byteOffset, data.byteLength).getUint32(0);
+  const { index, skipped = 0 } = JSON.parse(fromBytes(data.subarray(4, 4 + headBytes))) as Record<string, number>;
+  return Number(index) - skipped;
 }

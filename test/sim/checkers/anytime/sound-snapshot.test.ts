@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { keys, writeJson } from '../../../../node/core/log/records.ts';
-import { SoundSnapshot } from '../../../../sim/checkers/anytime/sound-snapshot.ts';
+import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
+import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { clusterStateIndexOf, SoundSnapshot } from '../../../../sim/checkers/anytime/sound-snapshot.ts';
 import { bytes, putEntry } from '../planted.ts';
 
 interface State {
@@ -52,4 +54,12 @@ test('the log has the term of the snapshot at its index', () => {
   expect(withLog(4, 1, [putEntry(5, 2)])).toThrow('its log has term 2 there');
   expect(withLog(5, 2)).toThrow('its log has term 2 there');
   expect(withLog(4, 1)).toThrow('its log has no entry there');
+});
+
+test('the index of a cluster state is that of Raft, without the skipped ones', () => {
+  const state = new ClusterState();
+  state.index = 12;
+  expect(clusterStateIndexOf(encodeState(state))).toBe(12);
+  state.skipped = 5;
+  expect(clusterStateIndexOf(encodeState(state))).toBe(7);
 });
