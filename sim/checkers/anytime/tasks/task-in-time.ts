@@ -4,17 +4,25 @@ import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
 import { readInstanceName } from '../../../../node/core/model/branch.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** Tolerance for times that are sent as whole ms. */
 const slackMs = 2;
 
-/** No task begins on a host after its deadline, measured by that node's clock from the arrival of the task. */
+/**
+ * No task begins on a host after its deadline, measured by that node's clock from the arrival of the task. A node that
+ * sends a client's task to its host gives it only the time that the requests for it have left, by the sender's clock.
+ */
 export class TaskInTime implements Checker {
   readonly name = 'anytime-task-in-time';
   readonly #clockMs: (node: NodeId) => number;
+  /** By node, agent and task: the latest deadline with which the task arrived. */
   readonly #deadlineMs = new Map<string, number>();
+  /** The same for requests alone, without what other nodes ask of this one as the host. */
+  readonly #requestDeadlineMs = new Map<string, number>();
+  /** When each node last got a connection to each other one. */
+  readonly #connectedMs = new Map<string, number>();
   /**
    * For each node, the agents that it has started since its own last start. Tasks that these agents give to other
    * agents on the same node do not appear in any frame.
@@ -36,21 +44,39 @@ export class TaskInTime implements Checker {
   }
 
   happened(node: NodeId, event: Event): void {
-    if (event.type === 'request') this.#asked(node, event.operation);
+    if (event.type === 'request') this.#requested(node, event.operation);
+    if (event.type === 'connected') this.#connectedMs.set(`${node} ${event.node}`, this.#clockMs(node));
     const frame = event.type === 'linkFrame' && decodeFrame<HomeFrame>(event.bytes, homeFrames);
     if (typeof frame === 'object' && frame.type === 'call')
-      this.#asked(node, { ...frame.call, type: frame.call.kind } as Operation);
+      this.#requested(node, { ...frame.call, type: frame.call.kind } as Operation);
     if (event.type !== 'message') return;
     const { message } = event;
-    if (message.type === 'taskAsk') this.#asked(node, { type: 'task', ...message.body });
-    if (message.type === 'forward') this.#asked(node, decodeOperation(message.body.operation));
+    if (message.type === 'taskAsk') this.#note(this.#deadlineMs, node, message.body);
+    if (message.type === 'forward') this.#requested(node, decodeOperation(message.body.operation));
   }
 
-  #asked(node: NodeId, operation: Operation): void {
+  #requested(node: NodeId, operation: Operation): void {
     if (operation.type !== 'task') return;
-    const key = `${node} ${operation.agent} ${operation.task}`;
-    const deadlineMs = this.#clockMs(node) + operation.ttlMs + slackMs;
-    this.#deadlineMs.set(key, Math.max(deadlineMs, this.#deadlineMs.get(key) ?? 0));
+    this.#note(this.#deadlineMs, node, operation);
+    // A node also sends such tasks without a request; `anytime-message-in-time` judges those.
+    if (!operation.task.startsWith('~')) this.#note(this.#requestDeadlineMs, node, operation);
+  }
+
+  #note(deadlines: Map<string, number>, node: NodeId, asked: { agent: string; task: string; ttlMs: number }): void {
+    const key = `${node} ${asked.agent} ${asked.task}`;
+    deadlines.set(key, Math.max(this.#clockMs(node) + asked.ttlMs + slackMs, deadlines.get(key) ?? 0));
+  }
+
+  sent(node: NodeId, _cluster: string, { type, body }: Message, to?: NodeId): void {
+    if (type !== 'taskAsk') return;
+    const { agent, task, ttlMs } = body;
+    const deadlineMs = this.#requestDeadlineMs.get(`${node} ${agent} ${task}`) ?? Number.POSITIVE_INFINITY;
+    const nowMs = this.#clockMs(node);
+    const beyondMs = nowMs + ttlMs - deadlineMs;
+    // A message that waited for its connection is as old as one that was slow in the network.
+    if (beyondMs <= 0 || this.#connectedMs.get(`${node} ${to}`) === nowMs) return;
+    const what = `${node} gave ${task} of ${agent} ${beyondMs.toFixed(0)} ms more than its requests have left`;
+    throw new Violation(this.name, what);
   }
 
   /**

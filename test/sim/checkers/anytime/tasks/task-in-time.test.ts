@@ -80,3 +80,30 @@ test.each([
   checker.started('n1');
   expect(() => run(sent)).toThrow('after its deadline');
 });
+
+test.each([ways[0], ways[2]] as typeof ways)(
+  'a task that was sent %s is passed on with the rest of its time',
+  (_way, event) => {
+    const { checker, later } = scene();
+    const ask = (ttlMs: number) => () => checker.sent('n1', 'c', message('taskAsk', { ttlMs }), 'n3');
+    checker.happened('n1', event);
+    later(400);
+    // What another node asks of this one as the host is no request.
+    checker.happened('n1', received('n2', message('taskAsk')));
+    expect(ask(600)).not.toThrow();
+    expect(ask(1_000)).toThrow('n1 gave t of a 398 ms more than its requests have left');
+    checker.happened('n1', event);
+    expect(ask(1_000)).not.toThrow();
+  },
+);
+
+test('a task that waited for its connection may leave with the time that it had before', () => {
+  const { checker, later } = scene();
+  const ask = (): void => checker.sent('n1', 'c', message('taskAsk'), 'n3');
+  checker.happened('n1', { type: 'request', request: 'q', operation: task });
+  later(400);
+  checker.happened('n1', { type: 'connected', node: 'n3' });
+  ask();
+  later(1);
+  expect(ask).toThrow('more than its requests have left');
+});
