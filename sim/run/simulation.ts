@@ -185,7 +185,7 @@ export class Simulation {
     this.limits = new LoweredLimits(plan.settings);
     const { world, ledger, limits } = this;
     this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
-    this.reads = new DurableRead(ledger);
+    this.reads = new DurableRead(ledger, () => world.nowMs);
     this.linearizable = new Linearizable(() => world.nowMs);
     this.losses = new Losses(world, ledger);
     this.acceptedLosses = new AcceptedLosses(world, {

@@ -1,13 +1,14 @@
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';
 
 /**
- * A read returns only a step that a majority of the holders has on disk. The clients' history shows a dirty read only
- * in the rare run that loses the step right afterwards.
+ * A read returns only a step that a majority of the holders has on disk, and only after a majority has confirmed its
+ * epoch since the read was asked. The clients' history shows a dirty read only in the rare run that loses the step right
+ * afterwards, and a stale one only if it reaches a deposed host just after its successor's first step.
  */
 export class DurableRead implements Checker {
   readonly name = 'anytime-durable-read';
@@ -16,9 +17,26 @@ export class DurableRead implements Checker {
   readonly #ledger: Pick<Ledger, 'placement'>;
   /** The newest step that was on each disk, by agent and epoch. */
   readonly #sequences = new Map<string, Map<NodeId, number>>();
+  /** When each holder last confirmed an epoch, by agent and epoch. */
+  readonly #confirmedMs = new Map<string, Map<NodeId, number>>();
+  /** When each open read was asked, by request. */
+  readonly #askedMs = new Map<string, number>();
+  readonly #nowMs: () => number;
 
-  constructor(ledger: Pick<Ledger, 'placement'>) {
+  /** `nowMs`: the world's time, which all clusters of a run share. */
+  constructor(ledger: Pick<Ledger, 'placement'>, nowMs: () => number) {
     this.#ledger = ledger;
+    this.#nowMs = nowMs;
+  }
+
+  asked(_node: NodeId, request: string, operation: Operation): void {
+    if (operation.type === 'state') this.#askedMs.set(request, this.#nowMs());
+  }
+
+  sent(node: NodeId, _cluster: string, { type, body }: Message): void {
+    if (type !== 'confirmed' || !body.standing) return;
+    const key = `${body.agent}#${body.epoch}`;
+    this.#confirmedMs.set(key, (this.#confirmedMs.get(key) ?? new Map<NodeId, number>()).set(node, this.#nowMs()));
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
@@ -31,24 +49,30 @@ export class DurableRead implements Checker {
     }
   }
 
-  answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (operation.type !== 'state' || !outcome.ok) return;
-    const { agent, epoch, sequence, provisional } = outcome.result as Results['state'];
-    if (provisional) return;
+  answered(node: NodeId, request: string, operation: Operation, outcome: Outcome): void {
+    if (operation.type !== 'state') return;
+    const askedMs = this.#askedMs.get(request) ?? 0;
+    this.#askedMs.delete(request);
+    if (!outcome.ok) return;
+    const read = outcome.result as Results['state'];
+    if (read.provisional) return;
     // Each cluster numbers its epochs by its own log, so an agent that has moved may have had the same one in two.
-    const counts = [this, ...this.others].flatMap((cluster) => cluster.#count(agent, epoch, sequence) ?? []);
-    const [first] = counts;
-    if (first === undefined || counts.some(({ having, holders }) => 2 * having > holders)) return;
-    const step = `step ${sequence} of epoch ${epoch} of ${agent}`;
-    throw new Violation(this.name, `${node} returned ${step}, which is on ${first.having} of ${first.holders} holders`);
+    const clusters = [this, ...this.others].filter((cluster) => cluster.#ledger.placement(read.agent, read.epoch));
+    const flaws = clusters.map((cluster) => cluster.#whatIsWrong(read, askedMs));
+    if (flaws.length === 0 || flaws.includes(undefined)) return;
+    const step = `step ${read.sequence} of epoch ${read.epoch} of ${read.agent}`;
+    throw new Violation(this.name, `${node} returned ${step}, which ${flaws[0]}`);
   }
 
-  /** How many holders have a step; undefined if this cluster's log does not have its epoch. */
-  #count(agent: string, epoch: number, sequence: number): { having: number; holders: number } | undefined {
-    const holders = this.#ledger.placement(agent, epoch)?.holders;
-    if (holders === undefined) return undefined;
+  #whatIsWrong({ agent, epoch, sequence }: Results['state'], askedMs: number): string | undefined {
+    const { host, holders = [] } = this.#ledger.placement(agent, epoch) ?? {};
     const sequences = this.#sequences.get(`${agent}#${epoch}`);
     const having = holders.filter((holder) => (sequences?.get(holder) ?? -1) >= sequence).length;
-    return { having, holders: holders.length };
+    if (2 * having <= holders.length) return `is on ${having} of ${holders.length} holders`;
+    const confirmedMs = this.#confirmedMs.get(`${agent}#${epoch}`);
+    // The host needs no message to ask itself.
+    const confirmed = holders.filter((holder) => holder === host || (confirmedMs?.get(holder) ?? -1) >= askedMs).length;
+    if (2 * confirmed > holders.length) return undefined;
+    return `${confirmed} of ${holders.length} holders have confirmed since the read was asked`;
   }
 }
