@@ -69,6 +69,7 @@ import { MessageInTime } from './anytime/tasks/message-in-time.ts';
 import { MessagesInOrder } from './anytime/tasks/messages-in-order.ts';
 import { OwnProgress } from './anytime/tasks/own-progress.ts';
 import { RecalledFirst } from './anytime/tasks/recalled-first.ts';
+import { ResentOnce } from './anytime/tasks/resent-once.ts';
 import { RetryHasAge } from './anytime/tasks/retry-has-age.ts';
 import { TaskInTime } from './anytime/tasks/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
@@ -203,6 +204,8 @@ const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
   new TaskInTime((node) => world.clockMs(node)),
   new RecalledFirst(),
   new RetryHasAge(),
+  // Hardly a result is forgotten before its answer arrives, unless the deduplication window is short.
+  ...(plan.settings?.resultsMax === undefined ? [] : [new ResentOnce((node) => world.clockMs(node))]),
   new MessagesInOrder(ledger),
   // Only desks give deadlines to messages for other agents.
   ...(plan.desks?.optionsChance ? [messageInTime(world)] : []),

@@ -34,7 +34,8 @@ export class RetryHasAge implements Checker {
   }
 }
 
-function operationIn(event: Event): Operation | undefined {
+/** The operation that a user or another node asks for with an event. */
+export function operationIn(event: Event): Operation | undefined {
   if (event.type === 'request') return event.operation;
   if (event.type !== 'message' || event.message.type !== 'forward') return undefined;
   return decodeOperation(event.message.body.operation);
