@@ -16,6 +16,7 @@ import { DurableRead } from '../checkers/anytime/holders/durable-read.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
+import { Compacted } from '../checkers/eventually-compacted.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
 import { expectDrainDone } from '../checkers/eventually-drained.ts';
 import { expectFinished } from '../checkers/eventually-finished.ts';
@@ -148,6 +149,7 @@ export class Simulation {
   readonly #checkers: readonly Checker[];
   readonly #prompt: Prompt;
   readonly #connected = new Connected();
+  readonly #compacted: Compacted;
   /** Undefined unless the nodes have a webhook. */
   readonly #notified: Notified | undefined;
   /** Whether the broken versions of the counter agent work again. */
@@ -220,10 +222,15 @@ export class Simulation {
     this.#prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
     this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
     this.healing = new Healing(world);
-    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.healing, this.#connected];
-    for (const observer of watching) world.watch(observer);
-    world.watch(new SecondLoss(world, this.losses));
+    this.#compacted = new Compacted(world, { ...defaultSettings, ...plan.settings });
+    this.#watch(observers);
     this.#notified = this.#watchWebhook();
+  }
+
+  #watch(observers: readonly Observer[]): void {
+    const { world, ledger } = this;
+    const watching = [ledger, this.acceptedLosses, ...this.#checkers, ...observers, this.healing, this.#connected];
+    for (const observer of [...watching, this.#compacted, new SecondLoss(world, this.losses)]) world.watch(observer);
   }
 
   #createParticipants(): Participant[] {
@@ -834,6 +841,7 @@ export class Simulation {
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
     this.#settleAll();
+    this.#compacted.await(this.ledger.agents.size, this.patienceMs);
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     if (this.plan.spreadAgents) deploySpreadAgents(world, this.ledger, this.plan.spreadAgents, settleWithinMs);
     this.#restoreElsewhere();
