@@ -169,7 +169,7 @@ const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: Node
   reads,
   new SameState(),
   new WholeState(),
-  new KeptUntilSettled(),
+  new KeptUntilSettled(ledger),
 ];
 
 const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checker[] => [

@@ -425,7 +425,25 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 /** Adds the parts that depend on the rest of the plan. */
 function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
-  return withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
+  const whole = withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
+  return withShortSenderMemory(random.fork('senders'), wishes, whole);
+}
+
+/**
+ * Lets hosts forget deleted senders soon, to see that they forget no others. A copy of a message may live for longer than
+ * a run lasts, so this is safe only without the parts that delete or replace an agent that has sent messages.
+ */
+function withShortSenderMemory(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
+  const deletesSenders = plan.namesakes || plan.backups || plan.disaster || plan.registrants || plan.fillers;
+  if (!isOrdinary || deletesSenders || !random.chance(0.5)) return plan;
+  return { ...plan, settings: { ...plan.settings, sendersGoneMs: 2_000 } };
+}
+
+/** Takes that back, for a run that adds parts which delete or move senders. */
+export function withoutShortSenderMemory(plan: Plan): Plan {
+  const { sendersGoneMs, ...settings } = plan.settings ?? {};
+  return sendersGoneMs === undefined ? plan : { ...plan, settings };
 }
 
 /** Adds a burst to some of the ordinary runs whose nodes have room for its agents and data. */

@@ -9,13 +9,15 @@ import {
   type Plan,
   type Wishes,
   withoutQuotas,
+  withoutShortSenderMemory,
 } from '../faults/plan.ts';
 
 /** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
+  const drawn = withoutShortSenderMemory(drawPlan(seed, wishes));
   // Older programs cannot run flows. The other workloads would only take time.
-  const { picky: _p, extensions: _x, disaster: _e, burst: _s, ...ordinary } = withoutQuotas(drawPlan(seed, wishes));
+  const { picky: _p, extensions: _x, disaster: _e, burst: _s, ...ordinary } = withoutQuotas(drawn);
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   const flows = drawFlows(random.fork('flows'), wishes);
   return {

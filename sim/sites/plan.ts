@@ -15,6 +15,7 @@ import {
   type SitesStrike,
   type Wishes,
   withoutQuotas,
+  withoutShortSenderMemory,
 } from '../faults/plan.ts';
 import { type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './room.ts';
@@ -92,7 +93,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.
   const full = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
-  const ordinary = withoutQuotas(full);
+  const ordinary = withoutShortSenderMemory(withoutQuotas(full));
   const { tallies, upgrades, ...others } = ordinary;
   const taken: Partial<Plan> = {
     ...others,

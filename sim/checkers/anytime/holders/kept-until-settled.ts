@@ -1,10 +1,11 @@
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { isBranch } from '../../../../node/core/model/branch.ts';
-import { type MessageName, readMessageId } from '../../../../node/core/model/message-id.ts';
+import { agentsIn, type MessageName, readMessageId } from '../../../../node/core/model/message-id.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
 import type { NodeId, TaskResult } from '../../../../node/core/wire/message.ts';
 import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
+import type { Ledger } from '../../../oracle/ledger.ts';
 import { resultWritesIn } from '../../../oracle/results-on-disk.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';
 
@@ -42,6 +43,11 @@ export class KeptUntilSettled implements Checker {
   /** By node and agent. */
   readonly #replicas = new Map<NodeId, Map<string, Replica>>();
   readonly #received = new Map<string, Received>();
+  readonly #ledger: Pick<Ledger, 'agents'>;
+
+  constructor(ledger: Pick<Ledger, 'agents'>) {
+    this.#ledger = ledger;
+  }
 
   /** The disk may have been wiped, or replaced by an older copy. */
   started(node: NodeId): void {
@@ -57,6 +63,7 @@ export class KeptUntilSettled implements Checker {
         this.#judge(node, agent, replica, holder);
         continue;
       }
+      if (result?.endedSender !== undefined) this.#expectGone(node, agent, result.endedSender);
       const before = replica.results.get(key);
       if (before !== undefined && result === undefined) replica.deleted.push(before);
       const message = result && this.#note(agent, result);
@@ -65,6 +72,12 @@ export class KeptUntilSettled implements Checker {
     }
     for (const { agent, record } of holderWritesIn(writes))
       if (record === undefined) this.#replicas.get(node)?.delete(agent);
+  }
+
+  #expectGone(node: NodeId, agent: string, sender: string): void {
+    const { agents, created } = agentsIn(sender);
+    if (agents.some((name) => this.#ledger.agents.get(name)?.createdAt === created))
+      throw new Violation(this.name, `${node} has a step in which ${agent} forgets ${sender}, which was not deleted`);
   }
 
   /** Notes what a result says of its sender. Returns the message if the result has to be kept for that sender. */

@@ -4,7 +4,7 @@ import { keys, writeHolder, writeResult } from '../../../../../node/core/log/rec
 import { limits } from '../../../../../node/core/model/settings.ts';
 import type { TaskResult } from '../../../../../node/core/wire/message.ts';
 import { KeptUntilSettled } from '../../../../../sim/checkers/anytime/holders/kept-until-settled.ts';
-import { bytes, putHolder, putResult } from '../../planted.ts';
+import { bytes, created, ledgerOf, putHolder, putResult } from '../../planted.ts';
 
 const sent = '~m:b:10-5-0-0';
 const put = (task: string, sequence: number, more: Partial<TaskResult>): Write =>
@@ -13,8 +13,8 @@ const deletion: Write = { key: keys.result('a', 1), value: undefined };
 const step = putHolder('a', 1, 1, 9);
 
 /** n1 has the result of a message from step 5 of `b`, as step 1 of `a`. */
-function scene(): KeptUntilSettled {
-  const checker = new KeptUntilSettled();
+function scene(ledger = ledgerOf()): KeptUntilSettled {
+  const checker = new KeptUntilSettled(ledger);
   checker.durable('n1', [put(sent, 1, { settledBelow: 5 }), putHolder('a', 1, 1, 1)]);
   return checker;
 }
@@ -35,6 +35,13 @@ test.each([
   ['the message has a later result', put(sent, 9, { settledBelow: 5 })],
 ])('the result of a message may be deleted when %s', (_why, next) => {
   expect(() => scene().durable('n1', [deletion, next, step])).not.toThrow();
+});
+
+test.each(['b:10', 'b:10.14', 'b:branch:10'])('forgetting %s is a violation while the log has that agent', (sender) => {
+  const forget = (createdAt: number) => () =>
+    scene(ledgerOf(created(createdAt, 'b'))).durable('n1', [put('', 9, { endedSender: sender }), step]);
+  expect(forget(10)).toThrow(`n1 has a step in which a forgets ${sender}, which was not deleted`);
+  expect(forget(20)).not.toThrow();
 });
 
 test('a copy from another epoch may lack the result', () => {
