@@ -3,7 +3,7 @@ import { keys } from '../../node/core/log/records.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
-import { holderOf } from '../oracle/written.ts';
+import { holderOf, holderPrefix } from '../oracle/written.ts';
 import type { Asked, World } from '../world/world.ts';
 import { partlyReached } from './partly-reached.ts';
 
@@ -47,10 +47,11 @@ export function awaitSettled(world: World, settled: Settled | readonly string[],
 
 function poll(world: World, expected: Settled, withinMs: number): number {
   const startMs = world.nowMs;
+  const steps = expected.votersMax === undefined ? new Map() : newestSteps(world);
   let reason = 'nothing was asked';
   while (world.nowMs - startMs < withinMs) {
     expected.onLook?.();
-    const picture = new Picture(world, expected);
+    const picture = new Picture(world, expected, steps);
     const requests = picture.nodes.map((node) => world.request(node, { type: 'status' }));
     const endMs = world.nowMs + answerWithinMs;
     while (world.nowMs < endMs && requests.some(({ state }) => state === 'waiting')) world.runFor(answersMs);
@@ -104,6 +105,20 @@ interface Step {
 
 const isLater = (a: Step, b: Step): boolean => a.epoch > b.epoch || (a.epoch === b.epoch && a.sequence > b.sequence);
 
+/** The latest step of each agent on the disk of any running node. */
+function newestSteps(world: World): Map<string, Step> {
+  const steps = new Map<string, Step>();
+  for (const node of world.running) {
+    const { disk } = world.host(node);
+    for (const key of disk.keys(holderPrefix)) {
+      const agent = key.slice(holderPrefix.length);
+      const step = holderOf(disk.read(key) as Uint8Array);
+      if (isLater(step, steps.get(agent) ?? { epoch: 0, sequence: 0 })) steps.set(agent, step);
+    }
+  }
+  return steps;
+}
+
 /** The expected state of the world at one moment. */
 class Picture {
   readonly nodes: readonly NodeId[];
@@ -115,8 +130,12 @@ class Picture {
   readonly #mayFail: boolean;
   readonly #votersMax: number | undefined;
   readonly #nonVoters: Settled['nonVoters'];
+  /** The steps that the agents had when the wait began. Later ones may always be on their way to a holder. */
+  readonly #steps: ReadonlyMap<string, Step>;
 
-  constructor(world: World, { wanted, excused, mayFail = false, nodes, votersMax, nonVoters }: Settled) {
+  constructor(world: World, settled: Settled, steps: ReadonlyMap<string, Step>) {
+    const { wanted, excused, mayFail = false, nodes, votersMax, nonVoters } = settled;
+    this.#steps = steps;
     this.#nonVoters = nonVoters;
     this.#world = world;
     this.#votersMax = votersMax;
@@ -211,13 +230,17 @@ class Picture {
     return undefined;
   }
 
-  /** Finds a holder without a copy. The log names it at once, and an epoch is active when a majority has the state. */
+  /** Finds a holder without a copy, or with an old one: an epoch and its steps wait only for a majority. */
   #missingCopy({ agents }: StatusView): string | undefined {
     if (this.#votersMax === undefined) return undefined;
     for (const { id, holders, status, epoch = 0 } of agents) {
       if (status !== 'active' || !this.#wantedAgents.includes(id)) continue;
       const lagging = holders.find((node) => this.nodes.includes(node) && this.#stepOn(node, id).epoch < epoch);
       if (lagging !== undefined) return `${lagging} holds ${id}, but has no state of epoch ${epoch} on its disk`;
+      const step = this.#steps.get(id);
+      if (step?.epoch !== epoch) continue;
+      const behind = holders.find((node) => this.nodes.includes(node) && isLater(step, this.#stepOn(node, id)));
+      if (behind !== undefined) return `${behind} holds ${id}, but lacks step ${step.sequence} of epoch ${epoch}`;
     }
     return undefined;
   }

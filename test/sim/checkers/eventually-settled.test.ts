@@ -77,11 +77,13 @@ interface Flaw {
   keeps?: string;
   /** These have the state of the present epoch of agent a on their disks. */
   copies?: readonly string[];
+  /** Has step 6 of that epoch, where the other copies have step 7. */
+  lags?: string;
 }
 
 /** Three nodes; n1 leads and n2 runs agent a. `flaw` changes one thing. */
 function settle(
-  { view, runs = { n2: ['a'] }, mute, keeps, copies }: Flaw,
+  { view, runs = { n2: ['a'] }, mute, keeps, copies, lags }: Flaw,
   settled: Settled | string[] = ['a'],
 ): number {
   const { world } = scriptedWorld(
@@ -89,7 +91,7 @@ function settle(
       if (event.type === 'wake') {
         const start = { type: 'startAgent', agentType: 'counter', epoch: 4, source: '', state: undefined } as const;
         const epoch = id === keeps ? 3 : copies?.includes(id) ? 4 : 0;
-        const kept: Effect = { type: 'persist', id: 1, writes: [putHolder('a', epoch, epoch, 7)] };
+        const kept: Effect = { type: 'persist', id: 1, writes: [putHolder('a', epoch, epoch, id === lags ? 6 : 7)] };
         return [...(epoch > 0 ? [kept] : []), ...(runs[id] ?? []).map((agent) => ({ ...start, agent }))];
       }
       if (event.type !== 'request' || id === mute) return [];
@@ -98,6 +100,7 @@ function settle(
     },
     { nodes: nodes.length, programs: { counter } },
   );
+  if (lags !== undefined) world.runFor(1_000);
   return awaitSettled(world, settled, 5_000);
 }
 
@@ -218,4 +221,10 @@ test.each<[string, Flaw]>([
   ['the state of an earlier epoch', { copies: ['n1', 'n2'], keeps: 'n3' }],
 ])('a holder with %s does not count as a replica', (_what, flaw) => {
   expect(() => settle(flaw, { wanted: ['a'], votersMax: 3 })).toThrow('n3 holds a, but has no state of epoch 4');
+});
+
+test('a holder that never gets the step that the agent had when the wait began does not count as a replica', () => {
+  const settled = { wanted: ['a'], votersMax: 3 };
+  expect(() => settle({ copies: nodes, lags: 'n3' }, settled)).toThrow('n3 holds a, but lacks step 7 of epoch 4');
+  expect(() => settle({ copies: nodes, lags: 'n9' }, settled)).not.toThrow();
 });
