@@ -109,7 +109,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await expect.poll(() => asked('plan'), { timeout }).toMatchObject([{ asked: { remoteSite: 'eu-1' } }]);
   });
 
-  test('a drain is drawn as a plan, and is sent only after its confirmation', async () => {
+  test('a drain is drawn as a plan, is sent only after its confirmation, and is repeated under the same key', async () => {
     const page = await open(await tokenFor('operate'));
     await link(page, 'node-3').click();
     await link(page, 'Plan a drain').click();
@@ -120,9 +120,17 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.keyboard.press('Escape');
     await button(page, 'Drain…').click();
     expect(asked('applyPlan')).toEqual([]);
+    await page.route('**/plan/apply', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await button(page, 'Drain').click();
+    await page.getByText('Whether the request took effect is unknown').waitFor();
+    await button(page, 'Back').click();
+    await button(page, 'Drain…').click();
     await button(page, 'Drain').click();
     await page.getByText('node-3 is draining.').waitFor();
-    expect(asked('applyPlan')).toMatchObject([{ version: 42, drain: nodeView(3).id, moves: [{ agent: 'counter' }] }]);
+    const [first, repeat] = asked('applyPlan');
+    expect(first).toMatchObject({ version: 42, drain: nodeView(3).id, moves: [{ agent: 'counter' }] });
+    expect(first).toHaveProperty('request', expect.any(String));
+    expect(repeat).toEqual(first);
   });
 
   test('the page says at once what a pending agent, a lost host and a lost majority prevent', async () => {

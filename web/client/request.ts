@@ -20,6 +20,8 @@ export interface RequestOptions {
   method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   body?: unknown;
   signal?: AbortSignal;
+  /** Requests with the same key take effect once. */
+  idempotencyKey?: string;
   /** Keeps all digits of numbers, for `JSON.stringify`: for the data of users. */
   exact?: boolean;
 }
@@ -31,13 +33,15 @@ const unreachable = (method: string): RequestFailed =>
   );
 
 /** Sends a request with the token. Throws `RequestFailed` unless it succeeds; a refused token logs out. */
-export async function send(path: string, { method = 'GET', body, signal }: RequestOptions): Promise<Response> {
+export async function send(path: string, options: RequestOptions): Promise<Response> {
+  const { method = 'GET', body, signal, idempotencyKey } = options;
   const sentToken = token.peek();
   const response = await fetch(base + path, {
     method,
     headers: {
       authorization: `Bearer ${sentToken}`,
       ...(body !== undefined && { 'content-type': 'application/json' }),
+      ...(idempotencyKey !== undefined && { 'idempotency-key': idempotencyKey }),
     },
     body: body === undefined ? null : JSON.stringify(body),
     signal: signal ?? null,
@@ -57,6 +61,9 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
   const text = await response.text().catch(() => Promise.reject(unreachable(options.method ?? 'GET')));
   return (options.exact ? parseExactly(text) : JSON.parse(text)) as T;
 }
+
+/** A key of 128 random bits. Browsers have no `crypto.randomUUID` on plain HTTP. */
+export const newIdempotencyKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join('-');
 
 /** The path of an agent, or of a part of it such as `/state`. */
 export const agentPath = (agent: string, part = ''): string => `/agents/${encodeURIComponent(agent)}${part}`;

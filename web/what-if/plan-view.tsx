@@ -1,8 +1,8 @@
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Change, Plan } from '../client/answers.ts';
 import { nodeName } from '../client/nodes.ts';
-import { type RequestFailed, request } from '../client/request.ts';
+import { newIdempotencyKey, type RequestFailed, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 import { Answered } from '../parts/answered.tsx';
@@ -29,13 +29,15 @@ function applicationOf({ request: { kind, node = '', deploy }, moves }: Plan) {
 }
 
 function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
+  // One key for each plan: without it, a repeat after a lost answer would be refused as outdated by its own effect.
+  const idempotencyKey = useMemo(newIdempotencyKey, [plan]);
   const application = applicationOf(plan);
   if (application === undefined) return null;
   const { verb, what, more, done, next } = application;
   const act = async (): Promise<string> => {
     const moves = plan.moves.map(({ agent, to }) => ({ agent, to }));
     const body = { version: plan.version, request: plan.request, moves };
-    await request('/plan/apply', { method: 'POST', body }).catch((error: RequestFailed) => {
+    await request('/plan/apply', { method: 'POST', body, idempotencyKey }).catch((error: RequestFailed) => {
       if (error.code !== 'planOutdated') throw error;
       onOutdated();
       throw new Error('The cluster has changed since this plan was made. Nothing was changed. Go back for a new plan.');
