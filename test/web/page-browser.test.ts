@@ -109,6 +109,17 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await expect.poll(() => asked('plan'), { timeout }).toMatchObject([{ asked: { remoteSite: 'eu-1' } }]);
   });
 
+  test('the page asks for the tasks of an agent at a remote site', async () => {
+    agents.push(agentView('far', { host: undefined, site: { name: 'eu-1', cutSinceMs: undefined } }));
+    const page = await open(await tokenFor('read'));
+    await page.goto(`${here.url}/#/agents/far?panel=tasks`);
+    await page
+      .getByText(/poison|runs nowhere/)
+      .first()
+      .waitFor();
+    expect(await page.locator('main').innerText()).not.toContain('runs nowhere');
+  });
+
   test('a drain is drawn as a plan, is sent only after its confirmation, and is repeated under the same key', async () => {
     const page = await open(await tokenFor('operate'));
     await link(page, 'node-3').click();

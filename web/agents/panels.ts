@@ -22,7 +22,9 @@ interface Panel {
 const atLeader = (): string | undefined =>
   notReady.value === undefined ? undefined : 'Only a leader can explain a placement, and this node hears none.';
 
-function atHost({ id, status, host, partition }: Agent): string | undefined {
+function atHost({ id, status, host, partition, site }: Agent): string | undefined {
+  // An agent at a remote site has no host here. Home passes the request on, or says at once why it cannot.
+  if (site && status !== 'pending') return undefined;
   if (status === 'pending' || host === null)
     return `${id} runs nowhere, so no node can answer this. Placement says why.`;
   // A branch may answer, also on another node than the host.
