@@ -165,6 +165,20 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(await page.getByRole('alert').count()).toBe(0);
   });
 
+  test('an open confirmation ends with its token', async () => {
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/agents/counter`);
+    await button(page, 'Delete…').click();
+    const json = { error: { code: 'tokenInvalid', message: 'it has expired' } };
+    await page.route('**/agents/counter', (route) => route.fulfill({ status: 401, json }), { times: 1 });
+    await button(page, 'Delete').click();
+    await page.getByLabel('Or paste a token').fill(await tokenFor('read'));
+    await page.keyboard.press('Enter');
+    await page.getByText('role read').waitFor();
+    expect(await page.getByRole('dialog').count()).toBe(0);
+    expect(await page.getByText('it has expired').count()).toBe(0);
+  });
+
   test('a dead-lettered task is a problem until it is cancelled', async () => {
     const page = await open(await tokenFor('task'));
     await page.getByText('1 thing needs attention').waitFor();

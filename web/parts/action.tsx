@@ -5,6 +5,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Role } from '../../node/core/model/access/listed-token.ts';
 import { may } from '../client/caller.ts';
 import { notReady } from '../client/nodes.ts';
+import { token } from '../client/token.ts';
 
 interface ActionProps {
   /** Text of the button, and of the button that confirms. */
@@ -24,6 +25,12 @@ interface ActionProps {
 const asked = signal<ActionProps | undefined>(undefined);
 const outcome = signal('');
 const outcomeShownMs = 8_000;
+
+// The next token may be one of another person or cluster.
+token.subscribe(() => {
+  asked.value = undefined;
+  outcome.value = '';
+});
 
 /** A button that changes the cluster, after a confirmation. It is missing if the role forbids it, or no leader could decide. */
 export function Action(props: ActionProps) {
