@@ -247,7 +247,12 @@ async function loadTracing(environment: Environment, id: string, log: Logger): P
   const { tracingVariables: variables, name, site } = environment;
   if (variables === undefined) return undefined;
   const bundle: { startTracing: typeof startTracing } = await loader.importModule('./tracing.mjs');
-  return bundle.startTracing({ variables, node: { id, name, site }, log: (level, text) => log[level](text) });
+  return bundle.startTracing({
+    variables,
+    environment: process.env,
+    node: { id, name, site },
+    log: (level, text) => log[level](text),
+  });
 }
 
 /** Loads the bundle with the API of the earlier system, if it is switched on. */

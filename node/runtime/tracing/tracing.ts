@@ -9,10 +9,12 @@ import { modelSpansOf, type StartModelSpan } from './model-span.ts';
 import { NodeSpans } from './node-spans.ts';
 import { type RequestSpan, startRequestSpan } from './request-span.ts';
 import { ChosenIds, RunSpans } from './run-spans.ts';
-import { readSettings, type Variables, type Warn } from './settings.ts';
+import { readSettings, type TracingSettings, type Variables, type Warn } from './settings.ts';
 
 export interface TracingInit {
   variables: Variables;
+  /** The environment of the process itself, which the exporter reads. It is left as it was. */
+  environment: NodeJS.ProcessEnv;
   node: NodeIdentity;
   log(level: 'info' | 'warn', text: string): void;
 }
@@ -33,14 +35,17 @@ const warningIntervalMs = 60_000;
  * Sets up the SDK; undefined if the variables leave tracing off. Spans wait in a bounded queue and leave in the
  * background, so a collector that is slow or down costs spans and never holds up the node.
  */
-export function startTracing({ variables, node, log }: TracingInit): Tracing | undefined {
+export function startTracing({ variables, environment, node, log }: TracingInit): Tracing | undefined {
   const settings = readSettings(variables, (text) => log('warn', text));
   if (settings === undefined) return undefined;
-  const { url, headers, sampler, batch } = settings;
+  const { url, sampler, batch } = settings;
   // The origin has neither the password nor the query of the address.
   const { origin } = new URL(url);
   const warn = (): Warn => rateLimited((text) => log('warn', text));
-  const exporter = reportingFailures(new OTLPTraceExporter({ url, headers }), origin, warn());
+  // The exporter checks its variables while it is made, and each invalid one gets a warning.
+  logSdkWarnings((text) => log('warn', text));
+  const exporter = reportingFailures(createExporter(settings, environment), origin, warn());
+  logSdkWarnings(warn());
   const idGenerator = new ChosenIds();
   const provider = new TracerProvider({
     sampler,
@@ -50,7 +55,6 @@ export function startTracing({ variables, node, log }: TracingInit): Tracing | u
       .merge(detectResources({ detectors: [envDetector] })),
     spanProcessors: [new BatchSpanProcessor({ exporter, ...batch })],
   });
-  logSdkWarnings(warn());
   const tracer = provider.getTracer(productName);
   const spans = new NodeSpans(tracer);
   log('info', `traces are sent to ${origin}`);
@@ -64,6 +68,17 @@ export function startTracing({ variables, node, log }: TracingInit): Tracing | u
       await Promise.race([provider.shutdown().catch(() => {}), delay(flushWithinMs, undefined, { ref: false })]);
     },
   };
+}
+
+/** The exporter would add the headers of the environment to the given ones, also invalid ones that fail each export. */
+function createExporter({ url, headers }: TracingSettings, environment: NodeJS.ProcessEnv): SpanExporter {
+  const hidden = Object.entries(environment).filter(([name]) => /^OTEL_EXPORTER_OTLP_(TRACES_)?HEADERS$/.test(name));
+  for (const [name] of hidden) delete environment[name];
+  try {
+    return new OTLPTraceExporter({ url, headers });
+  } finally {
+    Object.assign(environment, Object.fromEntries(hidden));
+  }
 }
 
 function rateLimited(warn: Warn): Warn {
@@ -93,9 +108,13 @@ function reportingFailures(exporter: SpanExporter, origin: string, warn: Warn): 
   };
 }
 
-/** The SDK warns of a full queue. The further arguments of its warnings are left out, as they may hold an answer. */
+/**
+ * The SDK warns of invalid variables and of a full queue. The further arguments of its warnings are left out, as they
+ * may hold an answer.
+ */
 function logSdkWarnings(warn: Warn): void {
   const ignore = (): void => {};
   const logger = { error: ignore, info: ignore, debug: ignore, verbose: ignore };
-  diag.setLogger({ ...logger, warn: (text) => warn(`OpenTelemetry: ${text}`) }, DiagLogLevel.WARN);
+  const options = { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true };
+  diag.setLogger({ ...logger, warn: (text) => warn(`OpenTelemetry: ${text}`) }, options);
 }
