@@ -93,6 +93,28 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.waitForURL(/#\/agents\/counter$/);
   });
 
+  test('the view Time marks a gap only if the node has forgotten the last event that the page has', async () => {
+    here.node.report(1, 'agentPlaced', { agent: 'counter', host: nodeView(2).id });
+    const page = await open(await tokenFor('read'));
+    const setHidden = (value: boolean) =>
+      page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${value}, configurable: true });
+        document.dispatchEvent(new Event('visibilitychange'))`);
+    await link(page, 'Time').click();
+    await page.getByText('of 1 events in view').waitFor();
+    await setHidden(true);
+    here.node.report(50, 'agentActive', { agent: 'counter', host: nodeView(2).id });
+    await setHidden(false);
+    await page.getByText('of 2 events in view').waitFor();
+    await setHidden(true);
+    const { reports } = here.node;
+    const since = reports.since.bind(reports);
+    reports.since = (index) => since(Math.max(index, 59));
+    here.node.report(60, 'agentActive', { agent: 'counter', host: nodeView(3).id });
+    await setHidden(false);
+    // The fourth event is the mark of the gap.
+    await page.getByText('of 4 events in view').waitFor();
+  });
+
   test('a cut line is a problem on both sides, and the text of a site stays text', async () => {
     const intents = [intentView({ outcome: 'refused', reason: hostile })];
     const site = siteView({ state: 'autonomous', pending: 1, intents });

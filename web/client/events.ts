@@ -62,15 +62,34 @@ interface Listener<T> {
   onEvent(event: T): void;
 }
 
-/** Follows the events after a log index until the connection ends. */
-export const followEvents = (since: number, stop: AbortSignal, listener: Listener<ClusterEvent>): Promise<void> =>
-  readStream(`/events?since=${since}`, stop, {
+/** The page's own event for a gap before `next`. */
+const gapBefore = (next: ClusterEvent): ClusterEvent => ({
+  index: 0,
+  at_ms: next.at_ms,
+  kind: 'eventsMissed',
+  level: 'info',
+  text: 'the page may have missed events before this time: the node no longer has them',
+  details: {},
+});
+
+/**
+ * Follows the events after a log index until the connection ends. The stream does not tell of a gap, so the last known
+ * event is asked for again: a node that still has it has the later ones as well.
+ */
+export function followEvents(since: number, stop: AbortSignal, listener: Listener<ClusterEvent>): Promise<void> {
+  const lastIndex = events.peek().reduce((last, { index }) => (index <= since ? Math.max(last, index) : last), 0);
+  let awaitsOverlap = lastIndex > 0;
+  return readStream(`/events?since=${awaitsOverlap ? lastIndex - 1 : since}`, stop, {
     ...listener,
     onEvent({ data }) {
       const event = JSON.parse(data) as ClusterEvent;
-      if (isShown(event)) listener.onEvent(event);
+      if (!isShown(event)) return;
+      if (awaitsOverlap && event.index > since) listener.onEvent(gapBefore(event));
+      if (event.index > 0) awaitsOverlap = false;
+      listener.onEvent(event);
     },
   });
+}
 
 /** Reads server-sent events until the connection ends. `EventSource` could not send the token. */
 export async function readStream(

@@ -13,6 +13,8 @@ export interface Hosted {
 const lasting = Number.POSITIVE_INFINITY;
 /** A node keeps these events beyond its log, so older ones than the others say nothing about a gap in between. */
 const keptLonger = /^(member|drain|votersChanged$|\w+Recovered$)/;
+/** Events may be missing before these. The page makes `eventsMissed` itself. */
+const afterGap = new Set(['logPassedOver', 'clusterRecovered', 'eventsMissed']);
 
 /** The same name gets the same colour in every browser. */
 function colourOf(agent: string): number {
@@ -50,7 +52,7 @@ export class Spans {
 
   add(mark: Mark): void {
     if (!keptLonger.test(mark.code)) this.#completeFromMs ??= mark.atMs;
-    if (mark.code === 'logPassedOver' || mark.code === 'clusterRecovered') this.#forget(mark.atMs);
+    if (afterGap.has(mark.code)) this.#forget(mark.atMs);
     for (const agent of textsIn(mark.source.details[mark.code === 'agentsCreated' ? 'agents' : 'gave_way'])) {
       this.#leave(agent, mark.atMs);
       if (!this.#stays.has(agent)) this.#stays.set(agent, null);

@@ -34,6 +34,15 @@ function afterKill(): ScriptedCluster {
 }
 
 describe('the bars of a live cluster', () => {
+  test('after missed events, the lists tell the present', () => {
+    const { nodes, events } = knownOf(afterKill());
+    const atMs = (events.at(-1)?.at_ms ?? 0) + 1;
+    const gap = { index: 0, at_ms: atMs, kind: 'eventsMissed', level: 'info', text: '', details: {} } as const;
+    const agents = [{ id: 'a', host: idOf(2) }];
+    const ofAgent = bars(historyOf({ nodes, events: [...events, gap], agents })).filter((bar) => / a( …)?$/.test(bar));
+    expect(ofAgent).toEqual(['… node-2 a …', 'node-1 a', 'node-3 a']);
+  });
+
   test('a killed leader is off, and its leadership and its agent go to other nodes', () => {
     const history = historyOf(knownOf(afterKill()));
     expect(bars(history)).toEqual([
