@@ -1,6 +1,7 @@
 import type { Report } from '../../node/core/interface/effect.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
-import { type Checker, Violation } from '../engine/checker.ts';
+import type { BurstChecker } from '../clients/burst.ts';
+import { Violation } from '../engine/checker.ts';
 
 /** Allowance for headers, for the gossip beside a burst, and for a few repetitions, as a factor on the necessary bytes. */
 const overheadMax = 1.5;
@@ -9,7 +10,7 @@ const overheadMax = 1.5;
  * A burst of large requests on narrow lines is no failure. No node is suspected, the leader stays, and little is sent twice:
  * repetitions of messages that are only queued would congest the lines further.
  */
-export class StableUnderLoad implements Checker {
+export class StableUnderLoad implements BurstChecker {
   readonly name = 'eventually-stable-under-load';
   /** The term at the start of the burst; undefined outside it. */
   #term: number | undefined;
@@ -25,7 +26,6 @@ export class StableUnderLoad implements Checker {
       this.#fail(`${details['leader']} replaces a healthy leader (${details['reason']})`);
   }
 
-  /** `necessaryBytes`: the size of the requests' data, once for each node that has to get it. */
   end(sentBytes: number, necessaryBytes: number): void {
     this.#term = undefined;
     if (sentBytes > overheadMax * necessaryBytes)

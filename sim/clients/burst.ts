@@ -2,8 +2,7 @@ import type { Operation } from '../../node/core/interface/operation.ts';
 import { limits, type Settings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { backlogBytesMin } from '../../node/core/wire/send-queue.ts';
-import { StableUnderLoad } from '../checkers/eventually-stable-under-load.ts';
-import { Violation } from '../engine/checker.ts';
+import { type Checker, Violation } from '../engine/checker.ts';
 import type { Program } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
@@ -23,6 +22,13 @@ export interface BurstSettings {
   bytes: number;
   /** A node's bandwidth is this times the number of the other nodes. */
   bytesPerMsPerPeer: number;
+}
+
+/** The checker that judges a burst. */
+export interface BurstChecker extends Checker {
+  begin(term: number): void;
+  /** `necessaryBytes`: the size of the requests' data, once for each node that has to get it. */
+  end(sentBytes: number, necessaryBytes: number): void;
 }
 
 const type = 'heavy';
@@ -84,9 +90,10 @@ export class Burst {
   readonly #ledger: Ledger;
   readonly #settings: BurstSettings;
   readonly #random: Random;
-  readonly #checker = new StableUnderLoad();
+  readonly #checker: BurstChecker;
 
-  constructor(world: World, ledger: Ledger, settings: BurstSettings) {
+  constructor(world: World, ledger: Ledger, settings: BurstSettings, checker: BurstChecker) {
+    this.#checker = checker;
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;

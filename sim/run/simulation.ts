@@ -26,6 +26,7 @@ import { expectMajorityProgress } from '../checkers/eventually-progress.ts';
 import { allowancesOf, Prompt, slownessOf } from '../checkers/eventually-prompt.ts';
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
+import { StableUnderLoad } from '../checkers/eventually-stable-under-load.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
@@ -850,7 +851,7 @@ export class Simulation {
     this.#prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();
-    if (this.plan.burst) new Burst(world, this.ledger, this.plan.burst).run(this.patienceMs);
+    if (this.plan.burst) new Burst(world, this.ledger, this.plan.burst, new StableUnderLoad()).run(this.patienceMs);
     if (this.plan.disaster) new Disaster(this, this.plan.disaster, settleWithinMs).run();
     world.act('phase', 'world', 'every promise held');
   }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { StableUnderLoad } from '../../../../sim/checkers/eventually-stable-under-load.ts';
 import { Burst, type BurstSettings } from '../../../../sim/clients/burst.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { World } from '../../../../sim/world/world.ts';
@@ -10,7 +11,8 @@ function burstOf(kind: BurstSettings['kind'], bytesPerMsPerPeer: number): () => 
   const ledger = new Ledger(() => world.instances());
   world.watch(ledger);
   awaitSettled(world, [], settleWithinMs);
-  return () => new Burst(world, ledger, { kind, count: 96, bytes: 60_000, bytesPerMsPerPeer }).run(settleWithinMs);
+  const settings = { kind, count: 96, bytes: 60_000, bytesPerMsPerPeer };
+  return () => new Burst(world, ledger, settings, new StableUnderLoad()).run(settleWithinMs);
 }
 
 test.each(['command', 'step'] as const)(
