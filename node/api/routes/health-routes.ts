@@ -16,7 +16,7 @@ export const healthRoutes: readonly Route[] = [
     method: 'GET',
     url: '/health/ready',
     summary: 'Reports whether the node is a member and hears a leader with a majority',
-    description: 'The status is 503 while the node is not ready, also while its disk has finished no write for 5 s.',
+    description: 'The status is 503 while the node is not ready, also while its disk hangs.',
     answer: Type.Object({ ready: flag(), reason: text() }),
     open: true,
     handle(api, _request, reply) {

@@ -65,7 +65,7 @@ export class DiskWatchdog {
   /** Why the disk keeps this node from serving users; undefined when it does not. */
   whyNotReady(): string | undefined {
     const stall = this.#stall;
-    if (stall === undefined || stall.waitedMs < stalledMs) return undefined;
+    if (stall === undefined || stall.waitedMs < Math.max(stalledMs, stall.transferMs)) return undefined;
     return `its disk has finished no write for ${secondsOf(stall)} s`;
   }
 }

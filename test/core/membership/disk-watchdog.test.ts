@@ -69,3 +69,11 @@ test('a write gets one more second for each MB, and those that queue behind it a
   expect(pass(69_000)).toBeUndefined();
   expect(pass(2_000)).toBeDefined();
 });
+
+test('a node stays ready while a large write may still be at work', () => {
+  const { watchdog, pass } = writing(10e6);
+  pass(9_900);
+  expect(watchdog.whyNotReady()).toBeUndefined();
+  pass(100);
+  expect(watchdog.whyNotReady()).toBeDefined();
+});
