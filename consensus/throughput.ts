@@ -1,6 +1,6 @@
 /**
- * Samples are this many times shorter than the period, and are scaled up. A slow disk confirms in bursts with long pauses
- * between them, and a whole period would take it for a slow line.
+ * The estimate is extrapolated from a part of the period. A slow disk confirms in bursts, and averaged over a whole period
+ * these would look like a slow line.
  */
 const samplesPerPeriod = 3;
 

@@ -74,7 +74,8 @@ const gapBefore = (next: ClusterEvent): ClusterEvent => ({
 
 /**
  * Follows the events after a log index until the connection ends. The stream does not tell of a gap, so the last known
- * event is asked for again: a node that still has it has the later ones as well.
+ * event is asked for again: a node that still has it has the later ones as well. That misses a gap after an event about
+ * members, which a restarted node keeps beyond its log.
  */
 export function followEvents(since: number, stop: AbortSignal, listener: Listener<ClusterEvent>): Promise<void> {
   const lastIndex = events.peek().reduce((last, { index }) => (index <= since ? Math.max(last, index) : last), 0);

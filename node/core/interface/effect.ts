@@ -138,7 +138,7 @@ export type Effect =
   | { type: 'wakeAt'; atMs: number }
   /**
    * Ends the process with this exit code: the node has left the cluster, or cannot continue. `urgent`: without waiting
-   * for pending writes. No effect behind it is carried out.
+   * for pending writes. Once it is carried out, no other effect is.
    */
   | { type: 'exit'; code: number; reason: string; urgent?: boolean };
 

@@ -5,7 +5,7 @@ const framesMax = 8_192;
 const bytesMax = 16 * 1024 * 1024;
 /** Factor on both limits for frames that pass the backlog. */
 const passingReserve = 1.125;
-/** A passing frame up to this size, such as a heartbeat, never waits for the share of the others. */
+/** A passing frame up to this size, such as a heartbeat, lets no further frame of the backlog go first. */
 const smallBytesMax = 1024;
 
 /**
