@@ -85,6 +85,20 @@ test('a drain that goes on after a snapshot is written like one without a snapsh
   expect(encodeState(some)).toEqual(encodeState(stateAfter([...begun, ...overdue])));
 });
 
+test("an agent's upgrade that goes on after a snapshot is written like one without a snapshot", () => {
+  const rules = { request: undefined, maxFailures: 1, settleMs: 10 };
+  const begun: Draft[] = [
+    ...deployed,
+    ...placed,
+    { kind: 'agentActive', agent: 'a-1', epoch: 5 } as Draft,
+    { kind: 'rolloutBegin', type: 't', source: 'export default { handle() {} }', ...rules },
+    { kind: 'migrationBegin', agent: 'a-1', after: 5, target: 'n1', boot: 1, reason: 'upgrade', version: 2 },
+  ];
+  const prepared: Draft[] = [{ kind: 'migrationPrepared', agent: 'a-1', since: begun.length, bytes: 1 }];
+  const some = stateAfter(prepared, copyOf(stateAfter(begun)));
+  expect(encodeState(some)).toEqual(encodeState(stateAfter([...begun, ...prepared])));
+});
+
 describe('limits of the cluster state', () => {
   test('a decision lists a limited number of nodes and counts the others', () => {
     const node = (n: number) => ({ node: `n${n}`, name: `node-${n}` });

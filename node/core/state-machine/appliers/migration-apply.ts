@@ -10,6 +10,9 @@ import { capabilitiesAt, versionOf } from '../type-version.ts';
 import { needsOnMove } from './group-apply.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
 
+/** These fields come last, where a migration from a snapshot gets them as well: equal states have equal bytes. */
+const setLater = { preparedBytes: undefined, epoch: undefined };
+
 type MigrationAppliers = {
   [K in MigrationCommand['kind']]: (
     state: ClusterState,
@@ -48,9 +51,7 @@ export const migrationAppliers: MigrationAppliers = {
       ...(drains && { drains }),
       ...(needs && { needs }),
     };
-    // Fields that are set later come last, in the order in which a snapshot restores them.
-    const later = { preparedBytes: undefined, epoch: undefined };
-    const migration = { since: index, sinceMs: atMs, target, boot, reason, ...more, ...later };
+    const migration = { since: index, sinceMs: atMs, target, boot, reason, ...more, ...setLater };
     state.changeAgent(agent, { migration });
     const text = `${id} moves to ${targetText(state, migration)}: ${reason}`;
     const details = {
@@ -144,8 +145,7 @@ function beginUpgrade(
   if (rollout.phase === 'forward' && at !== undefined && at.agent !== id && isBusy(state, at.agent, rollout.since)) {
     return refuse(`${at.agent} is upgraded first`);
   }
-  const migration = { since: index, sinceMs: atMs, target, boot, reason, preparedBytes: undefined, epoch: undefined };
-  state.changeAgent(agent, { migration: { ...migration, version } });
+  state.changeAgent(agent, { migration: { since: index, sinceMs: atMs, target, boot, reason, version, ...setLater } });
   const failures = at?.agent === id ? at.failures : 0;
   if (rollout.phase === 'forward') {
     state.types.set(type.type, { ...type, rollout: { ...rollout, at: { agent: id, failures } } });
