@@ -250,7 +250,7 @@ def _checked(agent, state, text):
 
 
 def _check_keys(agent, dicts):
-    advice = "Use strings as keys, or convert the keys back in `restore`."
+    advice = "Use strings as keys, or convert the keys back in `restore`"
     for each in dicts:
         is_text = [issubclass(kind, str) for kind in set(map(type, each))]
         if all(is_text):
@@ -258,13 +258,13 @@ def _check_keys(agent, dicts):
         if not agent._is_warned_of_keys:
             agent._is_warned_of_keys = True
             key = next(key for key in each if not isinstance(key, str))
-            print(f"The state has the key {key!r}, which a restore turns into {_dumps(key)!r}. {advice}", file=sys.stderr)
+            print(f"The state has the key {key!r}, which a restore turns into {_dumps(key)!r}. {advice}.", file=sys.stderr)
         if any(is_text):
             others = [key for key in each if not isinstance(key, str)]
             for key, written in zip(others, _dumps(others)[1:-1].split(",")):
                 if written in each:
                     problem = f"a dict of the state has the keys {key!r} and {written!r}, which are the same in JSON"
-                    raise ValueError(f"{problem}. The state is unchanged. {advice}")
+                    raise ValueError(f"{problem}. {advice}")
 
 
 def _base64(data):
