@@ -18,7 +18,7 @@ export interface BurstSettings {
   kind: (typeof kinds)[number];
   /** Number of requests, which are all sent at once. */
   count: number;
-  /** Size of what is large. */
+  /** Size of each command, payload, result or state. */
   bytes: number;
   /** A node's bandwidth is this times the number of the other nodes. */
   bytesPerMsPerPeer: number;

@@ -87,7 +87,7 @@ test('a full agent takes no further call while it cannot forget the calls that i
 
 test('what a called run streams while the agent of its caller is full reaches the readers', async () => {
   const cluster = new SmallCluster({ limits });
-  const pieces = [...'abcdef'].map((letter) => letter.repeat(1_500));
+  const pieces = [...'abcdef'].map((character) => character.repeat(1_500));
   const part = flow('part', (run) =>
     run.stream('text', async function* () {
       for (const piece of pieces) yield await cluster.pause(500).then(() => piece);
@@ -114,6 +114,6 @@ test('what a called run streams while the agent of its caller is full reaches th
   await cluster.settle(cluster.service.cancel(other, 'test'));
   await cluster.settle(cluster.service.retry({ ...failed, ...run }));
   expect(await cluster.end(run)).toBe('done');
-  const letters = (await cluster.events(run)).flatMap((event) => ('text' in event ? event.text.charAt(0) : []));
-  expect(letters.join('')).toBe('abcdef');
+  const initials = (await cluster.events(run)).flatMap((event) => ('text' in event ? event.text.charAt(0) : []));
+  expect(initials.join('')).toBe('abcdef');
 });

@@ -17,7 +17,7 @@ interface Stall {
   /** Time that the slowest working disk needs for the batches that were pending then, ms. */
   transferMs: number;
   waitedMs: number;
-  /** The part of `waitedMs` in which another node led a majority. */
+  /** The part of `waitedMs` in which another node led a majority, so that this one could be replaced. */
   aloneMs: number;
 }
 

@@ -5,7 +5,7 @@ import { type Checker, Violation } from '../../../engine/checker.ts';
 import { resultWritesIn } from '../../../oracle/results-on-disk.ts';
 import { operationIn } from './retry-has-age.ts';
 
-/** An age lacks the time in the network. One that is too low by more than this may pass for that of a new request. */
+/** The age that a retry reports omits its time in the network, ms. After a longer transit it may look like a new request. */
 const transitMsMax = 900;
 
 /** What a node has seen of a client's task. */
