@@ -165,7 +165,7 @@ export interface Settings extends TaskLimits {
    * nodes.
    */
   stateFetchBytesMax: number;
-  /** Smallest window of unanswered steps to one holder, for all agents together; see `StepWindows`. */
+  /** Smallest window of unanswered steps to one holder, and of commands to the leader; see `SendWindows`. */
   stepWindowBytes: number;
   /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
   copyingBytesMax: number;

@@ -6,12 +6,12 @@ import { limits, replicatedBytesMax } from '../model/settings.ts';
 import { fits } from '../model/state-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import type { Checkpoint, Known, MessageOf, NodeId, TaskResult } from '../wire/message.ts';
+import { SendWindows } from '../wire/send-windows.ts';
 import { HolderCopies } from './holder-copies.ts';
 import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
 import { StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
 import { encodeManifest } from './state-manifest.ts';
-import { StepWindows } from './step-windows.ts';
 import { type ResultsAhead, StoredResults } from './stored-results.ts';
 import { StoredState } from './stored-state.ts';
 import { Sweep } from './sweep.ts';
@@ -54,7 +54,7 @@ export class Holder {
   /** The limit on requested bytes, shared by all states that this node fetches, as a holder or to run an agent. */
   readonly window: FetchWindow;
   /** The limit on the steps that this node's agents have sent to other holders. */
-  readonly stepWindows: StepWindows;
+  readonly stepWindows: SendWindows;
   readonly #copies: HolderCopies;
   readonly #sweep = new Sweep();
 
@@ -68,7 +68,7 @@ export class Holder {
     this.#context = context;
     this.#isOver = isOver;
     this.window = new FetchWindow(context.settings.stateFetchBytesMax);
-    this.stepWindows = new StepWindows(context);
+    this.stepWindows = new SendWindows(context);
     this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
     if (restored.strays.length > 0) {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));

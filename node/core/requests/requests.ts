@@ -20,6 +20,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { whyRevoked } from './access/revoked-tokens.ts';
+import { CommandWindows } from './command-windows.ts';
 import { refuseInLog } from './conclusion.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
 import { HostAsks } from './host-asks.ts';
@@ -163,6 +164,7 @@ export class Requests {
   readonly #tasks = new Map<string, PendingOperation>();
   readonly #room: RequestRoom;
   readonly #lineQueues = new LineQueues();
+  readonly #commandWindows: CommandWindows<PendingOperation>;
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
   #heldOperations: { operation: Operation; info: RequestInfo; done: Done }[] = [];
   /** Commands that have a serial number and no answer, by that number. Limited as all pending requests are. */
@@ -186,6 +188,7 @@ export class Requests {
     this.#events = init.events;
     this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
+    this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
     this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, alive, here: tasksHere });
@@ -334,6 +337,7 @@ export class Requests {
     pending.isToHost = operation.type === 'task' && this.#findsHost(pending, operation, target);
     if (pending.isToHost) return this.#sendToHost(pending, operation as TaskOperation);
     if (target === undefined || (target !== self && !this.#peers.canReach(target))) return;
+    if (changesLog(operation) && !this.#commandWindows.admits(pending, target)) return;
     const by = changesLog(operation) ? this.#numberOf(pending) : undefined;
     // Until this node is a member, a second attempt could not be told from the first.
     if (by === undefined && changesLog(operation)) return;
@@ -478,6 +482,7 @@ export class Requests {
     const { id, operation, by, key, others } = pending;
     this.#pendingOperations.delete(id);
     this.#room.leave(operation);
+    this.#commandWindows.leave(pending);
     if (by !== undefined) this.#operationsBySerial.delete(by.serial);
     if (operation.type !== 'task') return undefined;
     this.#tasks.delete(`${operation.agent}/${operation.task}`);
@@ -636,6 +641,7 @@ export class Requests {
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
     this.#noteAnswered(pending, from, body.byteLength);
+    this.#commandWindows.answered(pending, from);
     this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
   }
 
@@ -754,6 +760,7 @@ export class Requests {
       if (pending.askers.size === 0) this.#follow(this.#remove(pending));
       else if (this.#isDue(pending)) this.#dispatch(pending);
     }
+    this.#commandWindows.tick();
   }
 
   /** Whether the agent has moved to or from a site since the last attempt, or that site's link has changed. */
@@ -802,6 +809,8 @@ export class Requests {
   #whyNotInTime(pending: PendingOperation, ttlMs: number): ConclaveError {
     const { leader, state } = this.#decisions;
     const { self, start, out } = this.#context;
+    const full = pending.tries === 0 && leader !== '' ? this.#commandWindows.whatIsFull(pending) : undefined;
+    if (full !== undefined) return errors.backlogFull(full);
     return whyOverdue(
       {
         ...pending,

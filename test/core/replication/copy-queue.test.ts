@@ -5,8 +5,8 @@ import { Holder } from '../../../node/core/replication/holder.ts';
 import { Replication } from '../../../node/core/replication/replication.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
-import { StepWindows } from '../../../node/core/replication/step-windows.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
+import { SendWindows } from '../../../node/core/wire/send-windows.ts';
 import { nodeContext } from '../node-context.ts';
 
 const statePartBytes = 8;
@@ -45,7 +45,7 @@ class Crowd {
     let newest = stepAt(1);
     const replication = new Replication({
       context: this.#host,
-      holder: { later: (_key, _parts, run) => run(), stepWindows: new StepWindows(this.#host) } as Holder,
+      holder: { later: (_key, _parts, run) => run(), stepWindows: new SendWindows(this.#host) } as Holder,
       agent,
       epoch: 1,
       holders: ['n2'],

@@ -4,8 +4,8 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import type { Holder } from '../../../node/core/replication/holder.ts';
 import { Replication } from '../../../node/core/replication/replication.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
-import { StepWindows } from '../../../node/core/replication/step-windows.ts';
 import type { MessageOf, NodeId } from '../../../node/core/wire/message.ts';
+import { SendWindows } from '../../../node/core/wire/send-windows.ts';
 
 /** A host copies an agent's state to `n2`, which the test plays. */
 function hostOf(sequence: number) {
@@ -27,7 +27,7 @@ function hostOf(sequence: number) {
   const events = { onProgress: () => {}, onDeposed: () => {} };
   const replication = new Replication({
     context,
-    holder: { later: (_name, _parts, run) => run(), stepWindows: new StepWindows(context) } as Holder,
+    holder: { later: (_name, _parts, run) => run(), stepWindows: new SendWindows(context) } as Holder,
     agent: 'a',
     epoch: 7,
     holders: ['n2'],

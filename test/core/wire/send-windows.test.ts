@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
-import { StepWindows } from '../../../node/core/replication/step-windows.ts';
+import { SendWindows } from '../../../node/core/wire/send-windows.ts';
 import { nodeContext } from '../node-context.ts';
 
 const { stepWindowBytes, holderRetryMs } = defaultSettings;
@@ -8,7 +8,7 @@ const { stepWindowBytes, holderRetryMs } = defaultSettings;
 /** Windows with senders by name. `sent` lists the steps in the order in which they got room. */
 function stage() {
   const context = nodeContext({ self: 'n1', settings: defaultSettings });
-  const windows = new StepWindows(context);
+  const windows = new SendWindows(context);
   const senders = { a: {}, b: {}, c: {} };
   const sent: string[] = [];
   const send = (name: keyof typeof senders, bytes = stepWindowBytes, node = 'n2'): void => {

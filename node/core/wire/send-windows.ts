@@ -1,37 +1,45 @@
 import { Throughput } from '../../../consensus/throughput.ts';
-import type { Context } from '../interface/context.ts';
-import type { NodeId } from '../wire/message.ts';
+import type { NodeId } from './message.ts';
 
-/** Steps up to this part of the smallest window are sent at once: hundreds of them together are no burden for a line. */
+/** Messages up to this part of the smallest window are sent at once: hundreds of them together are no burden for a line. */
 const smallShare = 1 / 64;
 /** The largest window, as a multiple of the smallest. */
 const growthMax = 64;
 
+/** What the windows read of their node. The values may change while it runs. */
+export interface WindowContext {
+  readonly nowMs: number;
+  readonly settings: { stepWindowBytes: number; holderRetryMs: number };
+}
+
 interface Window {
   bytes: number;
   throughput: Throughput;
-  /** The unanswered step of each sender. */
+  /** The unanswered message of each sender. */
   sent: Map<object, { bytes: number; atMs: number }>;
   /** The senders that found no room, the one that has waited longest first, each with the function that sends. */
   waiting: Map<object, () => void>;
 }
 
 /**
- * Limits the bytes of unanswered steps that this node has sent to each holder, for all its agents together. Heartbeats
- * share the connection with the steps. Behind a burst of steps and their repetitions they would come too late, and a
- * healthy cluster would lose its leader. So a window grows only with what the holder confirms.
+ * Limits the bytes of unanswered messages to each node, for many senders together: the steps of all agents, or the commands
+ * of all clients. Heartbeats share the connection with them. Behind a burst and its repetitions they would come too late,
+ * and a healthy cluster would lose its leader. So a window grows only with what the node confirms.
  */
-export class StepWindows {
-  readonly #context: Context;
+export class SendWindows {
+  readonly #context: WindowContext;
+  readonly #lostAfterMs: () => number;
   readonly #windows = new Map<NodeId, Window>();
   /** The sender whose turn it is. */
   #served: object | undefined;
 
-  constructor(context: Context) {
+  /** `lostAfterMs`: the time after which a message without an answer takes no room any more. */
+  constructor(context: WindowContext, lostAfterMs = () => context.settings.holderRetryMs) {
     this.#context = context;
+    this.#lostAfterMs = lostAfterMs;
   }
 
-  /** Whether a step may be sent now. If not, `send` is called when there is room. A sender has one step at a time. */
+  /** Whether a message may be sent now. If not, `send` is called when there is room. A sender has one message at a time. */
   take(node: NodeId, sender: object, bytes: number, send: () => void): boolean {
     const { nowMs, settings } = this.#context;
     this.leave(node, sender);
@@ -42,7 +50,7 @@ export class StepWindows {
       this.#windows.set(node, window);
     }
     // A repetition has just freed its own room, and must not take it back.
-    if (this.#isFull(window) || (window.waiting.size > 0 && sender !== this.#served)) {
+    if (window.bytes >= this.sizeOf(node) || (window.waiting.size > 0 && sender !== this.#served)) {
       window.waiting.set(sender, send);
       return false;
     }
@@ -55,7 +63,7 @@ export class StepWindows {
     return this.#windows.get(node)?.waiting.has(sender) === true;
   }
 
-  /** Removes a sender's step from the window, or the sender from the queue. */
+  /** Removes a sender's message from the window, or the sender from the queue. */
   leave(node: NodeId, sender: object): void {
     const window = this.#windows.get(node);
     if (window === undefined) return;
@@ -64,7 +72,7 @@ export class StepWindows {
     window.waiting.delete(sender);
   }
 
-  /** The holder has answered a sender. Other agents have waited longer than that one's next step, so they get the room. */
+  /** The node has answered a sender. Others have waited longer than that one's next message, so they get the room. */
   answered(node: NodeId, sender: object): void {
     const window = this.#windows.get(node);
     window?.throughput.confirmed(window.sent.get(sender)?.bytes ?? 0, this.#context.nowMs, this.#queueMsMax);
@@ -72,15 +80,16 @@ export class StepWindows {
     this.#serve(node);
   }
 
-  /** Time for which a step may wait on the line: well below the time after which it is repeated. */
+  /** Time for which a message may wait on the line: well below the time after which a step is repeated. */
   get #queueMsMax(): number {
     return this.#context.settings.holderRetryMs / 3;
   }
 
-  #isFull({ bytes, throughput }: Window): boolean {
+  /** The present size of a node's window, in bytes. */
+  sizeOf(node: NodeId): number {
     const { nowMs, settings } = this.#context;
-    const grownBytes = settings.stepWindowBytes + throughput.bytesAt(nowMs, this.#queueMsMax);
-    return bytes >= Math.min(grownBytes, growthMax * settings.stepWindowBytes);
+    const grownBytes = this.#windows.get(node)?.throughput.bytesAt(nowMs, this.#queueMsMax) ?? 0;
+    return Math.min(settings.stepWindowBytes + grownBytes, growthMax * settings.stepWindowBytes);
   }
 
   /** Gives free room to the waiting senders in their order. */
@@ -88,7 +97,7 @@ export class StepWindows {
     const window = this.#windows.get(node);
     if (window === undefined) return;
     for (const [sender, send] of window.waiting) {
-      if (this.#isFull(window)) return;
+      if (window.bytes >= this.sizeOf(node)) return;
       window.waiting.delete(sender);
       this.#served = sender;
       send();
@@ -96,11 +105,11 @@ export class StepWindows {
     }
   }
 
-  /** A step without an answer counts as lost after the retry time. */
   tick(): void {
-    const { nowMs, settings } = this.#context;
+    const { nowMs } = this.#context;
+    const lostAfterMs = this.#lostAfterMs();
     for (const [node, { sent, waiting, throughput }] of this.#windows) {
-      for (const [sender, { atMs }] of sent) if (nowMs - atMs >= settings.holderRetryMs) this.leave(node, sender);
+      for (const [sender, { atMs }] of sent) if (nowMs - atMs >= lostAfterMs) this.leave(node, sender);
       this.#serve(node);
       if (sent.size + waiting.size + throughput.bytesAt(nowMs, this.#queueMsMax) === 0) this.#windows.delete(node);
     }
