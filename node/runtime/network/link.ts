@@ -9,9 +9,9 @@ export const directProtocol = '/conclave/direct/1';
 
 /**
  * Small frames are combined into writes of up to this size, and a larger frame is split into such writes, because each
- * write is encrypted in one go.
+ * write is encrypted in one go and no frame can overtake it.
  */
-const writeBytesMax = 256 * 1024;
+const writeBytesMax = 64 * 1024;
 const openTimeoutMs = 5_000;
 const answerMsMaxDefault = 5_000;
 

@@ -1,11 +1,15 @@
 import type { Stream } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
+import { ReceiveWindow } from './receive-window.ts';
 
 /** Fields of a yamux stream that are missing in its public interface. */
 interface Windowed {
   /** Size of the receive window, and how many bytes of it the peer may still send. */
   recvWindow: number;
   recvWindowCapacity: number;
+  /** When the last update was sent (`Date.now()`). Yamux doubles the window if the next one follows soon. */
+  epochStart: number;
+  getRTT(): number;
   sendWindowUpdate(): void;
 }
 
@@ -14,21 +18,27 @@ const usedShareMax = 0.5;
 
 /**
  * Makes a stream send a window update only when half of its window is used up, as other implementations of yamux do.
- * The original sends one for every chunk received, which doubles the number of messages. A stream with unexpected
- * fields stays as it is.
+ * The original sends one for every chunk received, which doubles the number of messages. `ReceiveWindow` sets the size.
+ * A stream with unexpected fields stays as it is.
  */
-export function saveWindowUpdates(stream: Stream): void {
-  const windowed = stream as unknown as Partial<Windowed>;
+export function controlWindow(stream: Stream): void {
+  const windowed = stream as Stream & Windowed;
   const { sendWindowUpdate } = windowed;
-  if (typeof sendWindowUpdate !== 'function' || typeof windowed.recvWindow !== 'number') return;
-  if (typeof windowed.recvWindowCapacity !== 'number') return;
-  let isAccepted = false;
+  if (typeof sendWindowUpdate !== 'function' || typeof windowed.getRTT !== 'function') return;
+  if (typeof windowed.recvWindow !== 'number' || typeof windowed.recvWindowCapacity !== 'number') return;
+  const window = new ReceiveWindow(performance.now());
+  /** The capacity after the last update; undefined before the first one, which also accepts the stream. */
+  let grantedBytes: number | undefined;
   windowed.sendWindowUpdate = () => {
-    const { recvWindow = 0, recvWindowCapacity = 0 } = windowed;
-    // The first window update also accepts the stream.
-    if (isAccepted && recvWindowCapacity > recvWindow * usedShareMax) return;
-    isAccepted = true;
+    const { recvWindow, recvWindowCapacity } = windowed;
+    if (grantedBytes !== undefined) {
+      if (recvWindowCapacity > recvWindow * usedShareMax) return;
+      const bytes = window.resize(grantedBytes - recvWindowCapacity, windowed.getRTT(), performance.now());
+      windowed.recvWindow = bytes;
+      windowed.epochStart = Number.NEGATIVE_INFINITY;
+    }
     sendWindowUpdate.call(stream);
+    grantedBytes = windowed.recvWindowCapacity;
   };
 }
 
@@ -67,7 +77,7 @@ export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
       hooks.onCreateStream = (options) => dropUpdatesWhenClosed(open(options));
       const accept = hooks.onRemoteStream.bind(muxer);
       hooks.onRemoteStream = (stream) => {
-        saveWindowUpdates(stream);
+        controlWindow(stream);
         accept(stream);
       };
       return muxer;

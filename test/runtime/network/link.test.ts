@@ -5,7 +5,8 @@ import { Link } from '../../../node/runtime/network/link.ts';
 import { SendTurns } from '../../../node/runtime/network/send-turns.ts';
 
 const kib = 1024;
-const writeBytesMax = 256 * kib;
+const writeBytesMax = 64 * kib;
+const turnBytesMax = 256 * kib;
 
 /** A link over a stream that records its writes, and the turn of the event loop in which each happened. */
 async function open() {
@@ -61,7 +62,7 @@ test('a large frame is sent in pieces over many turns, and arrives intact and in
     expect(bytes.byteLength).toBeLessThanOrEqual(writeBytesMax);
     byTurn.set(turn, (byTurn.get(turn) ?? 0) + bytes.byteLength);
   }
-  expect(Math.max(...byTurn.values())).toBeLessThan(2 * writeBytesMax);
+  expect(Math.max(...byTurn.values())).toBeLessThan(turnBytesMax + writeBytesMax);
 });
 
 test('a frame whose first piece was sent is completed, however slow the peer is', async () => {
@@ -69,7 +70,7 @@ test('a frame whose first piece was sent is completed, however slow the peer is'
   full.is = true;
   const frames = [frameOf(3 * kib * kib, 1), ...Array.from({ length: 20 }, (_, i) => frameOf(kib * kib, i))];
   for (const frame of frames) link.send(frame);
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < 400; i++) {
     await turns(1);
     drain();
   }
@@ -86,7 +87,7 @@ test('heartbeats keep their place in a short queue, and pass a full one in their
   for (let i = 0; i < 17; i++) link.send(new Uint8Array(kib * kib - (i === 0 ? 2 : 0)).fill(9));
   link.send(Uint8Array.of(3), true);
   link.send(Uint8Array.of(4), true);
-  for (let i = 0; i < 8; i++) {
+  for (let i = 0; i < 32; i++) {
     await turns(1);
     drain();
   }

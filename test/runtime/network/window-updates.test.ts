@@ -1,29 +1,48 @@
 import type { MultiaddrConnection, Stream } from '@libp2p/interface';
 import { multiaddrConnectionPair } from '@libp2p/utils';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { saveWindowUpdates, yamuxWithFewUpdates } from '../../../node/runtime/network/window-updates.ts';
+import { controlWindow, yamuxWithFewUpdates } from '../../../node/runtime/network/window-updates.ts';
+
+const KiB = 1024;
+
+/** An incoming stream of the real muxer. `receive` lets time pass and data arrive, and returns the sender's credit. */
+function incomingStream(roundTripMs: number) {
+  vi.useFakeTimers({ toFake: ['Date', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const muxer = yamuxWithFewUpdates()().createStreamMuxer(multiaddrConnectionPair()[0]);
+  onTestFinished(() => muxer.abort(new Error('the test is over')));
+  const stream = (muxer as unknown as { onCreateStream(options: object): Stream }).onCreateStream({});
+  const inner = stream as unknown as { recvWindowCapacity: number; sendWindowUpdate(): void };
+  const updates = vi.fn();
+  Object.assign(stream, { getRTT: () => roundTripMs, sendFrame: updates });
+  controlWindow(stream);
+  inner.sendWindowUpdate();
+  const receive = (bytes: number, ms: number): number => {
+    vi.advanceTimersByTime(ms);
+    inner.recvWindowCapacity -= bytes;
+    inner.sendWindowUpdate();
+    return inner.recvWindowCapacity;
+  };
+  return { receive, updates };
+}
 
 test('the window is announced when a stream is accepted, and then each time that half of it is used', () => {
-  const told: number[] = [];
-  const stream = {
-    recvWindow: 100,
-    recvWindowCapacity: 100,
-    sendWindowUpdate() {
-      told.push(this.recvWindow - this.recvWindowCapacity);
-      this.recvWindowCapacity = this.recvWindow;
-    },
-  };
-  saveWindowUpdates(stream as unknown as Stream);
-  for (let i = 0; i < 13; i++) {
-    stream.recvWindowCapacity -= 10;
-    stream.sendWindowUpdate();
-  }
-  expect(told).toEqual([10, 50, 50]);
+  const { receive, updates } = incomingStream(1);
+  for (let i = 0; i < 9; i++) receive(32 * KiB, 100);
+  expect(updates.mock.calls.map(([{ length }]) => length)).toEqual([0, 128 * KiB, 128 * KiB]);
+});
+
+test('the window grows on a fast line and shrinks again when the line is slow', () => {
+  const { receive } = incomingStream(1);
+  const fast = Array.from({ length: 100 }, () => receive(64 * KiB, 1));
+  const slow = Array.from({ length: 200 }, () => receive(64 * KiB, 100));
+  expect(Math.max(...fast)).toBeGreaterThanOrEqual(4_096 * KiB);
+  expect(Math.max(...slow.slice(-20))).toBe(256 * KiB);
 });
 
 test('a stream of another kind is not modified', () => {
   const stream = { send: () => true } as unknown as Stream;
-  saveWindowUpdates(stream);
+  controlWindow(stream);
   expect(Object.keys(stream)).toEqual(['send']);
 });
 
