@@ -101,6 +101,26 @@ describe('the removal of a node', () => {
     expect([greeted.has(thief), greeted.has(leader)]).toEqual([false, true]);
   });
 
+  test('a node that ends sends no last message to a removed node whose connection is still open', () => {
+    const cluster = new Cluster('last message', { nodes: 4 }, idle).begin();
+    const { world, leader } = cluster;
+    const [removed = '', ...members] = world.nodes.filter((node) => node !== leader);
+    const told: unknown[] = [];
+    let isShutOut = false;
+    world.watch({
+      did: (node, { type }) => void (isShutOut ||= node === leader && type === 'shutOut'),
+      sent: (node, _cluster, { type }, to) => void (node === leader && type === 'ended' && told.push(to)),
+    });
+    // A paused node does not close its connections when it gets the notice.
+    world.pause(removed);
+    world.request(leader, remove(removed, true));
+    world.runUntil(() => isShutOut, 5_000, 'that the leader has applied the removal');
+    world.setDiskTrouble(leader, 'full');
+    world.request(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
+    world.runUntil(() => told.length > 0, 5_000, 'the last messages');
+    expect(told.sort()).toEqual(members);
+  });
+
   /** Returns a cluster in which a machine has had three identities, of which the last one is alive. */
   function withFormerIdentities() {
     const cluster = new Cluster('former', { nodes: 4, hasNames: true }, idle).begin();
