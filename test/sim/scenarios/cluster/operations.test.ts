@@ -70,6 +70,17 @@ describe('operations under load', () => {
     expect(new Set(names.map((ids) => ids.join(' ')))).toEqual(new Set(['extra-1 extra-2']));
   });
 
+  test('a deployment whose agent is slow to start is answered before a short time limit of the request ends', () => {
+    const settings = { operationTimeoutMs: 2_000 };
+    const cluster = new Cluster('slow start', { nodes: 3, settings }, { agents: 1, clients: 0 }).begin();
+    const [host = '', asked = ''] = others(cluster, cluster.leader);
+    const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
+    cluster.world.pause(host);
+    const outcome = cluster.ask(asked, deployment('slow', { constraints: { affinities } }));
+    expect(outcome).toMatchObject({ ok: true, result: { agents: [{ id: 'slow' }] } });
+    expect(cluster.simulation.ledger.agents.get('slow')?.active).toBeUndefined();
+  });
+
   test('the leader lists a page of the agents, or the subscribers of a topic', () => {
     const cluster = new Cluster('lists', {}, { agents: 4 }).begin();
     const follower = cluster.world.nodes.find((node) => node !== cluster.leader) ?? '';
