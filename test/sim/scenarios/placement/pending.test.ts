@@ -47,3 +47,26 @@ test('each agent that waits for a node costs one log entry, however often nodes 
   world.restart(host);
   cluster.finish();
 });
+
+test('the log says again that an agent waits if its host returns, gets other holders and is then lost', () => {
+  const cluster = new Cluster('waits again', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader, simulation } = cluster;
+  const written = new Set<number>();
+  world.watch({ reported: (_node, { index, kind }) => void (kind === 'agentPending' && written.add(index)) });
+  const active = () => simulation.ledger.agents.get('choosy')?.active;
+  const host = world.nodes.find((node) => node !== leader) ?? '';
+  const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
+  expect(cluster.ask(leader, deployment('choosy', { constraints: { affinities } })).ok).toBe(true);
+
+  // The other nodes still hear the host, so it is not declared dead and keeps its placement.
+  world.cut(host, leader);
+  world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
+  world.heal();
+  const holder = active()?.holders.find((node) => node !== host && node !== leader) ?? '';
+  expect(cluster.ask(leader, { type: 'drain', node: holder }).ok).toBe(true);
+  world.runUntil(() => active()?.holders.includes(holder) === false, 30_000, 'other holders');
+  expect(written.size).toBe(1);
+
+  world.crash(host);
+  world.runUntil(() => written.size === 2, 30_000, 'that the agent waits again');
+});
