@@ -95,6 +95,22 @@ test('agents that are placed together run on a degraded node if the others have 
   expect(told(cluster, 'nodeWell')).toEqual([]);
 });
 
+test('an agent leaves a drained node for a degraded one if no other can take it', () => {
+  const cluster = new Cluster('drained', { nodes: 3, settings: { degradedAfterMs: 500 } }, quiet).begin();
+  const { world, leader } = cluster;
+  const [slow = '', drained = ''] = world.nodes.filter((node) => node !== leader);
+  world.host(slow).disk.slowness = 400;
+  until(cluster, 'it is degraded', () => told(cluster, 'nodeDegraded').length > 0, 60_000);
+  world.host(slow).disk.slowness = 1;
+  // One agent takes the port on the leader, and one on the node that is then drained.
+  cluster.ask(leader, deployment('port', { count: 2, constraints: { ports: [9_000] } }));
+  const hosts = () => ['port-1', 'port-2'].map((agent) => cluster.simulation.ledger.agents.get(agent)?.active?.host);
+  expect(hosts().sort()).toEqual([leader, drained].sort());
+  expect(cluster.ask(leader, { type: 'drain', node: drained })).toMatchObject({ ok: true });
+  world.runUntil(() => hosts().includes(slow), 10_000, 'that the agent runs on the degraded node');
+  expect(told(cluster, 'nodeWell')).toEqual([]);
+});
+
 test('a node on which agents fail to start gets none for a while, then one, and all again once that one has started', () => {
   const cluster = new Cluster('broken runner', {}, quiet).begin();
   const { world, leader } = cluster;
