@@ -11,14 +11,14 @@ const copy = {
   checkpoint: { epoch: 1, sequence: 2, state: empty, results: [{ task: 't', sequence: 2, ok: true }] },
 };
 
-/** The host of an agent with one open branch, which k1 and k2 keep. */
-function stage({ ended = [] as object[], branchesBelow = -1 } = {}) {
-  const context = { self: 'host', nowMs: 0, random: () => 0, settings: defaultSettings };
+/** The host of an agent with an open branch, which k1 and k2 keep; the log lists `others` after that branch. */
+function stage({ others = [] as object[], branchesBelow = -1 } = {}) {
+  const context = { self: 'host', nowMs: 0, random: (): number => 0, settings: defaultSettings };
   const alive = new Set<string>();
   const request = vi.fn<(keeper: string, wanted: unknown, take: (from: string, copy: unknown) => void) => void>();
   const begin = vi.fn<(copy: unknown, done: (answer: unknown) => void) => void>();
   const reportEnd = vi.fn<(done: { reason: string }) => void>();
-  const branches = [{ id: 'b', number: 1, keepers: ['k1', 'k2'], base: { epoch: 1, sequence: 0 } }, ...ended];
+  const branches = [{ id: 'b', number: 1, keepers: ['k1', 'k2'], base: { epoch: 1, sequence: 0 } }, ...others];
   const agent = { id: 'a', branches, branchesBelow };
   const merges = {
     sequence: 1,
@@ -49,7 +49,7 @@ function stage({ ended = [] as object[], branchesBelow = -1 } = {}) {
     request.mock.lastCall?.[2]('k1', { ...copy, checkpoint: { ...copy.checkpoint, ...checkpoint } });
     runFor(1_000);
   };
-  return { alive, request, begin, merges, reportEnd, runFor, handOver };
+  return { context, alive, request, begin, merges, reportEnd, runFor, handOver };
 }
 
 test.each([
@@ -77,6 +77,29 @@ test('a branch is merged at once although its keeper dies again after handing it
   expect(reportEnd).toHaveBeenCalledWith(expect.objectContaining({ branch: 'b', outcome: 'merged' }));
 });
 
+test('branches whose keepers are gone do not take turns for ever while another branch waits', () => {
+  const open = (id: string, keeper: string) => ({ id, number: 1, keepers: [keeper], base: { epoch: 1, sequence: 0 } });
+  const { alive, request, runFor } = stage({ others: [open('c', 'k1'), open('d', 'k1'), open('e', 'k3')] });
+  alive.add('k3');
+  runFor(60_000);
+  expect(request.mock.calls.map(([keeper]) => keeper)).toContain('k3');
+});
+
+test('after a pause a host may ask any keeper, and waits for the answer before it pauses again', () => {
+  const { context, alive, request, begin, runFor } = stage();
+  alive.add('k1').add('k2');
+  runFor(8_000);
+  request.mockClear();
+  context.random = () => 0.5;
+  for (let ticks = 0; ticks < 300 && request.mock.calls.length === 0; ticks++) runFor(100);
+  const [keeper, , take] = request.mock.lastCall ?? [];
+  expect(keeper).toBe('k2');
+  runFor(200);
+  take?.('k2', copy);
+  runFor(100);
+  expect(begin).toHaveBeenCalledOnce();
+});
+
 test('the reason why a merge function crashed is cut so that it fits into a message', () => {
   const { begin, reportEnd, handOver } = stage();
   handOver();
@@ -100,7 +123,7 @@ test.each([
 ])('a late part is forked if the log lists one merged part, may have dropped another, and $why', (row) => {
   const base = { epoch: 1, sequence: 5 };
   const listed = { id: 'b', number: 3, base, sequence: base.sequence, end: { outcome: 'contained', steps: 0 } };
-  const { begin, merges, reportEnd, handOver } = stage({ ended: [listed], branchesBelow: 0 });
+  const { begin, merges, reportEnd, handOver } = stage({ others: [listed], branchesBelow: 0 });
   merges.remembersSince = (sequence) => sequence >= row.remembersFrom;
   handOver({ sequence: row.steps });
   expect(begin, 'a merge could count the tasks of the dropped part twice').not.toHaveBeenCalled();
