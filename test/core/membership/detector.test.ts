@@ -88,6 +88,36 @@ test('in a large cluster a suspicion goes to those that act on it, and by gossip
   expect(rumorsAbout('m19').published).toBe(0);
 });
 
+test('a suspicion that lasts is gossiped although the leader seems to be in reach, and so is its end', () => {
+  const out = new Outbox();
+  const context = {
+    self: 'm00',
+    profile: { name: 'm00' },
+    boot: 1,
+    nowMs: 0,
+    settings: defaultSettings,
+    out,
+    random: () => 0,
+  };
+  const peers = { isConnected: () => true, canReach: () => true, nameOf: (node: string) => node } as unknown as Peers;
+  const detector = new Detector(context as unknown as Context, peers, {
+    accusationsChanged: () => {},
+    patience: () => 1,
+    voters: () => [],
+    leader: () => 'm10',
+  });
+  detector.watch(new Map(nodes.map((node) => [node, 1])));
+  const gossipedUntil = (ms: number): unknown[] => {
+    for (; context.nowMs < ms; context.nowMs += 100) detector.tick();
+    return out.take().flatMap((effect) => (effect.type === 'publish' ? [effect.message.body] : []));
+  };
+  detector.onDisconnected('m02');
+  expect(gossipedUntil(1_500)).toEqual([]);
+  expect(gossipedUntil(2_500)).toMatchObject([{ subject: 'm02', suspect: true }]);
+  detector.onHeard('m02');
+  expect(gossipedUntil(2_600)).toMatchObject([{ subject: 'm02', suspect: false }]);
+});
+
 test('a new member in a large cluster has time to connect before it is probed', () => {
   const out = new Outbox();
   const context = { self: 'm00', profile: { name: 'm00' }, boot: 1, nowMs: 0, settings: defaultSettings, out };
