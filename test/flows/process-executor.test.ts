@@ -1,14 +1,17 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { toBytes } from '../../node/core/primitives/text.ts';
+import { blobLimits } from '../../node/flows/blobs/protocol.ts';
+import type { Blobs } from '../../node/flows/model/value.ts';
 import type { ProcessEvents } from '../../node/runtime/flows/executor-processes.ts';
 import { ProcessExecutor } from '../../node/runtime/flows/process-executor.ts';
 
 /** An executor whose process reads its input only when the test says so. */
-async function stage() {
+async function stage(put: Blobs['put'] = undefined as never) {
   const [fetched, sent, readers]: [string[], string[], (() => void)[]] = [[], [], []];
   let process: ProcessEvents | undefined;
   const broken = vi.fn<(reason: string) => void>();
+  const report = vi.fn<(report: object) => void>();
   const executor = new ProcessExecutor({
     prepare: async () => ({ file: 'code', variables: {} }),
     start(_file, events) {
@@ -19,8 +22,8 @@ async function stage() {
         end() {},
       };
     },
-    blobs: { put: undefined as never, get: async (blob) => toBytes(String(fetched.push(blob))) },
-    events: { report() {}, broken },
+    blobs: { put, get: async (blob) => toBytes(String(fetched.push(blob))) },
+    events: { report, broken },
     print() {},
   });
   const read = async (): Promise<void> => {
@@ -34,6 +37,8 @@ async function stage() {
   return {
     executor,
     broken,
+    report,
+    finish: (key: string, value: string) => process?.line(JSON.stringify({ type: 'done', execution: 1, key, value })),
     exceed: (why: string) => process?.broken(why),
     fetched,
     sent,
@@ -85,4 +90,29 @@ test('the steps of a process that is ended at a limit are dropped before its end
   load();
   exceed('it needs too much memory');
   expect(sent).toEqual(['load', 'drop']);
+});
+
+test.for([
+  ['briefly is stored once', 1_000, 'ab'],
+  ['for as long as the store keeps it is stored again', blobLimits.keptMs, 'abb'],
+] as const)('a large result that waits behind another %s', async ([, waitMs, expected]) => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const room = Promise.withResolvers<void>();
+  let stored = '';
+  const { finish, report } = await stage(async ([first = 0]) => {
+    const blob = String.fromCharCode(first);
+    stored += blob;
+    if (blob === 'a') await room.promise;
+    return blob;
+  });
+  finish('1', 'a'.repeat(100_000));
+  finish('2', 'b'.repeat(100_000));
+  await nextTurn();
+  expect([stored, report.mock.calls]).toEqual(['ab', []]);
+  vi.advanceTimersByTime(waitMs);
+  room.resolve();
+  await nextTurn();
+  expect(report.mock.calls.flat()).toMatchObject([{ value: { blob: 'a' } }, { value: { blob: 'b' } }]);
+  expect(stored).toBe(expected);
 });

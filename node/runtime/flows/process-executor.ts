@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { delayAfter } from '../../core/primitives/backoff.ts';
+import { blobLimits } from '../../flows/blobs/protocol.ts';
 import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '../../flows/hosting/ports.ts';
 import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
 import { type Blobs, isInline, textOf, type Value, valueOf } from '../../flows/model/value.ts';
@@ -21,6 +22,8 @@ const retryPause = { msMin: 100, msMax: 10_000 };
 const fetchesMax = 4;
 /** A module that awaits something for ever still answers pings. */
 const loadedWithinMs = 120_000;
+/** A blob that the journal does not refer to in time is removed, so one of this age is stored again. */
+const unreportedMsMax = blobLimits.keptMs / 6;
 
 /** The object and the field in which a message has users' JSON. */
 function valuePlace(message: object): [holder: Record<string, Value>, field: string] | undefined {
@@ -167,8 +170,15 @@ export class ProcessExecutor implements Executor {
   #pass(report: ExecutorReport): void {
     const [holder = {}, field = ''] = valuePlace(report) ?? [];
     const text = holder[field];
-    const store = async (): Promise<void> => {
+    const put = async (): Promise<void> => {
       holder[field] = (await this.#persist('A value', () => valueOf(text as string, this.#init.blobs))) ?? '';
+    };
+    // Values are stored side by side, and an earlier one may wait for room for days.
+    const store = async (before?: Promise<void>): Promise<void> => {
+      await put();
+      const storedMs = performance.now();
+      await before;
+      if (performance.now() - storedMs > unreportedMsMax) await put();
     };
     const isLarge = typeof text === 'string' && !isInline(text);
     this.#reports.add(
