@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../node/core/model/errors.ts';
 import { limits } from '../../node/core/model/settings.ts';
+import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { RunDetail } from '../../node/flows/model/views.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
@@ -55,6 +56,17 @@ test('events are taken in their order, whether they come before or after the wai
   await cluster.pass(600_000);
   await cluster.settle(cluster.service.signal(run, 'tick', '"late"', 'b'));
   expect(await cluster.end(run)).toEqual(['early', 'late', 'TimeoutError']);
+});
+
+test('a run with a full backlog of events takes the one that it waits for, and no other', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', async (run) => [await run.event('go'), await run.event('item')])]);
+  const run = await cluster.start('work');
+  const send = (name: string, value: number) => cluster.service.signal(run, name, String(value));
+  await cluster.settle(Promise.all(Array.from({ length: flowLimits.signalsMax }, (_, at) => send('item', at))));
+  await expect(cluster.settle(send('item', -1))).rejects.toMatchObject({ code: 'backlogFull' });
+  await cluster.settle(send('go', 7));
+  expect(await cluster.end(run)).toEqual([7, 0]);
 });
 
 test('a sleep keeps its end through crashes', async () => {

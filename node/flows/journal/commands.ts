@@ -4,7 +4,15 @@ import { type Manifest, settingsOf } from '../model/manifest.ts';
 import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
 import { isSameValue } from '../model/value.ts';
 import type { Journal } from './journal.ts';
-import { type ApprovalAnswer, answerApproval, cancelRun, endIfTooLarge, retryRun, takeSignal } from './lifecycle.ts';
+import {
+  type ApprovalAnswer,
+  answerApproval,
+  cancelRun,
+  endIfTooLarge,
+  retryRun,
+  takeSignal,
+  waitFor,
+} from './lifecycle.ts';
 import type { Run } from './run.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;
@@ -62,7 +70,8 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
 function signal(journal: Journal, run: Run, { name, id, value }: CommandOf<'signal'>): boolean | ConclaveError {
   if (run.signals?.has(id)) return false;
   const { signalsMax } = flowLimits;
-  if ((run.signals?.values().filter(Boolean).toArray().length ?? 0) >= signalsMax) {
+  const backlog = run.signals?.values().filter(Boolean).toArray().length ?? 0;
+  if (backlog >= signalsMax && waitFor(run, name) === undefined) {
     return errors.backlogFull({ what: `events that the run "${run.id}" has not asked for`, max: signalsMax });
   }
   if (run.end !== undefined || endIfTooLarge(journal, run)) {

@@ -141,11 +141,15 @@ function passOnUsage(journal: Journal, run: Run, usage: Usage): void {
   endIfTooLarge(journal, run);
 }
 
+/** The oldest operation that waits for an event of this name. */
+export const waitFor = (run: Run, name: string): Operation | undefined =>
+  run.open().find((operation) => operation.kind === 'event' && operation.name === name);
+
 /** Gives the oldest event of this name to the oldest operation that waits for one. */
 export function takeSignal(journal: Journal, run: Run, name: string): void {
   const [signal, sent] = run.signals?.entries().find(([, each]) => each?.name === name) ?? [];
   if (signal === undefined || sent === undefined) return;
-  const waiting = run.open().find((operation) => operation.kind === 'event' && operation.name === name);
+  const waiting = waitFor(run, name);
   if (waiting === undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: waiting.key, signal, value: sent.value });
 }
