@@ -2,9 +2,10 @@ import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../node/core/model/errors.ts';
 import { limits } from '../../node/core/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { RunDetail } from '../../node/flows/model/views.ts';
-import { flow } from '../../sdk/flow/flow.ts';
+import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const asking = flow('ask', (run) => run.approval('Publish?', { text: 'draft', timeout: '3 days' }));
@@ -78,6 +79,57 @@ test('a sleep keeps its end through crashes', async () => {
   await cluster.end(run);
   const { startedMs, endedMs = 0 } = await cluster.detail(run);
   expect(endedMs - startedMs).toBe(2 * 86_400_000);
+});
+
+const hourMs = 3_600_000;
+
+/** A run that fails an hour after it began to wait, and has been failed for a day. */
+async function failedWhile(wait: (run: Run) => Promise<unknown>) {
+  const cluster = new SmallCluster();
+  const failOnce = (run: Run) =>
+    run.step('work', (step) => (step.try === 1 ? Promise.reject(new Error('down')) : 1), { retries: 0 });
+  const work = flow(
+    'work',
+    async (run) => (await Promise.all([wait(run), run.sleep(hourMs).then(() => failOnce(run))]))[0],
+  );
+  cluster.deploy('work', [work]);
+  const run = await cluster.start('work');
+  await cluster.pass(25 * hourMs);
+  const failed = await cluster.detail(run);
+  return { cluster, run, failed, retry: () => cluster.settle(cluster.service.retry({ ...failed, ...run })) };
+}
+
+test.for([
+  ['an approval has the time that it had left', (run: Run) => run.approval('Publish?', { timeout: 3 * hourMs }), 2],
+  ['an event has the time that it had left', (run: Run) => run.event('go', { timeout: 3 * hourMs }), 2],
+  ['a sleep has kept its end', (run: Run) => run.sleep(30 * hourMs), 5],
+] as const)('after a retry and a crash, %s', async ([, wait, hours]) => {
+  const { cluster, run, retry } = await failedWhile(wait);
+  await retry();
+  const dueMs = cluster.nowMs + hours * hourMs;
+  await cluster.pass(1_000);
+  cluster.crash('work-1');
+  await cluster.end(run);
+  expect((await cluster.detail(run)).steps[0]?.closedMs).toBe(dueMs);
+});
+
+test('an approval of a failed run is answered after the retry', async () => {
+  const { cluster, run, failed, retry } = await failedWhile((run) => run.approval('Publish?', { timeout: 3 * hourMs }));
+  const answer = () =>
+    cluster.settle(cluster.service.answer(failed.steps[0]?.approval ?? '', { approved: true, by: 'ada' }));
+  await expect(answer()).rejects.toThrow('is not needed until a retry');
+  await retry();
+  await answer();
+  expect(await cluster.end(run)).toEqual({ approved: true, by: 'ada' });
+});
+
+test('a retry that an earlier program has written moves no timeout', async () => {
+  const { cluster, run } = await failedWhile((run) => run.approval('Publish?', { timeout: 30 * hourMs }));
+  const agent = cluster.agents.get('work-1') as { bytes: Uint8Array };
+  agent.bytes = toBytes(`${fromBytes(agent.bytes)}1 {"t":"retried","atMs":${cluster.nowMs},"reopened":["3"]}\n`);
+  cluster.crash('work-1');
+  const { startedMs, status, steps } = await cluster.detail(run);
+  expect([status === 'failed', steps[0]?.dueMs]).toEqual([false, startedMs + 30 * hourMs]);
 });
 
 test('an id starts one run, also after agents were added, and another input is refused', async () => {

@@ -61,8 +61,10 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
     const given = before.by === null ? 'has timed out' : `was ${before.approved ? 'given' : 'refused'} by ${before.by}`;
     return errors.approvalAnswered({ approval, answer: given });
   }
-  if (run.end !== undefined)
-    return errors.approvalAnswered({ approval, answer: `is not needed: its run ${hasEnded(run)}` });
+  if (run.end !== undefined) {
+    const until = run.end.status === 'succeeded' ? '' : ' until a retry';
+    return errors.approvalAnswered({ approval, answer: `is not needed${until}: its run ${hasEnded(run)}` });
+  }
   answerApproval(journal, run, operation, { approved, by, ...(comment && { comment }) }, request);
   return { run, isNew: true };
 }

@@ -7,7 +7,7 @@ import type { StreamEvent } from '../model/views.ts';
 import { askPermit, passPermits, permitOf, releasePermit, releasePermits, spentText, tellParent } from './budget.ts';
 import type { Journal } from './journal.ts';
 import type { Child, Opening, RunEnd } from './records.ts';
-import { isStep, type Operation, type Run, streamOf } from './run.ts';
+import { isStep, isTimedWait, type Operation, type Run, streamOf } from './run.ts';
 
 /** The decisions about a run, from its first operation to its end. */
 
@@ -258,7 +258,15 @@ function failuresToRepeat(run: Run): string[] {
 export function retryRun(journal: Journal, run: Run): void {
   const reopened = failuresToRepeat(run);
   if (run.end?.error?.name === budgetExceeded && run.end.cause === undefined) journal.write(run, { t: 'raised' });
-  journal.write(run, { t: 'retried', atMs: journal.nowMs(), ...(reopened.length > 0 && { reopened }) });
+  const atMs = journal.nowMs();
+  // A run that has ended takes no answers and no events, so that time does not count against their timeouts.
+  const postponedMs = run.open().some(isTimedWait) ? atMs - (run.end?.atMs ?? atMs) : 0;
+  journal.write(run, {
+    t: 'retried',
+    atMs,
+    ...(reopened.length > 0 && { reopened }),
+    ...(postponedMs > 0 && { postponedMs }),
+  });
   if (endIfTooLarge(journal, run)) return;
   for (const { key, kind, name, child } of run.open()) {
     if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'retry', round: run.retries } });

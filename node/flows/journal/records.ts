@@ -86,8 +86,11 @@ export type RunRecord =
   | { t: 'suspended' }
   | { t: 'crashed' }
   | ({ t: 'ended'; atMs: number } & RunEnd)
-  /** `reopened`: the failed operations that are tried again. */
-  | { t: 'retried'; atMs: number; reopened?: string | string[] }
+  /**
+   * `reopened`: the failed operations that are tried again. `postponedMs`: how much later the open approvals and events
+   * time out. Earlier programs ignore it, and close those at the original time.
+   */
+  | { t: 'retried'; atMs: number; reopened?: string | string[]; postponedMs?: number }
   | { t: 'round'; round: number }
   | { t: 'noted'; link: string; note: Note }
   /** The first `count` notes of the link are in a message. */

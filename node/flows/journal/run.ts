@@ -60,6 +60,10 @@ export function peerOf({ run, name }: Link): { agent: string; run: string; link:
 
 export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
 
+/** Whether the operation waits for a person or a client, and only until its timeout. */
+export const isTimedWait = (operation: Operation): operation is Operation & { dueMs: number } =>
+  (operation.kind === 'approval' || operation.kind === 'event') && operation.dueMs !== undefined;
+
 /** The state of one run: what its records add up to. */
 export class Run {
   /** Names the run in the lines of the journal. */
@@ -228,7 +232,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.end = end;
     run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
   },
-  retried(run, { atMs, reopened = [] }) {
+  retried(run, { atMs, reopened = [], postponedMs = 0 }) {
     run.end = undefined;
     run.isSuspended = false;
     run.crashes = 0;
@@ -244,6 +248,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     }
     run.outcomes = run.outcomes.filter(({ closed }) => closed !== undefined);
     for (const operation of run.open()) operation.round = run.retries;
+    for (const wait of run.open().filter(isTimedWait)) wait.dueMs += postponedMs;
   },
   round: (run, { round }) => void (run.round = round),
   noted: (run, { link, note }) => void run.link(link).notes.push(note),
