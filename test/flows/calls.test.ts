@@ -44,7 +44,9 @@ test('a call fails if there is no such flow, or if its agent is deleted', async 
   const cluster = new SmallCluster();
   cluster.deploy('child', [flow('child', (run) => run.event('never'))]);
   cluster.deploy('parent', [flow('parent', (run, name: string) => run.call(name))]);
-  expect(await cluster.end(await cluster.start('parent', 'chlid', 'typo'))).toContain('There is no flow "chlid"');
+  expect(await cluster.end(await cluster.start('parent', 'chlid', 'typo'))).toMatch(
+    /no flow "chlid".* start a new run/,
+  );
   const run = await cluster.start('parent', 'child');
   await cluster.pass(60_000);
   cluster.delete('child-1');

@@ -41,7 +41,11 @@ export class Callees {
       return { agent: id, created, type, flow: name, code: caller.start.code, settings };
     }
     const found = findFlow(types, name);
-    if (found instanceof ConclaveError) return { name: 'FlowUnknown', message: found.message };
+    if (found instanceof ConclaveError)
+      return {
+        name: 'FlowUnknown',
+        message: `${found.message} A retry does not repeat this call, so start a new run.`,
+      };
     const { id = '', created = 0 } = this.#idlest(found.agents) ?? {};
     return {
       agent: id,
