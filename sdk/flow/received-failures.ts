@@ -44,6 +44,15 @@ export class ReceivedFailures {
     if (this.#awaited.has(key)) this.#receivedAt.set(key, this.#opened());
   }
 
+  /**
+   * Chooses the cause of an error that has these failures in it. A retry repeats the cause and the failures received after
+   * it, so this is the first one since which the function has asked for no operation, if there is one.
+   */
+  causeAmong(keys: ReadonlySet<string>): string | undefined {
+    const [first] = keys;
+    return [...this.#receivedAt].find(([key, opened]) => keys.has(key) && opened === this.#opened())?.[0] ?? first;
+  }
+
   /** What the report of the end says about the failure that the function threw. */
   about(cause: string): EndCause {
     const received = [...this.#receivedAt.keys()];

@@ -23,7 +23,14 @@ interface Pending {
 
 /** The function has this long to ask for the operation whose outcome is next. It may await something of its own. */
 const patienceMs = 10_000;
-const causesMax = 8;
+/** The errors within a thrown one that are searched: enough for a wrapped failure of each operation of a run. */
+const causesMax = 30_000;
+
+/** Calls no getter, since one may throw. */
+function errorsIn(error: unknown): unknown[] {
+  const own = (name: string): unknown => Object.getOwnPropertyDescriptor(Object(error), name)?.value;
+  return [own('cause'), error instanceof AggregateError ? own('errors') : []].flat();
+}
 
 const nameOf = ({ kind, name }: { kind: string; name: string }): string =>
   name === '' ? `a ${kind}` : `the ${kind} "${name}"`;
@@ -169,12 +176,16 @@ export class Replay {
     return error;
   }
 
-  /** The function may throw an error of its own, with that of an operation as its `cause`. */
+  /** The function may throw an error of its own, with that of an operation as its `cause`, or that of `Promise.any`. */
   #causeOf(thrown: unknown): string | undefined {
-    let error: object = Object(thrown);
-    for (let depth = 0; depth < causesMax && !this.#causes.has(error); depth++)
-      error = Object(Object.getOwnPropertyDescriptor(error, 'cause')?.value);
-    return this.#causes.get(error);
+    const keys = new Set<string>();
+    const errors = new Set([thrown]);
+    for (const error of errors) {
+      const key = this.#causes.get(Object(error));
+      if (key !== undefined) keys.add(key);
+      else if (errors.size < causesMax) for (const inner of errorsIn(error)) errors.add(inner);
+    }
+    return this.#failures.causeAmong(keys);
   }
 
   #onThrown(thrown: unknown): void {

@@ -169,6 +169,29 @@ test('a call fails with RunLost if its caller is restored to a state before note
   });
 });
 
+test('a retry repeats the steps of a Promise.any, but not one whose failure led to a further step', async () => {
+  const cluster = new SmallCluster();
+  const work = flow('work', (run) => {
+    const ask = (name: string, ms: number) =>
+      run.step(
+        name,
+        async (step) => {
+          await cluster.pause(ms);
+          if (step.try === 1 || name !== 'quick') throw new Error('down');
+          return name;
+        },
+        { retries: 0 },
+      );
+    return Promise.any([ask('first', 1).catch(() => ask('fallback', 30)), ask('slow', 20), ask('quick', 10)]);
+  });
+  cluster.deploy('work', [work]);
+  const run = await cluster.start('work');
+  expect(await cluster.end(run)).toBe('All promises were rejected');
+  await retry(cluster, 'work', 'r');
+  expect(await cluster.end(run)).toBe('quick');
+  expect((await cluster.detail(run)).steps.map(({ tries }) => tries)).toEqual([1, 2, 2, 2]);
+});
+
 /** Three runs at a time, each with five steps of 100 tokens. */
 function spenders(budget: FlowOptions['budget'] & object) {
   const cluster = new SmallCluster();
