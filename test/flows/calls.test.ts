@@ -237,6 +237,25 @@ test('at its limit a run asks a person if it was told so, goes on with an approv
   expect(await cluster.end(run)).toBe('The run has used 0.09 USD of its budget of 0.09, and owner has refused more.');
 });
 
+test.for(['fail', 'ask'] as const)(
+  'a run far beyond its budget goes on after one retry or approval (%s)',
+  async (onLimit) => {
+    const cluster = new SmallCluster();
+    const spend = () => cluster.model('question', () => 'answer', { tokens: 350, usd: 0 });
+    const work = flow('work', (run) => run.step('dear', spend).then(() => run.step('next', () => 1)), {
+      budget: { tokens: 100, onLimit },
+    });
+    cluster.deploy('work', [work]);
+    const run = await cluster.start('work');
+    await cluster.pass(1_000);
+    const [asked] = (await cluster.settle(cluster.service.approvals(10))).items;
+    if (onLimit === 'fail') await retry(cluster, 'work', 'r');
+    else await cluster.settle(cluster.service.answer(asked?.id ?? '', { approved: true, by: 'owner' }));
+    await cluster.pass(1_000);
+    expect(await cluster.detail(run)).toMatchObject({ status: 'succeeded', budget: { tokens: 400 } });
+  },
+);
+
 test('a message that is never delivered adds little to the journal, and arrives once it can', async () => {
   const cluster = new SmallCluster();
   cluster.deploy('child', [flow('child', () => 'answer')]);

@@ -11,6 +11,8 @@ import type { Operation, Run } from './run.ts';
  */
 
 const amounts = ['tokens', 'usd'] as const;
+/** Each raise is a record, and a step may cost any multiple of a tiny budget. */
+const raisesMax = 1_000;
 
 /** A grant from before an operator's retry must not count after it. */
 export const permitOf = (run: Run, { key }: Operation): string => `${run.id}/${key}/${run.retries}`;
@@ -24,6 +26,14 @@ export function limitOf({ start: { budget }, allowance }: Run): Budget | undefin
   const limit = { ...budget };
   for (const amount of amounts) if (budget[amount] !== undefined) limit[amount] = budget[amount] * allowance;
   return limit;
+}
+
+/** Adds the budget to the limit: once, or as often as it takes for a step to begin. */
+export function raiseBudget(journal: Journal, run: Run): void {
+  for (let raises = 0; raises < raisesMax; raises++) {
+    journal.write(run, { t: 'raised' });
+    if (hasRoom(run, 0)) return;
+  }
 }
 
 export function tellParent(journal: Journal, run: Run, note: Note): void {

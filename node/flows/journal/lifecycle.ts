@@ -4,7 +4,16 @@ import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { StreamEvent } from '../model/views.ts';
-import { askPermit, passPermits, permitOf, releasePermit, releasePermits, spentText, tellParent } from './budget.ts';
+import {
+  askPermit,
+  passPermits,
+  permitOf,
+  raiseBudget,
+  releasePermit,
+  releasePermits,
+  spentText,
+  tellParent,
+} from './budget.ts';
 import type { Journal } from './journal.ts';
 import type { Child, Opening, RunEnd } from './records.ts';
 import { isStep, isTimedWait, type Operation, type Run, streamOf } from './run.ts';
@@ -168,7 +177,7 @@ export function answerApproval(
   answer: ApprovalAnswer,
   request?: string,
 ): void {
-  if (approval.approval?.isForBudget && answer.approved) journal.write(run, { t: 'raised' });
+  if (approval.approval?.isForBudget && answer.approved) raiseBudget(journal, run);
   else if (approval.approval?.isForBudget) {
     const message = `The run has used ${spentText(run)}, and ${answer.by} has refused more.`;
     failRun(journal, run, { name: budgetExceeded, message });
@@ -257,7 +266,7 @@ function failuresToRepeat(run: Run): string[] {
 /** Lets a run that failed or was cancelled go on. */
 export function retryRun(journal: Journal, run: Run): void {
   const reopened = failuresToRepeat(run);
-  if (run.end?.error?.name === budgetExceeded && run.end.cause === undefined) journal.write(run, { t: 'raised' });
+  if (run.end?.error?.name === budgetExceeded && run.end.cause === undefined) raiseBudget(journal, run);
   const atMs = journal.nowMs();
   // A run that has ended takes no answers and no events, so that time does not count against their timeouts.
   const postponedMs = run.open().some(isTimedWait) ? atMs - (run.end?.atMs ?? atMs) : 0;
