@@ -8,6 +8,8 @@ import { codeBlobs } from '../../../node/core/requests/flows/code-blobs.ts';
 import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
 import { allReferences } from '../../../node/flows/blobs/references.ts';
+import { Journal } from '../../../node/flows/journal/journal.ts';
+import { Views } from '../../../node/flows/journal/views.ts';
 import { sourceOf } from '../../../node/flows/model/manifest.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
 import { filters } from '../../../strategies/feasibility.ts';
@@ -42,6 +44,54 @@ describe('references to blobs', () => {
 
   it('are not known while a flow agent is silent', async () => {
     await expect(allReferences(cluster('y'))).rejects.toMatchObject({ code: 'agentNotReady' });
+  });
+});
+
+describe('the references of a journal', () => {
+  const init = { agent: 'work-1', type: 'work', nowMs: () => 0 };
+
+  function started() {
+    const journal = new Journal(init);
+    const code = { blob: 'code', runtime: 'node' } as const;
+    return { journal, run: journal.startRun({ id: 'r', flow: 'work', code, input: { blob: 'input' } }) };
+  }
+
+  /** Asks the journal as the collector does. */
+  function referencesOf(journal: Journal): Promise<string[]> {
+    const views = new Views(journal, () => undefined);
+    return allReferences(async (operation) => {
+      if (operation.type === 'codeBlobs') return { ok: true, result: [] };
+      if (operation.type !== 'query') return { ok: true, result: [{ agents: [{ id: init.agent }] }] } as Outcome;
+      return { ok: true, result: toBytes(JSON.stringify(views.answer(JSON.parse(operation.question)))) };
+    });
+  }
+
+  it("are those of all its records, also after a restore, and none in users' JSON", async () => {
+    const { journal, run } = started();
+    const approval = { code: 'x', details: { blob: 'details' } };
+    journal.write(run, { t: 'opened', atMs: 0, key: '1', kind: 'step', name: 'work' });
+    journal.write(run, { t: 'answered', key: '1', request: 'q', answer: { blob: 'model' }, usage: run.usage });
+    journal.write(run, { t: 'closed', atMs: 0, key: '1', value: { blob: 'step' } });
+    journal.write(run, { t: 'opened', atMs: 0, key: '2', kind: 'approval', name: 'Publish?', approval });
+    journal.write(run, { t: 'signalled', name: 'go', id: 'a', value: { blob: 'event' } });
+    journal.write(run, { t: 'signalled', name: 'go', id: 'b', value: '{"blob":"text"}' });
+    const start = { ...run.start, id: 'child', input: { blob: 'note' } };
+    journal.write(run, { t: 'noted', link: '3', note: { kind: 'start', start } });
+    journal.write(run, { t: 'ended', atMs: 0, status: 'succeeded', value: { blob: 'result' } });
+    const restored = new Journal(init);
+    restored.restore(journal.log.take()?.inserted ?? toBytes(''));
+    restored.endRestore();
+    const all = ['code', 'details', 'event', 'input', 'model', 'note', 'result', 'step'];
+    expect([await referencesOf(journal), await referencesOf(restored)]).toEqual([all, all]);
+  });
+
+  it('come in pages, each once', async () => {
+    const { journal, run } = started();
+    const blobs = Array.from({ length: 10_001 }, (_, at) => `event-${at}`);
+    for (const blob of blobs) journal.write(run, { t: 'signalled', name: 'go', id: blob, value: { blob } });
+    journal.log.take();
+    expect(new Views(journal, () => undefined).answer({ kind: 'blobs' })).toMatchObject({ isLast: false });
+    expect(await referencesOf(journal)).toEqual(['code', ...blobs.sort(), 'input']);
   });
 });
 
