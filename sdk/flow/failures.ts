@@ -67,5 +67,6 @@ export function nextTry(
   if (isBusy && tries < freeTriesMax)
     return { afterMs: retryAfterMs(headers, nowMs) ?? pauseMs(tries - 1), counts: false };
   const isRefused = !isBusy && status >= 400 && status < 500 && status !== 408;
-  return isRefused || failures >= retries ? undefined : { afterMs: pauseMs(failures), counts: true };
+  // Written so that `retries: NaN`, as from an unset variable, allows no retry and not endless ones.
+  return !isRefused && failures < retries ? { afterMs: pauseMs(failures), counts: true } : undefined;
 }

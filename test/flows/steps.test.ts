@@ -282,6 +282,19 @@ test('a misspelled option of a step fails the run before the work begins', async
   expect([tries, (await cluster.detail(run)).error?.message]).toEqual([0, expect.stringContaining('option "retry"')]);
 });
 
+test.for([
+  [Number.NaN, 1, 'down'],
+  ['many', 1, 'down'],
+  [Number.POSITIVE_INFINITY, 6, 'done'],
+  ['1', 2, 'down'],
+] as const)('a step with the retries %s is tried %i times', async ([retries, count, end]) => {
+  const cluster = new SmallCluster();
+  let tries = 0;
+  const pay = () => (++tries < 6 ? Promise.reject(new Error('down')) : 'done');
+  cluster.deploy('pay', [flow('pay', (run) => run.step('pay', pay, { retries } as object))]);
+  expect([await cluster.end(await cluster.start('pay')), tries]).toEqual([end, count]);
+});
+
 test("a stack trace shows the author's frames, also below many of Node and the executor", () => {
   const [head, own] = ['TypeError: no node:fs', '    at search (file:///code.mjs:3:1)'];
   const foreign = [...Array(6).fill('    at fetch (node:internal/undici:1:1)'), '    at file:///executor.mjs:4:2'];
