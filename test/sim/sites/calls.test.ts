@@ -3,21 +3,9 @@ import type { Operation } from '../../../node/core/interface/operation.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../core/sites/pair.ts';
-import { Roaming, roamer, said, task } from './roaming.ts';
+import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
 
 const ttlMs = 10_000;
-
-/** Deploys `envoy-1` at a site, and waits until home knows that it answers. */
-function deployAt({ home, sites }: Roaming, site: string): void {
-  const order = { kind: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', group: 'envoy', replicas: 1 } as const;
-  home.result({ type: 'siteOrder', site, order });
-  sites.poll(
-    () =>
-      home
-        .result({ type: 'site', site })
-        .status?.agents.some(({ id, status }) => id === 'envoy-1' && status === 'active') === true,
-  );
-}
 
 test("every node of home reaches a site's agent by its name, and a task takes effect once", () => {
   const roaming = new Roaming('names');

@@ -2,6 +2,7 @@ import type { Operation, Outcome, TaskOperation } from '../../../node/core/inter
 import type { MovePhase } from '../../../node/core/model/sites/move.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { CounterState } from '../../../sim/agents/counter.ts';
+import { needs } from '../../core/sites/pair.ts';
 import { deployment } from '../cluster.ts';
 import { type Place, Sites } from '../sites.ts';
 
@@ -115,4 +116,16 @@ export class Roaming {
     const { counts } = this.state();
     return this.answered.filter((serial) => counts[serial] !== 1);
   }
+}
+
+/** Deploys `envoy-1` at a site, and waits until home knows that it answers. */
+export function deployAt({ home, sites }: Roaming, site: string): void {
+  const order = { kind: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', group: 'envoy', replicas: 1 } as const;
+  home.result({ type: 'siteOrder', site, order });
+  sites.poll(
+    () =>
+      home
+        .result({ type: 'site', site })
+        .status?.agents.some(({ id, status }) => id === 'envoy-1' && status === 'active') === true,
+  );
 }
