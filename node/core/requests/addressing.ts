@@ -106,7 +106,14 @@ export class Addressing {
     const ofHome = this.#state.home.agents;
     const isFromHome = ofHome.has(from);
     const found = this.#resolve(to, unsent, isFromHome);
-    return isFromHome ? found.filter((agent) => ofHome.has(agent)) : found;
+    return isFromHome ? found.map((name) => this.#withoutOwnSite(name)).filter((agent) => ofHome.has(agent)) : found;
+  }
+
+  /** At a site, `<site>:<agent>` with the site's own name means the agent that it means at home. */
+  #withoutOwnSite(name: string): string {
+    const { agents, record } = this.#state.home;
+    const prefix = `${record?.site}:`;
+    return name.startsWith(prefix) && !agents.has(name) ? name.slice(prefix.length) : name;
   }
 
   /**

@@ -539,14 +539,17 @@ export class Mail {
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
-    else if (nowMs < tries.notBeforeMs || !this.#maySend(to)) return;
-    else if (!this.#mayReach(to)) this.#end(message, { ok: false, error: none });
-    else if (!this.#undelivered.holdsUp(message)) this.#ask(message, tries);
+    else if (nowMs >= tries.notBeforeMs && this.#maySend(to)) this.#send(message, tries);
   }
 
-  /** A message may have moved to a site with its sender, and must not reach an agent of the site's owner there. */
-  #mayReach(to: string): boolean {
-    return this.#carrier.resolve(to, () => 0, this.#agent).length > 0;
+  /**
+   * A message may have moved to a site with its sender. It must not reach an agent of the site's owner there, and its
+   * receiver's name may begin with that of the site.
+   */
+  #send(message: AgentMessage, tries: Tries): void {
+    const [agent] = this.#carrier.resolve(message.to, () => 0, this.#agent);
+    if (agent === undefined) this.#end(message, { ok: false, error: none });
+    else if (!this.#undelivered.holdsUp(message)) this.#ask(message, agent, tries);
   }
 
   #maySend(to: string): boolean {
@@ -560,11 +563,11 @@ export class Mail {
     else this.#inFlightTo.delete(to);
   }
 
-  #ask(message: AgentMessage, tries: Tries): void {
-    const { id, to: agent, task, priority, key, reply, trace } = message;
+  #ask(message: AgentMessage, agent: string, tries: Tries): void {
+    const { id, to, task, priority, key, reply, trace } = message;
     const settledBelow = this.#marks.below(message);
     this.#inFlight.add(id);
-    this.#count(agent, 1);
+    this.#count(to, 1);
     const sinceMs = (tries.sinceMs ??= this.#context.nowMs);
     const payload = toBytes(JSON.stringify(task));
     const body = { agent, task: id, payload, ttlMs: this.#askMsOf(message, tries), priority, key, settledBelow };
@@ -574,7 +577,7 @@ export class Mail {
     const done = (outcome: Outcome<'task'>): void => {
       out.endSpan(span, errorCodeOf(outcome));
       if (!this.#inFlight.delete(id)) return;
-      this.#count(agent, -1);
+      this.#count(to, -1);
       const { nowMs, settings } = this.#context;
       if (!outcome.ok && mayHaveArrived(outcome.error)) tries.mayHaveArrived = true;
       if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - tries.seenMs)) this.#end(message, outcome);

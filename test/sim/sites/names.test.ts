@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { deployAt, Roaming, task } from './roaming.ts';
+import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
+import { needs } from '../../core/sites/pair.ts';
+import { deployAt, Roaming, roamer, task } from './roaming.ts';
 
 test("a site's agent gets its name as soon as that is free at home", () => {
   const roaming = new Roaming('freed', { nodes: 1 });
@@ -10,4 +12,37 @@ test("a site's agent gets its name as soon as that is free at home", () => {
   home.result({ type: 'delete', agent: 'envoy-1' });
   sites.poll(() => home.ask(task('envoy-1', 1)).ok, 10_000);
   expect(roaming.state('envoy-1', site).counts).toEqual({ 1: 1 });
+});
+
+/** A task whose agent sends the next serial, and counts the answer under the one after that. */
+const writing = (agent: string, serial: number, to: string) =>
+  task(agent, serial, { send: { to, serial: serial + 1, reply: serial + 2, countsError: true } });
+
+test("at a site, the site's name reaches home's agents there and no others", () => {
+  const roaming = new Roaming('own site', { nodes: 1 });
+  const { home, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  expect(roaming.move('eu-1')).toBe('ok');
+  home.result(writing(roamer, 10, 'eu-1:envoy-1'));
+  home.result(writing(roamer, 20, 'eu-1:counter'));
+  home.result(writing(roamer, 30, 'us-1:envoy-1'));
+  sites.poll(() => roaming.state().total === 6);
+  expect(roaming.state().errors).toEqual({ 22: 'agentUnknown', 32: 'agentUnknown' });
+  expect(roaming.state('envoy-1').counts).toEqual({ 11: 1 });
+});
+
+/** Deploys an `envoy-1` at eu-1 that never starts, so that messages to it stay open. */
+function deployStalled({ home, sites }: Roaming): void {
+  const source = sourceOf({ ...codeOf(''), breaks: 'stalls' });
+  const order = { kind: 'deploy', ...needs, agentType: 'envoy', source, group: 'envoy', replicas: 1 } as const;
+  home.result({ type: 'siteOrder', site: 'eu-1', order });
+  sites.poll(() => home.result({ type: 'site', site: 'eu-1' }).status?.agents.length === 1);
+}
+
+test.each(['envoy-1', 'eu-1:envoy-1'])('a message to %s stays open while its sender moves there and back', (to) => {
+  const roaming = new Roaming('along', { nodes: 1 });
+  deployStalled(roaming);
+  roaming.home.result(writing(roamer, 10, to));
+  expect([roaming.move('eu-1'), roaming.move(undefined)]).toEqual(['ok', 'ok']);
+  expect(roaming.state().counts).toEqual({ 10: 1 });
 });
