@@ -89,7 +89,9 @@ export class HostAsks {
   }
 
   readSealedStep(asked: OperationOf<'sealedStep'>, done: Done<'sealedStep'>): void {
-    this.#readSealed<'sealedStep'>(asked, done, ({ epoch, sequence }) => ({ epoch, sequence }));
+    this.#readSealed<'sealedStep'>(asked, done, ({ epoch, sequence }, { mailbox }) => {
+      return { epoch, sequence, receivers: [...new Set(mailbox.letters.map(({ to }) => to))] };
+    });
   }
 
   readSealedPiece(asked: OperationOf<'sealedPiece'>, done: Done<'sealedPiece'>): void {

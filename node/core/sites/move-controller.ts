@@ -66,6 +66,26 @@ const reasonOf = ({ details: { reason }, message }: ErrorBody): string =>
   typeof reason === 'string' ? reason : (message.split('. Nothing was changed')[0] ?? message);
 
 /**
+ * Why an agent cannot take along its open messages to these names; undefined if it can. They are sent again after the
+ * move, and would take effect a second time at a namesake of the receiver. Only members of groups have namesakes.
+ */
+function whyMisaddressed(
+  { sites }: ClusterState,
+  { site }: SiteMove,
+  receivers: readonly string[],
+): string | undefined {
+  const names = new Set(receivers);
+  const namesake = sites
+    .get(site)
+    ?.status?.agents.find(
+      ({ id, group }) => group !== undefined && names.has(id) && sites.ofAgent(id)?.site.name !== site,
+    );
+  if (namesake === undefined) return undefined;
+  const why = `which means different agents at home and at ${site}`;
+  return `it has an unanswered message to ${namesake.id}, ${why}; move it once that message has its outcome`;
+}
+
+/**
  * MoveController takes each move between home and a site through its phases, on home's leader (ADR 70). Every step can
  * be repeated, so the next leader goes on from the log alone.
  */
@@ -153,9 +173,11 @@ export class MoveController {
     const { id: move, agent: name, direction } = work.move;
     if (direction === 'in' && !this.#isApplied(work, site, () => ({ kind: 'moveSeal', name, move }))) return;
     work.ends.readStep(
-      this.#then(work, ({ epoch, sequence, code }) => {
+      this.#then(work, ({ epoch, sequence, code, receivers = [] }) => {
         // A site could otherwise use up home's log indexes.
         if (epoch >= skippedIndexMax(this.#context.wallMs)) return this.#abort(work, `epoch ${epoch} is too high`);
+        const reason = whyMisaddressed(this.#state, work.move, receivers);
+        if (reason !== undefined) return this.#abort(work, reason);
         const version = versionOf(this.#state.agents.get(name) ?? {});
         const versions = direction === 'out' ? { version, homeVersion: version } : this.#versionsOf(work, code);
         const source = versions && { step: { epoch, sequence }, ...versions };

@@ -1,7 +1,6 @@
-import type { Operation, Outcome } from '../interface/operation.ts';
+import type { Operation, Outcome, Results } from '../interface/operation.ts';
 import { isIndex } from '../interface/operation-check.ts';
 import { restoreLimits } from '../model/backup/restore.ts';
-import type { StepName } from '../model/branch.ts';
 import { type ErrorBody, errors, refusal } from '../model/errors.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../model/sites/move.ts';
@@ -13,7 +12,8 @@ export type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: E
 /** Time limit of one question or piece, ms. The controller asks again. */
 const ttlMs = 10_000;
 
-const isStep = ({ epoch, sequence }: Fields): boolean => isIndex(epoch) && isIndex(sequence);
+const isStep = ({ epoch, sequence, receivers = [] }: Fields): boolean =>
+  isIndex(epoch) && isIndex(sequence) && Array.isArray(receivers);
 const isStored = ({ next, isStored }: Fields): boolean => isIndex(next) && typeof isStored === 'boolean';
 const isPiece = ({ total, bytes }: Fields): boolean =>
   isWhole(total, 0, restoreLimits.checkpointBytesMax) &&
@@ -50,7 +50,7 @@ export class MoveEnds {
   }
 
   /** Answered once the source is sealed. A site adds the code that the agent has run there. */
-  readStep(done: Reply<StepName & { code?: unknown }>): void {
+  readStep(done: Reply<Results['sealedStep'] & { code?: unknown }>): void {
     if (this.#isOut) this.#atHome({ type: 'sealedStep', ...this.#of, ttlMs }, done);
     else this.call({ kind: 'sealedStep' }, isStep, done);
   }

@@ -46,3 +46,29 @@ test.each(['envoy-1', 'eu-1:envoy-1'])('a message to %s stays open while its sen
   expect([roaming.move('eu-1'), roaming.move(undefined)]).toEqual(['ok', 'ok']);
   expect(roaming.state().counts).toEqual({ 10: 1 });
 });
+
+const namesakeRefusal = /^migrationFailed.*unanswered message to envoy-1.*different agents at home and at eu-1/;
+
+test("an agent does not take an open message along to a site that has its receiver's namesake", () => {
+  const roaming = new Roaming('namesake there', { nodes: 1, sites: 2 });
+  const { home, sites } = roaming;
+  deployAt(roaming, 'us-1');
+  deployAt(roaming, 'eu-1');
+  const mend = sites.line('us-1').cut('up');
+  home.result(writing(roamer, 10, 'envoy-1'));
+  expect(roaming.move('eu-1')).toMatch(namesakeRefusal);
+  mend();
+  sites.poll(() => roaming.state().counts[12] === 1);
+  expect(roaming.move('eu-1')).toBe('ok');
+  expect(['us-1', 'eu-1'].map((site) => roaming.state(`${site}:envoy-1`).counts)).toEqual([{ 11: 1 }, {}]);
+});
+
+test("an agent does not take an open message home if the receiver's name means another agent there", () => {
+  const roaming = new Roaming('namesake at home', { nodes: 1 });
+  roaming.deploy('envoy-1');
+  deployStalled(roaming);
+  expect(roaming.move('eu-1')).toBe('ok');
+  roaming.home.result(writing(roamer, 10, 'envoy-1'));
+  expect(roaming.move(undefined)).toMatch(namesakeRefusal);
+  expect([roaming.state().counts, roaming.state('envoy-1').counts]).toEqual([{ 10: 1 }, {}]);
+});
