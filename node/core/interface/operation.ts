@@ -172,8 +172,11 @@ export type Operation =
   | ScheduleOperation
   /** Lists an agent's running, waiting and dead-lettered tasks. */
   | { type: 'tasks'; agent: string; ttlMs: number }
-  /** Cancels a task without an effect: a waiting or dead-lettered one, or a running one if its code allows that. */
-  | { type: 'taskCancel'; agent: string; task: string; ttlMs: number }
+  /**
+   * Cancels a task without an effect: a waiting or dead-lettered one, or a running one if its code allows that.
+   * `waitsAtHome`: at a site, the task is pending at an entry node of home.
+   */
+  | { type: 'taskCancel'; agent: string; task: string; ttlMs: number; waitsAtHome?: boolean }
   /**
    * Between nodes: asks an entry node for its tasks of an agent. With an empty `task`: those that wait there behind
    * others with the same key. With a task id: whether that task is pending there. `cancelled`: the task was cancelled,

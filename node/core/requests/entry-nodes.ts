@@ -1,8 +1,10 @@
 import type { Context } from '../interface/context.ts';
-import type { OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
+import type { AgentTasksView, OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';
 import type { Peers } from '../membership/peers.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
+import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
 
 type Question = OperationOf<'doorTasks'>;
@@ -159,4 +161,24 @@ export function waitingTasksOf(agent: string, waiting: readonly TaskOperation[])
     .slice(0, limits.tasksListedMax)
     .map(({ task, priority = taskPriorityDefault, key = '' }) => ({ task, priority, key }));
   return { agent, waiting: waiting.length, first };
+}
+
+/** The tasks that wait at the host, followed by those that wait at entry nodes. */
+export function withEntryNodes(
+  state: ClusterState,
+  view: AgentTasksView,
+  { tasks, silent }: EntryNodeAnswers,
+): AgentTasksView {
+  const here = new Set([...view.first.map(({ task }) => task), view.running?.task]);
+  const behind = tasks.flatMap(({ node, first }) => {
+    const at = { door: node, doorName: nameOf(state, node) };
+    return first.flatMap(({ task, priority, key }) => (here.has(task) ? [] : [{ task, priority, key, ...at }]));
+  });
+  const twice = tasks.flatMap(({ first }) => first).filter(({ task }) => here.has(task)).length;
+  return {
+    ...view,
+    waiting: view.waiting - twice + tasks.reduce((sum, { waiting }) => sum + waiting, 0),
+    first: [...view.first, ...behind].slice(0, limits.tasksListedMax),
+    silent: (view.silent ?? 0) + silent,
+  };
 }

@@ -3,17 +3,16 @@ import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { stateOutcome } from '../hosting/state-reads.ts';
 import type { Context } from '../interface/context.ts';
-import type { AgentTasksView, Done, FromHost, OperationOf, Results } from '../interface/operation.ts';
+import type { Done, FromHost, OperationOf, Results } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { encodeMailbox } from '../model/mailbox.ts';
-import { limits } from '../model/settings.ts';
 import { fromBytes } from '../primitives/text.ts';
 import type { Kept } from '../replication/holder.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { Cancelled } from '../tasks/task-host.ts';
 import type { NodeId } from '../wire/message.ts';
-import type { EntryNodeAnswers, EntryNodes } from './entry-nodes.ts';
+import { type EntryNodeAnswers, type EntryNodes, withEntryNodes } from './entry-nodes.ts';
 
 interface HostAsksInit {
   context: Pick<Context, 'self'>;
@@ -141,18 +140,19 @@ export class HostAsks {
       // Read after the entry nodes have answered: a task that left one of them meanwhile has arrived here.
       const view = this.#instance(agent)?.tasks();
       if (view === undefined) done(refusal(errors.agentNotReady({ agent })));
-      else done({ ok: true, result: { agent, ...this.#withEntryNodes(view, answers) } });
+      else done({ ok: true, result: { agent, ...withEntryNodes(this.#decisions.state, view, answers) } });
     });
   }
 
-  cancelTask({ agent, task }: OperationOf<'taskCancel'>, done: Done<'taskCancel'>): void {
+  cancelTask({ agent, task, waitsAtHome }: OperationOf<'taskCancel'>, done: Done<'taskCancel'>): void {
     const answer = (was: CancelledBy): void => {
       // The majority's side may still do a task that a branch has cancelled.
       const mark = was.branch !== undefined && { provisional: true as const, branch: was.branch };
       done(was.ok ? { ok: true, result: { agent, task, was: was.was, ...mark } } : refusal(was.error));
     };
     const began = this.#cancel(agent, task, (was) => {
-      if (!was.ok && was.error.code === 'taskUnknown') this.#cancelAtEntryNodes(agent, task, answer);
+      if (!was.ok && was.error.code === 'taskUnknown')
+        this.#cancelAtEntryNodes(agent, task, waitsAtHome === true, answer);
       // An earlier attempt may have failed to end the task at the entry nodes, so they are told again.
       else if (was.ok && was.was === 'cancelled') this.#endAtEntryNodes({ agent, task, was }, undefined, answer);
       else answer(was);
@@ -168,7 +168,7 @@ export class HostAsks {
   }
 
   /** Marks a task as cancelled at this host before it arrives here. */
-  #cancelAtEntryNodes(agent: string, task: string, answer: (was: CancelledBy) => void): void {
+  #cancelAtEntryNodes(agent: string, task: string, waitsAtHome: boolean, answer: (was: CancelledBy) => void): void {
     this.#entryNodes.ask(agent, task, ({ tasks, silent }) => {
       const entryNodes = tasks.map(({ node }) => node);
       const ended = (was: CancelledBy): void => {
@@ -177,7 +177,8 @@ export class HostAsks {
       };
       const notReady = errors.agentNotReady({ agent });
       // The task may wait at a node that did not answer.
-      if (tasks.length === 0) answer({ ok: false, error: silent > 0 ? notReady : errors.taskUnknown({ agent, task }) });
+      if (tasks.length === 0 && !waitsAtHome)
+        answer({ ok: false, error: silent > 0 ? notReady : errors.taskUnknown({ agent, task }) });
       else if (!this.#cancel(agent, task, ended, true)) answer({ ok: false, error: notReady });
     });
   }
@@ -194,22 +195,5 @@ export class HostAsks {
     const ended = ({ silent }: EntryNodeAnswers): void =>
       answer(silent === 0 ? was : { ok: false, error: errors.agentNotReady({ agent }) });
     this.#entryNodes.end(agent, task, entryNodes, ended, was.branch);
-  }
-
-  /** The tasks that wait at the host, followed by those that wait at entry nodes. */
-  #withEntryNodes(view: AgentTasksView, { tasks, silent }: EntryNodeAnswers): AgentTasksView {
-    const { state } = this.#decisions;
-    const here = new Set([...view.first.map(({ task }) => task), view.running?.task]);
-    const behind = tasks.flatMap(({ node, first }) => {
-      const at = { door: node, doorName: nameOf(state, node) };
-      return first.flatMap(({ task, priority, key }) => (here.has(task) ? [] : [{ task, priority, key, ...at }]));
-    });
-    const twice = tasks.flatMap(({ first }) => first).filter(({ task }) => here.has(task)).length;
-    return {
-      ...view,
-      waiting: view.waiting - twice + tasks.reduce((sum, { waiting }) => sum + waiting, 0),
-      first: [...view.first, ...behind].slice(0, limits.tasksListedMax),
-      silent,
-    };
   }
 }

@@ -41,6 +41,7 @@ import { changeAccounts } from './accounts.ts';
 import { backupChecks } from './backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
+import type { EntryNodes } from './entry-nodes.ts';
 import { createShard } from './flows/blob-shards.ts';
 import { codeBlobs } from './flows/code-blobs.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
@@ -57,6 +58,7 @@ import type { Operator } from './operator.ts';
 import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import * as site from './sites/site-requests.ts';
+import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
 import type { Views } from './views.ts';
@@ -79,6 +81,7 @@ export interface Parts {
   views: Views;
   operator: Operator;
   hostAsks: HostAsks;
+  entryNodes: EntryNodes;
   backups: Backups;
   hub: HubParts;
   queries: Queries;
@@ -401,7 +404,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     target: (operation, at, tries) => site.linkNodeOf(at, operation.site, tries),
     does: 'other',
     isUrgent: true,
-    handle: (operation, at, { request }, done) => site.callSite(at, operation, request, done),
+    handle: (operation, at, { request }, done) => callWithEntryNodes(at, operation, request, done),
   },
   siteMove: command(moveChecks.siteMove, ({ operator }, ...info) => operator.siteAgents.move(...info)),
   sealedStep: {

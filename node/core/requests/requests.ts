@@ -63,7 +63,7 @@ export interface TaskEvents {
   answered(): void;
 }
 
-interface RequestsInit extends Omit<Parts, 'hostAsks' | 'tasksHere' | 'refuseUnknown' | 'relayTask'> {
+interface RequestsInit extends Omit<Parts, 'hostAsks' | 'entryNodes' | 'tasksHere' | 'refuseUnknown' | 'relayTask'> {
   hosting: Hosting;
   events: TaskEvents;
 }
@@ -195,6 +195,7 @@ export class Requests {
     this.#parts = {
       ...init,
       hostAsks: new HostAsks(init, this.#entryNodes),
+      entryNodes: this.#entryNodes,
       tasksHere,
       refuseUnknown: (agent, done) => this.#refuseUnknown(agent, done),
       relayTask: (request, operation, done, trace) => this.#relayTask(request, operation, done as Done, trace),

@@ -22,7 +22,7 @@ const crossing = {
     fields: ['task', 'payload', 'contentHash', 'priority', 'key', 'retry', 'settledBelow', 'sentBeforeMs'],
   },
   tasks: { ...tasks, check: checkRead, fields: [] },
-  taskCancel: { ...tasks, check: checkTaskCancel, fields: ['task'] },
+  taskCancel: { ...tasks, check: checkTaskCancel, fields: ['task', 'waitsAtHome'] },
   state: read,
   history: read,
   output: read,

@@ -36,6 +36,28 @@ test('a cancellation crosses a link that is full of tasks', () => {
   expect(tasks.filter(({ state }) => state !== 'waiting')).toHaveLength(6);
 });
 
+test.each(['envoy-1', 'eu-1:envoy-1'])(
+  'tasks for %s that wait at home for their key are listed and cancelled',
+  (agent) => {
+    const roaming = new Roaming('keyed', { nodes: 1, homeNodes: 3 });
+    const { home, sites } = roaming;
+    deployAt(roaming, 'eu-1');
+    sites.line().delay(300);
+    const entryNode = home.world.nodes.find(
+      (node) => node !== home.result({ type: 'site', site: 'eu-1' }).via,
+    ) as string;
+    const tasks = [1, 2, 3, 4, 5].map((serial) => home.world.request(entryNode, { ...task(agent, serial), key: 'k' }));
+    const { waiting, first } = home.result({ type: 'tasks', agent: 'envoy-1', ttlMs });
+    expect([waiting, first.map(({ task: id }) => id)]).toEqual([4, ['task-2', 'task-3', 'task-4', 'task-5']]);
+    const cancel = (id: string) => said(home.ask({ type: 'taskCancel', agent: 'envoy-1', task: id, ttlMs }));
+    expect([cancel('task-5'), said(tasks[4]?.outcome)]).toEqual(['ok', expect.stringMatching(/^taskCancelled/)]);
+    expect(cancel('task-6')).toMatch(/^taskUnknown/);
+    expect(said(home.ask(task(agent, 5)))).toMatch(/^taskCancelled/);
+    sites.runUntil(() => tasks.every(({ state }) => state !== 'waiting'));
+    expect(roaming.state(agent).counts).toEqual({ 1: 1, 2: 1, 3: 1, 4: 1 });
+  },
+);
+
 test.each([
   ['wait at the site', 64],
   ['are asked for again if the site cannot hold them', 4],
