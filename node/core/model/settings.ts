@@ -412,6 +412,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * that its type still keeps has its old number. `typesForgotten`: unused types make room for those of a restore or of home.
  * `restoredProviderKeys`: a restore marks the secrets that the cluster has under the name of a provider's key.
  * `takenOverMembers`: a site's take-over gives home the agents that its groups have got since the restore.
+ * `replacedAgentsOfHome`: an agent of home stays home's when a restore at its site replaces it.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -429,6 +430,7 @@ export const logVersionFor = {
   typesForgotten: 8,
   restoredProviderKeys: 8,
   takenOverMembers: 8,
+  replacedAgentsOfHome: 9,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

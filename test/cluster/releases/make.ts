@@ -20,8 +20,8 @@ const port = Number(process.env['PORT'] ?? 27_900);
 const home = mkdtempSync(join(tmpdir(), 'release-'));
 const name = 'stored';
 
-function conclave(args: string[]): Record<string, unknown> {
-  const words = [join(release, 'dist', 'cli.mjs'), '--name', name, '--json', ...args];
+function conclave(args: string[], cluster = name): Record<string, unknown> {
+  const words = [join(release, 'dist', 'cli.mjs'), '--name', cluster, '--json', ...args];
   const ran = spawnSync(process.execPath, words, { encoding: 'utf8', env: { ...process.env, CONCLAVE_HOME: home } });
   if (ran.status !== 0) throw new Error(`conclave ${args.join(' ')}: ${ran.stdout}${ran.stderr}`);
   return JSON.parse(ran.stdout) as Record<string, unknown>;
@@ -135,6 +135,24 @@ async function restoreAtLimitOfTypes(): Promise<void> {
   conclave(['restore', file, '--agent', 'saved']);
 }
 
+/** Leaves the replacement of an agent of home in the log. The cluster is a site only meanwhile. */
+async function replaceAgentOfHome(): Promise<void> {
+  const file = join(home, 'site.backup');
+  conclave(['up', '1', '--processes', '--port', String(port + 50)], 'other');
+  try {
+    const [invitation = ''] =
+      /conclave-site-[^"\s]+/.exec(JSON.stringify(conclave(['site', 'invite', 'us-1'], 'other'))) ?? [];
+    conclave(['site', 'join', invitation]);
+    conclave(['deploy', 'trading', '--at', 'us-1'], 'other');
+    await waitFor('/agents/trading-1', '"status":"active"');
+    conclave(['backup', '--out', file]);
+    conclave(['restore', file, '--agent', 'trading-1', '--replace']);
+    conclave(['site', 'leave']);
+  } finally {
+    conclave(['down'], 'other');
+  }
+}
+
 /** So much makes the node compact its log into a snapshot. */
 async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
@@ -148,6 +166,7 @@ try {
   for (let brought = 2; brought <= version; brought++) await features[brought]?.();
   if (version !== 6) await compact();
   if (version >= 7) await returnToKeptCode();
+  if (version >= 9) await replaceAgentOfHome();
   if (version >= 8) await restoreAtLimitOfTypes();
   await ask('PUT', '/../kv/last', version);
   const told: Told = {};

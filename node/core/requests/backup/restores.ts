@@ -68,7 +68,8 @@ export class Restores {
     const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
     if (replaced !== undefined && isNeededByMove(state, replaced))
       return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
-    const feature = featureOf([{ kind: 'code', code }]);
+    const isOfHome = replaced !== undefined && state.home.agents.has(replaced.id);
+    const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
     const added = newAgentsOf(state, restoration);
     const isNew = added.length > 0;
     // No type is forgotten for a command that the log will refuse.

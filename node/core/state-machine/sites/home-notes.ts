@@ -1,3 +1,4 @@
+import { logVersionFor } from '../../model/settings.ts';
 import { siteLimits } from '../../model/sites/limits.ts';
 import { hasCode } from '../../model/type-capability.ts';
 import type { Applied } from '../applied.ts';
@@ -15,6 +16,9 @@ export const textForHome = (text: string): string =>
 export function noteForHome(state: ClusterState, command: Command, news: News): void {
   const { home } = state;
   if (home.record === undefined) return;
+  // Only the former record of a replaced agent is gone. The agent stays home's, so there is nothing to tell or release.
+  const isReplaced = command.kind === 'agentGone' && state.agents.has(command.agent);
+  if (isReplaced && state.logVersion >= logVersionFor.replacedAgentsOfHome) return;
   if (command.kind === 'agentsCreate' && home.groups.has(command.group?.name ?? ''))
     for (const agent of news.agents) home.agents.add(agent);
   const agents = agentsOfHome(state, command, news);

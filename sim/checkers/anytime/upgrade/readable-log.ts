@@ -28,6 +28,8 @@ const releasedCommands = [
    siteMoveCommit siteMoveCopy siteMoveEnd siteMoveSeal siteRedeem siteRemove siteStatus timeoutsSet`,
   'providerDelete providerSet runNote secretDelete secretKeyShare secretPut shareLend usageReport',
   'membersJoin',
+  '',
+  'typesForget',
 ];
 const versionOf = new Map(releasedCommands.flatMap((kinds, at) => kinds.split(/\s+/).map((kind) => [kind, at + 1])));
 

@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest';
+import type { OperationOf } from '../../../node/core/interface/operation.ts';
+import { restoredAgentOf, restoredCodeOf } from '../../../node/core/state-machine/backup/restored-agents.ts';
+import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import { backupOf } from '../../../sim/clients/backup/backup-operator.ts';
+import { Restorer } from '../../../sim/clients/backup/restorer.ts';
+import { takeBackup } from '../../../sim/clients/backup/taking.ts';
+import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
+
+/** Takes a backup at the site. Returns the operation that replaces the agent by its copy there, and the checkpoint. */
+function backUp({ site, sites }: Roaming, agent: string) {
+  const taken: ReturnType<typeof backupOf>[] = [];
+  takeBackup(site.world, 'a1', (end) => end.ok && taken.push(backupOf(end.backup)));
+  sites.runUntil(() => taken.length > 0);
+  const { state, checkpoints } = taken[0] as ReturnType<typeof backupOf>;
+  const [record, checkpoint] = [state.agents.get(agent), checkpoints.get(agent)];
+  const code = record && restoredCodeOf(state, record);
+  if (record === undefined || checkpoint === undefined || code === undefined) throw new Error(`no copy of ${agent}`);
+  const operation: OperationOf<'restoreAgents'> = {
+    type: 'restoreAgents',
+    id: 'single',
+    above: checkpoint.epoch,
+    code,
+    agents: [restoredAgentOf(record, checkpoint)],
+    replaces: record.created,
+  };
+  return { operation, bytes: Checkpoint.encode(checkpoint) };
+}
+
+test.each([roamer, 'envoy-1'])("%s stays home's, and confined, when a restore at the site replaces it", (agent) => {
+  const roaming = new Roaming('replaced', { nodes: 1 });
+  const { home, site, sites } = roaming;
+  if (agent === roamer) expect(roaming.move('eu-1')).toBe('ok');
+  else deployAt(roaming, 'eu-1');
+  home.result(task(agent, 1));
+  const { operation, bytes } = backUp(roaming, agent);
+  home.result(task(agent, 2));
+  const ends: unknown[] = [];
+  const restorer = new Restorer(site.world, site.world.random.fork('restorer'));
+  restorer.agents(
+    operation,
+    () => bytes,
+    (end) => ends.push(end),
+  );
+  sites.runUntil(() => ends.length > 0);
+  expect(said(home.ask(task(agent, 3, { send: { to: 'counter', serial: 4, reply: 5, countsError: true } })))).toBe(
+    'ok',
+  );
+  sites.poll(() => roaming.state(agent).counts[5] === 1);
+  expect(roaming.state(agent)).toMatchObject({ errors: { 5: 'agentUnknown' }, total: 3 });
+  if (agent === roamer) expect(roaming.move(undefined)).toBe('ok');
+});
+
+test("a site does not replace home's agent while a member would take it from home", () => {
+  const roaming = new Roaming('too old', { nodes: 1, plan: { settings: { logVersionMax: 8 } } });
+  expect(roaming.move('eu-1')).toBe('ok');
+  expect(said(roaming.site.ask(backUp(roaming, roamer).operation))).toMatch(/^commandInvalid.*log version 9/);
+});
