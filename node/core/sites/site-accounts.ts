@@ -9,7 +9,7 @@ import { linkVersion, type OfLink, type Site } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { isJoined } from '../state-machine/sites/site-apply.ts';
-import { namesAfter, namesKept } from '../state-machine/sites/site-names.ts';
+import { namesKept } from '../state-machine/sites/site-names.ts';
 import { wallMsAt } from './line.ts';
 
 /** An account takes three rounds at most: the link, what it reports, and new numbers. */
@@ -90,15 +90,10 @@ export class SiteAccounts {
 const mayOpenLink = (site: Site, { account, replaces }: OperationOf<'siteAccount'>): boolean =>
   account.serial === 1 && (replaces === undefined || replaces === linkVersion(site));
 
-/**
- * A known status is logged again if it lacks an agent whose name was kept for a move that has ended since, or has an agent
- * whose name has become free.
- */
-function changesState(state: ClusterState, site: Site, status: SiteStatus): boolean {
-  if (status !== site.status && JSON.stringify(status) !== JSON.stringify(site.status)) return true;
-  const { length } = site.named ?? [];
-  return namesKept(state, site, status).length < length || namesAfter(state, site, status).named?.length !== length;
-}
+/** A known status is logged again if it lacks an agent whose name was kept for a move that has ended since. */
+const changesState = (state: ClusterState, site: Site, status: SiteStatus): boolean =>
+  (status !== site.status && JSON.stringify(status) !== JSON.stringify(site.status)) ||
+  namesKept(state, site, status).length < (site.named?.length ?? 0);
 
 /** The commands for what the log lacks of an account. */
 function newsOf(state: ClusterState, site: Site, account: Account, of: OfLink): Draft[] {

@@ -3,17 +3,6 @@ import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../core/sites/pair.ts';
 import { deployAt, Roaming, roamer, task } from './roaming.ts';
 
-test("a site's agent gets its name as soon as that is free at home", () => {
-  const roaming = new Roaming('freed', { nodes: 1 });
-  const { home, site, sites } = roaming;
-  roaming.deploy('envoy-1');
-  deployAt(roaming, 'eu-1');
-  sites.runFor(3_000);
-  home.result({ type: 'delete', agent: 'envoy-1' });
-  sites.poll(() => home.ask(task('envoy-1', 1)).ok, 10_000);
-  expect(roaming.state('envoy-1', site).counts).toEqual({ 1: 1 });
-});
-
 /** A task whose agent sends the next serial, and counts the answer under the one after that. */
 const writing = (agent: string, serial: number, to: string) =>
   task(agent, serial, { send: { to, serial: serial + 1, reply: serial + 2, countsError: true } });
