@@ -43,6 +43,8 @@ export class Line implements LinkTransport {
   readonly name: string;
   /** Whether home reads the site's keys at its leader before it accepts a link, as the real transport does. */
   readsKeys = false;
+  /** The bandwidth of each direction of a link; undefined for no limit. */
+  bytesPerMs: number | undefined;
   #home: World;
   #site: World;
   readonly #random: Random;

@@ -18,7 +18,12 @@ export interface End {
 export interface Carrier {
   isCut(direction: Direction): boolean;
   latencyMs(): number;
+  /** The bandwidth of each direction; undefined for no limit. */
+  readonly bytesPerMs?: number | undefined;
 }
+
+/** The real transport reports the arrival of each such part of a frame, as an empty frame. */
+const partBytes = 64 * 1024;
 
 interface Segment {
   atMs: number;
@@ -36,6 +41,8 @@ export class Link {
   readonly home: End;
   readonly #carrier: Carrier;
   readonly #underWay: Record<Direction, Segment[]> = { up: [], down: [] };
+  /** When a line of limited bandwidth has sent all that it was given, ms. */
+  readonly #freeAtMs: Record<Direction, number> = { up: 0, down: 0 };
   /** The link carries nothing any more, and neither end is told: a router on the way has forgotten it. */
   #isSilent = false;
 
@@ -60,9 +67,19 @@ export class Link {
       return this.send(from, undefined);
     }
     const { timeline } = from.world;
-    const atMs = Math.max(timeline.nowMs + this.#carrier.latencyMs(), segments.at(-1)?.atMs ?? 0);
-    segments.push({ atMs, bytes });
-    timeline.at(atMs, () => this.deliver(direction));
+    const { bytesPerMs } = this.#carrier;
+    const latencyMs = this.#carrier.latencyMs();
+    const leaveAt = (leftMs: number, part: Uint8Array | undefined): void => {
+      const atMs = Math.max(leftMs + latencyMs, segments.at(-1)?.atMs ?? 0);
+      segments.push({ atMs, bytes: part });
+      timeline.at(atMs, () => this.deliver(direction));
+    };
+    if (bytes === undefined || bytesPerMs === undefined) return leaveAt(timeline.nowMs, bytes);
+    const startMs = Math.max(timeline.nowMs, this.#freeAtMs[direction]);
+    for (let sent = partBytes; sent < bytes.byteLength; sent += partBytes)
+      leaveAt(startMs + sent / bytesPerMs, new Uint8Array());
+    this.#freeAtMs[direction] = startMs + bytes.byteLength / bytesPerMs;
+    leaveAt(this.#freeAtMs[direction], bytes);
   }
 
   /** Closes one end. The other end gets what was sent before, and then learns of it. */
