@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { encodeFrame, tryAgain } from './frames.ts';
+import { LineWindow } from './line-window.ts';
 
 /** The encoded answer to a call of home. */
 export interface Answer {
@@ -11,9 +12,8 @@ export interface Answer {
 }
 
 /**
- * Flow control for the answers of a site on one link, which the host closes when too much is unsent. Frames arrive in
- * order, so a receipt confirms every answer that was sent before its account. Home matches answers by id, so small ones
- * may overtake large ones.
+ * Flow control for the answers of a site on one link. The accounts are the probes of its window, and the receipts their
+ * replies. Home matches answers by id, so small ones may overtake large ones.
  */
 export class AnswerWindow {
   readonly #context: Pick<Context, 'nowMs'>;
@@ -21,18 +21,20 @@ export class AnswerWindow {
   /** The answers that wait for a receipt, oldest first. */
   readonly #held: Answer[] = [];
   #heldBytes = 0;
-  /** Bytes sent that no receipt has confirmed, and the part of them that went before the last account. */
-  #unconfirmedBytes = 0;
-  #accountedBytes = 0;
+  readonly #window: LineWindow;
 
   constructor(context: Pick<Context, 'nowMs'>, send: (bytes: Uint8Array) => void) {
     this.#context = context;
-    this.#send = send;
+    this.#window = new LineWindow(context);
+    this.#send = (bytes) => {
+      this.#window.onSent(bytes.byteLength);
+      send(bytes);
+    };
   }
 
   /** Whether the next account should go at once, so that its receipt makes room. */
   get needsReceipt(): boolean {
-    return this.#unconfirmedBytes >= siteLimits.answerWindowBytes / 2;
+    return this.#window.unconfirmedBytes >= siteLimits.windowBytesMin / 2;
   }
 
   /** Sends an answer, or holds it back. Without room for either, home is told to send the call again. */
@@ -49,22 +51,24 @@ export class AnswerWindow {
   }
 
   onAccountSent(): void {
-    this.#accountedBytes = this.#unconfirmedBytes;
+    this.#window.onProbeSent();
   }
 
   onReceipt(): void {
-    this.#unconfirmedBytes -= this.#accountedBytes;
-    this.#accountedBytes = 0;
+    this.#window.onReply();
     this.#release();
   }
 
   #release(): void {
-    while (this.#held.length > 0 && this.#unconfirmedBytes < siteLimits.answerWindowBytes) {
+    while (
+      this.#held.length > 0 &&
+      this.#window.isOpen &&
+      this.#window.unconfirmedBytes < siteLimits.answerWindowBytes
+    ) {
       const { bytes, deadlineMs } = this.#held.shift() as Answer;
       this.#heldBytes -= bytes.byteLength;
       // On a slow line, answers that nobody waits for would make all later ones late, too.
       if (this.#context.nowMs > deadlineMs) continue;
-      this.#unconfirmedBytes += bytes.byteLength;
       this.#send(bytes);
     }
   }

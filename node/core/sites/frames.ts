@@ -24,6 +24,8 @@ export type SiteFrame =
   | { type: 'ping' }
   | ({ type: 'account'; account: Account } & Timed)
   | { type: 'answer'; id: number; outcome: CallOutcome }
+  /** The site hears home, and has no receipt for its last account: that may be behind other frames. */
+  | { type: 'waiting' }
   | { type: 'left' };
 
 export type HomeFrame =
@@ -62,6 +64,7 @@ export const siteFrames: Checks<SiteFrame> = {
   ping: isBare,
   account: ({ account }) => isAccount(account) && fitsMessage(account),
   answer: ({ id, outcome }) => Number.isSafeInteger(id) && isOutcome(outcome),
+  waiting: isBare,
   left: isBare,
 };
 

@@ -46,6 +46,8 @@ interface Session {
   /** The last account: its serial number, its time, and what it said. */
   told: { serial: number; atMs: number; cursor: number; index: number; status: string };
   isAnswered: boolean;
+  /** When home was last told that the receipt is late, ms. */
+  remindedMs?: number;
   isPoked: boolean;
   receipt?: Receipt;
   /** Number of calls that have no answer yet. */
@@ -159,7 +161,16 @@ export class HomeLink {
     // An intent on its way to the log would make the cursor in the account wrong.
     const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
     if (maySend && this.#hasNews(home, session, line)) this.#sendAccount(home, session, line);
+    if (!session.isAnswered) this.#remind(session, line);
     line.pingIfQuiet();
+  }
+
+  /** While frames of home arrive, a late receipt is no sign of a cut. Only the site can know that they do. */
+  #remind(session: Session, line: Line<SiteFrame>): void {
+    const dueMs = Math.max(session.told.atMs, session.remindedMs ?? Number.NEGATIVE_INFINITY) + line.heartbeatMs;
+    if (line.heardMs < dueMs) return;
+    session.remindedMs = line.heardMs;
+    line.send({ type: 'waiting' });
   }
 
   #hasNews({ cursor }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {

@@ -1,31 +1,15 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
-import { errors, refusal } from '../model/errors.ts';
-import { limits } from '../model/settings.ts';
-import type { Account, SiteCall } from '../model/sites/account.ts';
-import { siteLimits } from '../model/sites/limits.ts';
+import type { Account } from '../model/sites/account.ts';
 import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Ask } from './call-scope.ts';
-import {
-  type CallOutcome,
-  decodeFrame,
-  encodeFrame,
-  type HomeFrame,
-  type SiteFrame,
-  siteFrames,
-  tryAgain,
-} from './frames.ts';
+import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames, tryAgain } from './frames.ts';
+import { LateAccount } from './late-account.ts';
 import { Line } from './line.ts';
+import { LinkCalls } from './link-calls.ts';
 import { Pace } from './pace.ts';
-import { errorOfSite, withoutControls } from './site-texts.ts';
-
-interface OpenCall {
-  request: string;
-  bytes: number;
-  deadlineMs: number;
-  done: Done<'siteCall'>;
-}
+import { withoutControls } from './site-texts.ts';
 
 interface Accepted {
   line: Line<HomeFrame>;
@@ -38,10 +22,9 @@ interface Accepted {
   account?: { body: Account; isPassedOn: boolean } | undefined;
   /** Id of the latest intent that the site was poked for. */
   pokedFor?: string | undefined;
-  /** The calls without an answer by their number on the link, and these numbers by request. */
-  calls: Map<number, OpenCall>;
-  numbers: Map<string, number>;
-  callBytes: number;
+  /** The wait for the next account, from a receipt on. */
+  late?: LateAccount | undefined;
+  calls: LinkCalls;
 }
 
 /**
@@ -56,7 +39,6 @@ export class SiteLinks {
   readonly #links = new Map<string, Accepted>();
   /** By site id, for as long as the site's accounts count. */
   readonly #paces = new Map<string, Pace>();
-  #calls = 0;
 
   constructor(context: Context, state: ClusterState, ask: Ask) {
     this.#context = context;
@@ -69,7 +51,8 @@ export class SiteLinks {
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
     const replaces = linkVersion(this.#state.sites.withId(siteId));
-    this.#links.set(link, { line, siteId, id, replaces, calls: new Map(), numbers: new Map(), callBytes: 0 });
+    const calls = new LinkCalls(this.#context, (bytes) => line.sendBytes(bytes));
+    this.#links.set(link, { line, siteId, id, replaces, calls });
   }
 
   #close({ line: { link } }: Accepted): void {
@@ -78,9 +61,9 @@ export class SiteLinks {
   }
 
   onClosed(link: string): void {
-    const calls = this.#links.get(link)?.calls.values() ?? [];
+    const calls = this.#links.get(link)?.calls;
     this.#links.delete(link);
-    for (const { done } of calls) done(tryAgain);
+    calls?.onClosed();
   }
 
   onFrame(link: string, bytes: Uint8Array): void {
@@ -91,11 +74,14 @@ export class SiteLinks {
     accepted.line.heardMs = this.#context.nowMs;
     if (frame?.type === 'account') accepted.line.adopt(frame.silentMs);
     if (frame?.type === 'account') this.#onAccount(accepted, frame.account, bytes.byteLength);
-    else if (frame?.type === 'answer') this.#onAnswer(accepted, frame.id, frame.outcome);
+    else if (frame?.type === 'answer') accepted.calls.onAnswer(frame.id, frame.outcome);
     else if (frame?.type === 'left') {
       this.#close(accepted);
       this.#ask({ type: 'siteLeft', siteId: accepted.siteId }, () => {});
     }
+    // The leader knows only of accounts, and would take a busy line for a cut one.
+    const repeated = accepted.late?.onFrame(frame, bytes.byteLength, accepted.line.heartbeatMs);
+    if (repeated !== undefined) this.#passOn(accepted, repeated, () => {});
   }
 
   #refuse(accepted: Accepted, reason: string): void {
@@ -112,31 +98,37 @@ export class SiteLinks {
     const pace = this.#paces.get(accepted.siteId) ?? new Pace(this.#context);
     this.#paces.set(accepted.siteId, pace);
     pace.charge(body.events.length, bytes);
+    accepted.late = undefined;
     accepted.account = { body: withoutControls(body), isPassedOn: false };
   }
 
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
     for (const accepted of this.#links.values()) {
-      const { line, account, siteId, replaces } = accepted;
+      const { line, account, siteId } = accepted;
       if (line.isSilent) this.#close(accepted);
       else if (account === undefined) this.#pokeIfNew(accepted);
       else if (!account.isPassedOn && this.#paces.get(siteId)?.isThrottled !== true) {
         account.isPassedOn = true;
-        const from = { siteId, link: accepted.id, node: this.#context.self, replaces };
-        this.#ask({ type: 'siteAccount', ...from, account: account.body, ttlMs: line.silentMs }, (outcome) =>
-          this.#onTaken(accepted, outcome as Outcome<'siteAccount'>),
-        );
+        const toldMs = this.#context.nowMs;
+        this.#passOn(accepted, account.body, (outcome) => {
+          accepted.late = new LateAccount(this.#context, account.body, toldMs, accepted.calls.last);
+          this.#onTaken(accepted, outcome);
+        });
       }
     }
+  }
+
+  #passOn({ siteId, id: link, replaces, line }: Accepted, account: Account, done: Done<'siteAccount'>): void {
+    const from = { siteId, link, node: this.#context.self, replaces };
+    this.#ask({ type: 'siteAccount', ...from, account, ttlMs: line.silentMs }, done as Done);
   }
 
   tick(): void {
     for (const [siteId, pace] of this.#paces) if (pace.isEmpty) this.#paces.delete(siteId);
     for (const accepted of this.#links.values()) {
       accepted.line.pingIfQuiet();
-      for (const [id, { deadlineMs }] of accepted.calls)
-        if (this.#context.nowMs >= deadlineMs) this.#take(accepted, id);
+      accepted.calls.tick();
     }
   }
 
@@ -160,48 +152,10 @@ export class SiteLinks {
   }
 
   /** Sends a call over the site's link. `request` is unique in the cluster: a known one is a repetition. */
-  call(request: string, { site, call, ttlMs }: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
-    const present = this.#state.sites.get(site)?.link?.id;
+  call(request: string, operation: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
+    const present = this.#state.sites.get(operation.site)?.link?.id;
     const accepted = this.#links.values().find(({ id }) => id === present);
-    if (accepted === undefined) return done(tryAgain);
-    const known = accepted.calls.get(accepted.numbers.get(request) ?? 0);
-    if (known !== undefined) return void (known.done = done);
-    this.#calls += 1;
-    const id = this.#calls;
-    const frame = encodeFrame({ type: 'call', id, call });
-    const share = shareOf(call);
-    const callsMax = share * siteLimits.callsMax;
-    const callBytesMax = share * siteLimits.callBytesMax;
-    const bytes = frame.byteLength;
-    const bytesMax = limits.answerBytesMax;
-    if (bytes > bytesMax) return done(refusal(errors.bodyTooLarge({ what: 'a request to a site', bytesMax })));
-    // An earlier attempt may have reached the site, so a full link is no reason to say that nothing was changed.
-    if (accepted.calls.size >= callsMax || accepted.callBytes + bytes > callBytesMax) return done(tryAgain);
-    accepted.calls.set(id, { request, bytes, deadlineMs: this.#context.nowMs + ttlMs, done });
-    accepted.numbers.set(request, id);
-    accepted.callBytes += bytes;
-    accepted.line.sendBytes(frame);
+    if (accepted === undefined) done(tryAgain);
+    else accepted.calls.add(request, operation, done);
   }
-
-  #onAnswer(accepted: Accepted, id: number, outcome: CallOutcome): void {
-    const call = this.#take(accepted, id);
-    call?.done(
-      outcome.ok ? { ok: true, result: { value: outcome.value } } : { ok: false, error: errorOfSite(outcome.error) },
-    );
-  }
-
-  #take(accepted: Accepted, id: number): OpenCall | undefined {
-    const call = accepted.calls.get(id);
-    if (call === undefined) return undefined;
-    accepted.calls.delete(id);
-    accepted.numbers.delete(call.request);
-    accepted.callBytes -= call.bytes;
-    return call;
-  }
-}
-
-/** The part of a link's room that a call may use. Waiting tasks must leave room for the calls that end their wait. */
-function shareOf(call: SiteCall): number {
-  if ('move' in call) return 1;
-  return call.kind === 'taskCancel' || call.kind === 'tasks' ? siteLimits.cancelCallsShare : siteLimits.agentCallsShare;
 }

@@ -1,14 +1,16 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { AnswerWindow } from '../../../node/core/sites/answer-window.ts';
 
-const { answerWindowBytes, callsMax, smallAnswerBytesMax, unsentBytesMax } = siteLimits;
+const { answerWindowBytes, callsMax, smallAnswerBytesMax, unsentBytesMax, windowBytesMin } = siteLimits;
 const large = new Uint8Array(answerWindowBytes / 2);
 
-/** A window that has been given so many answers, of which two fill it. */
+/** A window of the largest size that has been given so many answers, of which two fill it. */
 function windowWith(answers: number) {
+  onTestFinished(() => void Object.assign(siteLimits, { windowBytesMin }));
+  Object.assign(siteLimits, { windowBytesMin: answerWindowBytes });
   const clock = { nowMs: 0 };
   const sent: string[] = [];
   const window = new AnswerWindow(clock, (bytes) =>

@@ -69,6 +69,7 @@ test.each([
   const scaled = (bytes: number): number => (bytes / 2 ** 20) * mib;
   Object.assign(siteLimits, {
     unsentBytesMax: scaled(before.unsentBytesMax),
+    windowBytesMin: scaled(before.windowBytesMin),
     answerWindowBytes: scaled(before.answerWindowBytes),
     heldAnswerBytesMax: heldMiB * mib,
   });

@@ -32,11 +32,21 @@ export const siteLimits = {
   agentCallsShare: 0.75,
   /** The part that they may take together with the calls that list and cancel tasks. */
   cancelCallsShare: 0.875,
+  /** Calls that wait at home for room on one link, and their bytes. */
+  waitingCallsMax: 4_096,
+  waitingCallBytesMax: 64 * 1024 * 1024,
+  /** A call with no more data than this does not wait for the window. */
+  smallCallBytesMax: 4 * 1024,
+  /** The window of each direction: these bytes, and those that the line carries in this time. */
+  windowBytesMin: 256 * 1024,
+  queueMs: 1_000,
+  /** Bytes of answers from which on they explain a late account. */
+  busyAnswerBytesMin: 8 * 1024,
   /** A link is closed when more than this waits for a peer that does not read. */
   unsentBytesMax: 16 * 1024 * 1024,
   /**
-   * Bytes of large answers without a receipt at which a site holds further ones back. With one more answer, an account
-   * and the small answers of all calls, this must stay below `unsentBytesMax`.
+   * The largest window for the answers of a site. With one more answer, an account and the small answers of all calls,
+   * this must stay below `unsentBytesMax`.
    */
   answerWindowBytes: 4 * 1024 * 1024,
   /** An answer up to this size is never held back. */
