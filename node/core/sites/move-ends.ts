@@ -11,6 +11,8 @@ export type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: E
 
 /** Time limit of one question or piece, ms. The controller asks again. */
 const ttlMs = 10_000;
+/** The same for a piece on the line, where it may wait behind those of all other moves. */
+const lineTtlMs = 30_000;
 
 const isStep = ({ epoch, sequence, receivers = [] }: Fields): boolean =>
   isIndex(epoch) && isIndex(sequence) && Array.isArray(receivers);
@@ -37,7 +39,8 @@ export class MoveEnds {
   /** Calls the site, and passes its answer on if that has the right form. */
   call<T = Fields>(call: SiteCall, isRight: (value: Fields) => boolean, done: Reply<T>): void {
     const site = this.#site;
-    this.#ask({ type: 'siteCall', site, call: { ...this.#of, ttlMs, ...call }, ttlMs }, (answer) => {
+    const limit = { ttlMs: 'offset' in call ? lineTtlMs : ttlMs };
+    this.#ask({ type: 'siteCall', site, call: { ...this.#of, ...limit, ...call }, ...limit }, (answer) => {
       const outcome = answer as Outcome<'siteCall'>;
       if (!outcome.ok) return done(outcome);
       const { value } = outcome.result;
