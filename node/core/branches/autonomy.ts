@@ -66,7 +66,7 @@ export class Autonomy {
     this.#init = { peers, holder, hosting, events };
     const mayKeep = (): boolean => !decisions.hearsQuorum();
     this.store = new BranchStore(context, holder, state, { records: init.restored.branches, mayKeep, send });
-    this.fetches = new BranchFetches(context.out);
+    this.fetches = new BranchFetches(context);
     const parts: BranchParts = {
       context,
       state,
@@ -126,6 +126,7 @@ export class Autonomy {
     const { self, out } = this.#context;
     if (this.#since === undefined && out.cluster !== '' && this.#isCutOff()) this.#begin();
     this.#sendReports();
+    this.fetches.tick();
     if (this.#since !== undefined) {
       this.#noticeManager();
       this.runs.tick();
@@ -246,11 +247,12 @@ export class Autonomy {
 
   onFetch(from: NodeId, { agent, branch, base }: MessageOf<'branchFetch'>): void {
     const kept = branch === '' ? undefined : this.store.get(agent, branch);
-    const reply = (more: Partial<MessageOf<'branchCopy'>>): void =>
+    const reply = (more?: Partial<MessageOf<'branchCopy'>>): void =>
       this.#context.out.send(from, { type: 'branchCopy', body: { agent, branch, base, ...more } });
-    if (base) return kept && reply({ record: kept });
+    // An answer without a copy makes room for the next request of that node.
+    if (base) return reply(kept && { record: kept });
     const copy = this.#init.holder.kept(branch === '' ? agent : instanceName({ agent, branch }));
-    if (copy !== undefined) reply({ checkpoint: { ...copy, state: copy.state.bytes() } });
+    reply(copy && { checkpoint: { ...copy, state: copy.state.bytes() } });
   }
 
   // ---- tasks ----

@@ -11,7 +11,8 @@ import { StateBytes } from '../replication/state-bytes.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { BranchHere, BranchRecord, MessageOf, NodeId } from '../wire/message.ts';
-import type { BranchFetches } from './branch-fetches.ts';
+import { SendWindows } from '../wire/send-windows.ts';
+import { type BranchFetches, patienceMax } from './branch-fetches.ts';
 import { BranchRoom } from './branch-room.ts';
 import type { BranchStore, SendMessage } from './branch-store.ts';
 
@@ -28,6 +29,8 @@ interface BranchRun {
   from: RecoveredState | undefined;
   /** Keepers that have confirmed the record of the branch. */
   kept: Set<NodeId>;
+  /** For each keeper, how often it was sent the record, and from when on the record may be repeated. */
+  sent: Map<NodeId, { times: number; againMs: number }>;
   instance: Instance | undefined;
   /** The order to go on with more keepers, which takes effect once these have confirmed the record. */
   more: { order: BranchOrder; kept: Set<NodeId>; atMs: number } | undefined;
@@ -51,9 +54,13 @@ export interface BranchParts {
 export class BranchRuns {
   readonly #parts: BranchParts;
   readonly #runs = new Map<string, BranchRun>();
+  /** A record has the whole state from which its branch began. */
+  readonly #windows: SendWindows;
 
   constructor(parts: BranchParts) {
+    const { context } = parts;
     this.#parts = parts;
+    this.#windows = new SendWindows(context, () => patienceMax * context.settings.holderRetryMs);
   }
 
   /** The instance of an agent's branch that answers on this node. */
@@ -112,6 +119,7 @@ export class BranchRuns {
       record: undefined,
       from: undefined,
       kept,
+      sent: new Map(),
       instance: undefined,
       more: undefined,
       askedMs: Number.NEGATIVE_INFINITY,
@@ -131,12 +139,14 @@ export class BranchRuns {
    * here, would end the branch.
    */
   #askMore(run: BranchRun, order: BranchOrder): void {
-    const { context, send } = this.#parts;
+    const { context } = this.#parts;
     if (run.record === undefined) return;
-    run.more = { order, kept: new Set(), atMs: context.nowMs };
+    const more = { order, kept: new Set<NodeId>(), atMs: context.nowMs };
+    this.#leaveWindows(run);
+    run.more = more;
     const record = recordOf(run.record, order, context.self);
     for (const node of order.keepers)
-      if (!run.order.keepers.includes(node)) send(node, { type: 'branchKeep', body: { record } });
+      if (!run.order.keepers.includes(node)) this.#sendRecord(node, run, record, () => (more.atMs = context.nowMs));
   }
 
   #onMoreKept(key: string, { order, created, more }: BranchRun, from: NodeId): void {
@@ -166,6 +176,7 @@ export class BranchRuns {
     const run = this.#runs.get(key);
     if (run === undefined) return;
     this.#runs.delete(key);
+    this.#leaveWindows(run);
     if (run.instance !== undefined) hosting.release(run.instance);
     hosting.get(run.order.agent)?.resume();
   }
@@ -183,6 +194,7 @@ export class BranchRuns {
     const { context, holder, store, fetches } = this.#parts;
     const { self } = context;
     const { agent, branch, sources, fresh } = run.order;
+    if (run.asked > 0 && sources.includes(fetches.awaitedFrom(agent, fresh ? '' : branch) ?? '')) return;
     const source = sources[run.asked % sources.length] ?? self;
     run.asked += 1;
     const known = fresh ? undefined : store.get(agent, branch);
@@ -226,18 +238,44 @@ export class BranchRuns {
 
   #sendToKeepers(key: string, run: BranchRun): void {
     const { record } = run;
+    const { context } = this.#parts;
     if (record === undefined) return;
     for (const node of run.order.keepers) {
       // The answer of this node itself, which comes at once, may begin or end the branch.
-      if (!run.kept.has(node) && this.#runs.get(key) === run)
-        this.#parts.send(node, { type: 'branchKeep', body: { record } });
+      if (run.kept.has(node) || this.#runs.get(key) !== run) continue;
+      const { times = 0, againMs = context.nowMs } = run.sent.get(node) ?? {};
+      if (context.nowMs < againMs || this.#windows.isWaiting(node, run)) continue;
+      this.#sendRecord(node, run, record, () =>
+        run.sent.set(node, { times: times + 1, againMs: context.nowMs + this.#pauseMs(record, times) }),
+      );
     }
+  }
+
+  /** The pause before a record is repeated. It grows with the size, and doubles with each repetition. */
+  #pauseMs({ baseState }: BranchRecord, repetitions: number): number {
+    const { holderRetryMs, stepWindowBytes } = this.#parts.context.settings;
+    const windows = Math.floor(baseState.byteLength / stepWindowBytes);
+    return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, patienceMax), patienceMax);
+  }
+
+  /** Sends a record as soon as the window of the keeper has room. */
+  #sendRecord(node: NodeId, run: BranchRun, record: BranchRecord, onSent: () => void): void {
+    const { context, send } = this.#parts;
+    const later = (): void => this.#sendRecord(node, run, record, onSent);
+    if (node !== context.self && !this.#windows.take(node, run, record.baseState.byteLength, later)) return;
+    onSent();
+    send(node, { type: 'branchKeep', body: { record } });
+  }
+
+  #leaveWindows(run: BranchRun): void {
+    for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
   }
 
   onKept(from: NodeId, kept: MessageOf<'branchKept'>): void {
     const { number, accepted } = kept;
     const key = instanceName(kept);
     const run = this.#runs.get(key);
+    if (run?.order.number === number || run?.more?.order.number === number) this.#windows.answered(from, run);
     if (run?.more?.order.number === number && accepted) return this.#onMoreKept(key, run, from);
     if (run?.order.number !== number || run.instance !== undefined || !run.order.keepers.includes(from)) return;
     if (!accepted) return this.#end(key);
@@ -294,6 +332,7 @@ export class BranchRuns {
       if (run.instance?.hasEnded) this.#end(key);
       else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#goOn(key, run);
     }
+    this.#windows.tick();
   }
 }
 

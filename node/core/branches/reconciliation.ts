@@ -154,10 +154,11 @@ export class Reconciliation {
     const kept = store.get(agent, id);
     const own = kept && store.copy(kept.key);
     if (own?.epoch === number) return take(work, kept, { ...own, state: own.state.bytes() });
+    const living = this.#livingKeepers(entry);
+    if (living.includes(fetches.awaitedFrom(agent, id) ?? '')) return;
     const key = this.#backoffKey(entry);
     if (work.asked > 0) this.#outOfReach.fail(key, nowMs);
     if (!this.#outOfReach.isOver(key, nowMs)) return;
-    const living = this.#livingKeepers(entry);
     // A keeper that the leader cannot reach may still answer this node.
     const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
     // Each round starts at a random keeper, since the first one may have lost its copy.
@@ -165,8 +166,10 @@ export class Reconciliation {
     const keeper = others[work.asked % others.length];
     work.asked += 1;
     if (keeper === undefined) return;
-    for (const base of [true, false])
+    const request = (base: boolean): void =>
       fetches.request(keeper, { agent, branch: id, base }, (from, copy) => this.#onCopy(work, from, copy));
+    if (work.record === undefined) request(true);
+    if (work.checkpoint === undefined) request(false);
   }
 
   #onCopy(work: Work, from: NodeId, { agent, record, checkpoint }: MessageOf<'branchCopy'>): void {

@@ -37,7 +37,7 @@ function stage({ others = [] as object[], branchesBelow = -1 } = {}) {
     state: { isAlive: (node: string) => alive.has(node), agents: new Map([['a', agent]]) },
     hosting: { own: () => [instance] },
     store: { get: () => undefined },
-    fetches: { request, forget: () => {} },
+    fetches: { request, forget: () => {}, awaitedFrom: () => undefined },
   };
   const reconciliation = new Reconciliation(parts as unknown as BranchParts, reportEnd);
   const runFor = (ms: number): void => {

@@ -1,0 +1,64 @@
+import { expect, test, vi } from 'vitest';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { backlogBytesMin } from '../../../../node/core/wire/send-queue.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { World } from '../../../../sim/world/world.ts';
+import { deployment, settleWithinMs } from '../../cluster.ts';
+import { jsonProgram } from '../../json-program.ts';
+
+const agents = Array.from({ length: 5 }, (_, at) => `large-${at + 1}`);
+const stateBytes = 140_000;
+const minority = ['n4', 'n5'];
+
+/** Autonomous agents with large states, which all five nodes hold. */
+function stage() {
+  const large = jsonProgram('x'.repeat(stateBytes), (state) => ({ state, value: 0 }));
+  const world = new World({ seed: 'slow line', nodes: 5, programs: { large } });
+  const ask = (node: string, operations: Operation[]): void => {
+    const requests = operations.map((operation) => world.request(node, operation));
+    world.runUntil(() => requests.every(({ outcome }) => outcome?.ok), 60_000, 'all answers');
+  };
+  awaitSettled(world, [], settleWithinMs);
+  const spec = { agentType: 'large', source: 's', count: agents.length, holders: 5, partition: 'autonomous' } as const;
+  ask('n1', [deployment('large', spec)]);
+  awaitSettled(world, agents, settleWithinMs);
+  const send = vi.spyOn(world.network, 'send');
+  return {
+    world,
+    branch(): void {
+      world.partition([minority]);
+      ask(
+        'n4',
+        agents.map((agent) => ({ type: 'task', agent, task: 't', payload: toBytes('0'), ttlMs: 60_000 })),
+      );
+    },
+    throttle(): void {
+      send.mockClear();
+      for (const node of minority) world.network.throttle(node, { bytesPerMs: 400, backlogBytesMin });
+    },
+    statesSentIn: (type: string): Uint8Array[] =>
+      send.mock.calls.flatMap(([, , frame, sent]) => (sent === type && frame.byteLength > stateBytes ? [frame] : [])),
+  };
+}
+
+test('the base of a new branch is not repeated while it waits for a slow line', () => {
+  const { branch, throttle, statesSentIn } = stage();
+  throttle();
+  branch();
+  const records = statesSentIn('branchKeep').map((frame) => Buffer.from(frame).toString('latin1'));
+  expect(records.length).toBeGreaterThanOrEqual(agents.length);
+  expect(records.length - new Set(records).size, 'repetitions').toBe(0);
+});
+
+test('after a heal the copies of branches do not flood a slow line', () => {
+  const { world, branch, throttle, statesSentIn } = stage();
+  branch();
+  const ended = new Set<unknown>();
+  world.watch({ reported: (_node, { kind, details }) => void (kind === 'branchEnded' && ended.add(details['agent'])) });
+  throttle();
+  world.heal();
+  world.runUntil(() => ended.size === agents.length, 60_000, 'the end of all branches');
+  // Each branch has a base and an end. Both are fetched again if the agent gets other holders meanwhile.
+  expect(statesSentIn('branchCopy').length).toBeLessThanOrEqual(3 * 2 * agents.length);
+});
