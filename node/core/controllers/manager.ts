@@ -173,6 +173,8 @@ export class Manager {
   readonly #links: BrokenLinks;
   /** Epochs that their host gave up, and why. */
   readonly #relinquishedEpochs = new Map<string, { epoch: number; reason: string }>();
+  /** Logged decisions without a node, whose agents went on where they were. The next wait of such an agent is news. */
+  readonly #endedWaits = new WeakSet<Decision>();
   /** Delay after refusals by the log: a few in a row come from concurrent decisions, more would go on for ever. */
   readonly #refusalBackoff = new Backoff({ freeMax: 7, msMin: 1_000, msMax: 1_000, calmMs: 10_000 });
   readonly #backoff = new Backoff({ msMin: 250, msMax: 30_000, calmMs: 60_000 });
@@ -411,6 +413,7 @@ export class Manager {
       if (agent.arrival !== undefined || this.#isBusy(agent)) continue;
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;
+      if (isSettled && agent.decision !== undefined && isKnownToWait(agent)) this.#endedWaits.add(agent.decision);
       if (isSettled && this.#holderNeeds.isContent(agent)) this.#queue.remove(agent.id);
       else this.#carryOut(agent, step, pass);
     }
@@ -561,7 +564,8 @@ export class Manager {
   }
 
   #leavePending(agent: AgentRecord, decision: Decision, pass: Pass): void {
-    if (isKnownToWait(agent)) return;
+    const hasGoneOn = agent.decision !== undefined && this.#endedWaits.has(agent.decision);
+    if (isKnownToWait(agent) && !hasGoneOn) return;
     const summary = brief(decision);
     const reason = whyPending(agent, summary, () => this.#placer.decide(agent, { isWhole: true }));
     pass.inFlight += 1;

@@ -6,12 +6,13 @@ import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
+import { isActive } from '../state-machine/agent-silence.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { registrantName } from '../state-machine/remote-placement.ts';
 import type { NodeId } from '../wire/message.ts';
-import { brief } from './placement.ts';
+import { brief, undecided } from './placement.ts';
 
 /** Nodes of which a text says why they cannot take an agent. */
 const nodesNamedMax = 8;
@@ -47,7 +48,7 @@ const placeNoun = ({ containers }: Pick<Decision, 'containers'>): string => (con
 export type Pending = Pick<AgentView, 'reason' | 'decision'>;
 
 /**
- * Returns a function that says why an agent that waits for a node has none now, and undefined for all other agents.
+ * Returns a function that says why an agent that waits for a node has none now, and undefined if the log is up to date.
  * Agents with the same needs share one decision.
  */
 export function pendingViews(
@@ -58,7 +59,10 @@ export function pendingViews(
   return (agent) => {
     const { decision, placement, gaveWay } = agent;
     const isPlaced = placement !== undefined && gaveWay === undefined && state.stands(placement);
-    if (isPlaced || decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
+    if (decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
+    if (isPlaced && !isActive(state, agent)) return undefined;
+    // The host was silent for a while and has kept the agent. No log entry says that the wait is over.
+    if (isPlaced) return { reason: stayedText(state, placement.host), decision: undecided(agent) };
     const need = agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
     const alike = known.get(need) ?? new Map<string | undefined, Pending>();
     const view = alike.get(gaveWay) ?? pendingView(state, agent, decide);
@@ -76,6 +80,9 @@ function pendingView(
   if (decision.node !== undefined) return { reason: isNextText(state, decision.node), decision };
   return { reason: whyPending(agent, decision, () => decide(agent, true)), decision };
 }
+
+const stayedText = (state: ClusterState, host: NodeId): string =>
+  `it stayed on ${nameOf(state, host)}, since no other node could take it`;
 
 const isNextText = (state: ClusterState, node: NodeId): string =>
   `${nameOf(state, node)} can take it: it is placed there next`;

@@ -70,3 +70,33 @@ test('the log says again that an agent waits if its host returns, gets other hol
   world.crash(host);
   world.runUntil(() => written.size === 2, 30_000, 'that the agent waits again');
 });
+
+test('an agent whose host answers again is not said to wait, until that host is lost', () => {
+  const cluster = new Cluster('answers again', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  const written = new Set<number>();
+  world.watch({ reported: (_node, { index, kind }) => void (kind === 'agentPending' && written.add(index)) });
+  const host = world.nodes.find((node) => node !== leader) ?? '';
+  const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
+  expect(cluster.ask(leader, deployment('choosy', { constraints: { affinities } })).ok).toBe(true);
+  world.cut(host, leader);
+  world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
+  world.heal();
+  world.runFor(3_000);
+  expect.soft(cluster.ask(leader, { type: 'agents', consistency: 'leader' })).toMatchObject({
+    result: expect.arrayContaining([
+      expect.objectContaining({
+        id: 'choosy',
+        status: 'active',
+        reason: `it stayed on ${host}, since no other node could take it`,
+        decision: expect.objectContaining({ node: host, rejected: [] }),
+      }),
+    ]),
+  });
+  expect(written.size).toBe(1);
+
+  world.crash(host);
+  world.runUntil(() => written.size === 2, 30_000, 'that the agent waits again');
+  world.runFor(2_000);
+  expect(written.size).toBe(2);
+});
