@@ -6,6 +6,8 @@ const roundTrips = 4;
 const queueMsMin = 100;
 /** Time after which the shortest round trip is measured anew, because the route may have changed. */
 const roundTripKeptMs = 300_000;
+/** Yamux measures a round trip every 30 s. After this time without much data, the latest one has not waited in a queue. */
+const quietMs = 40_000;
 
 /**
  * Sizes the receive window of a stream by the rate at which its data arrives. What the window admits waits in the sender's
@@ -15,7 +17,7 @@ const roundTripKeptMs = 300_000;
 export class ReceiveWindow {
   #bytes = bytesMin;
   #updatedMs: number;
-  #shortest = { roundTripMs: 0, atMs: Number.NEGATIVE_INFINITY };
+  #shortest: { roundTripMs: number; atMs: number } | undefined;
 
   constructor(nowMs: number) {
     this.#updatedMs = nowMs;
@@ -23,9 +25,11 @@ export class ReceiveWindow {
 
   /** The next size. `receivedBytes`: since the last call. `roundTripMs`: the latest measurement, negative before the first. */
   resize(receivedBytes: number, roundTripMs: number, nowMs: number): number {
-    const isShortest = roundTripMs <= this.#shortest.roundTripMs || nowMs - this.#shortest.atMs > roundTripKeptMs;
-    if (roundTripMs >= 0 && isShortest) this.#shortest = { roundTripMs, atMs: nowMs };
-    const queueMs = Math.max(queueMsMin, roundTrips * this.#shortest.roundTripMs);
+    const shortest = this.#shortest ?? { roundTripMs, atMs: nowMs };
+    const isDue = nowMs - shortest.atMs > roundTripKeptMs && nowMs - this.#updatedMs > quietMs;
+    if (roundTripMs >= 0 && (roundTripMs <= shortest.roundTripMs || isDue))
+      this.#shortest = { roundTripMs, atMs: nowMs };
+    const queueMs = Math.max(queueMsMin, roundTrips * (this.#shortest?.roundTripMs ?? 0));
     const wantedBytes = Math.floor((receivedBytes * queueMs) / Math.max(1, nowMs - this.#updatedMs));
     this.#updatedMs = nowMs;
     this.#bytes = Math.max(bytesMin, Math.min(wantedBytes, 2 * this.#bytes, bytesMax));

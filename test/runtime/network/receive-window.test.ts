@@ -26,11 +26,12 @@ test('the window holds four round trips of a long line, and at most doubles at a
 test('a round trip that was measured behind a queue does not enlarge the window', () => {
   const run = line();
   run(1, KiB, 2);
-  expect(run(100, KiB, 1_500)).toBe(256);
+  expect(run(5_000, KiB, 1_500)).toBe(256);
 });
 
-test('a route that stays longer for five minutes gets a larger window', () => {
+test('a longer route that was measured in a quiet time gets a larger window', () => {
   const run = line();
   run(1, KiB, 2);
-  expect(run(3_000, KiB, 200)).toBe(800);
+  run(1, 0.1, 200);
+  expect(run(10, KiB, 200)).toBe(800);
 });
